@@ -236,7 +236,7 @@ Deno.test("a server writes and reads the arrivals as soon as there are file desc
   await Promise.resolve();
   using _ = failOnce();
   const arrivals = await new PastArrivalsReader(directory.path).find({ time: "2026-05-03T03:09:10.000000000Z" });
-  assert.deepEqual(await arrivals?.unread(() => true), [nameAt(1)]);
+  assert.deepEqual(await arrivals?.unread(every, () => true), [nameAt(1)]);
 });
 
 Deno.test("an event that another server finds after a listing does not count as removed", async () => {
