@@ -65,8 +65,8 @@ export class StoredSelection {
     const since = await recent.afterSettled(from.settled, this.#subscription);
     if (since === undefined) return undefined;
     const stored = { late: [], arrivedSince: time, position: withSettled(from, time, undefined), settled };
-    // The subscription continues with the events in the log.
-    const arrived = this.#arrived;
+    // The subscription continues with the events in the log, unless it ends with the stored ones.
+    const arrived = this.#options.until === "now" ? new Set() : this.#arrived;
     const wanted = await filterInSlices(since, (name) => !arrived.has(name) && this.#subscription.wants(name));
     const rest = await this.#untilEnd(wanted);
     if (rest.length <= MAX_UNLISTED) return { ...stored, rest };
@@ -132,7 +132,7 @@ export class StoredSelection {
     return typeof until === "object" ? await filterInSlices(names, (name) => isDatedBefore(name, until.before)) : names;
   }
 
-  /** The events that have arrived since the subscription was created and that it wants, in order of arrival. */
+  /** The events that have arrived since the subscription was created, in order of arrival. Unwanted ones may be missing. */
   get #arrived(): ReadonlySet<string> {
     return new Set(this.#subscription.unread);
   }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../directory.ts";
 import { UnreadableEventError } from "../../lib/bus/errors.ts";
 import { BusEvent } from "../../lib/bus/event.ts";
+import { positionAfter } from "../../lib/bus/position.ts";
 import { ArrivalLog } from "../../lib/directory/log.ts";
 import { formatName, parseName } from "../../lib/directory/name.ts";
 import { DirectorySubscription } from "../../lib/directory/subscription.ts";
@@ -98,4 +99,22 @@ Deno.test("a live event that cannot be read is reported once, and the next one i
   for (const name of [nameAt(1), nameAt(2)]) subscription.arrived(log.push(name));
   assert.equal((await within(subscription.next(), "the second event")).value?.id, nameAt(2));
   assert.deepEqual(reported, [nameAt(1)]);
+});
+
+Deno.test("a subscription that resumes until now returns an event that was published just before", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await using publisher = new DirectoryBus(directory.path);
+  await bus.publish("other", "");
+  await using live = bus.subscribe("n", { windowMs: 0 });
+  await live.ready;
+  await publisher.publish("n", "first");
+  for (const payload of "12345") {
+    const { value } = await within(live.next(), "the last event");
+    const from = value && positionAfter(value, { settled: live.settled, listed: undefined });
+    await publisher.publish("n", payload);
+    assert.deepEqual(await Array.fromAsync(bus.subscribe("n", { from, until: "now" }), (event) => event.text()), [
+      payload,
+    ]);
+  }
 });
