@@ -64,14 +64,9 @@ export interface Progress {
   readonly listed?: string;
   /** Whether all events before this one have been handled, and the bus delivered them in order of arrival. */
   readonly isNext?: boolean;
-  /** The time of the unhandled event that was returned first; `undefined` if all have been handled. */
-  readonly unhandled?: string;
   /** Number of unhandled events. */
   readonly unhandledCount?: number;
-  /**
-   * Returns the time of the oldest event that was returned since the first unhandled one. It looks at all of them, so a
-   * cursor calls it only before it forgets events.
-   */
+  /** Returns the time of the oldest event that was returned since the first unhandled one, if there is any. */
   readonly unhandledSince?: () => string | undefined;
 }
 
@@ -94,9 +89,10 @@ const MAX_LISTED = 1000;
  * A record that a cursor stores, as one JSON object. The first record has `after`. Others have `seen` or `gone`.
  * Each `settled` replaces the `settled` before it. `recorded` is when the event in `seen` was recorded, in milliseconds
  * since 1970. An appended record lacks it, and the time of the store's last change replaces it. `at` is when the gap up
- * to `gone` was reported, if it was. `next` is {@linkcode Progress.isNext}. `listed` is set if the subscriber has
- * handled the event and all before it in a listing. `left` is {@linkcode Progress.unhandled}, where the bus makes no
- * digest, and `count` the number of unhandled events. `late` adds events to {@linkcode Position.late}.
+ * to `gone` was reported, if it was. `next` is set if the next run can resume right after the handled events. `listed` is
+ * set if the subscriber has handled the event and all before it in a listing. Where the bus makes no digest, `count` is the
+ * number of unhandled events, and none of them is dated before `left`. Older versions wrote no `count`. `late` adds events to
+ * {@linkcode Position.late}.
  */
 export interface CursorRecord {
   readonly after?: string | null;
@@ -139,6 +135,8 @@ export class CursorState {
   #leftSince: string | undefined;
   /** Number of such events. The bus returns them first. So once this run has handled as many events, it knows all of them. */
   #left = 0;
+  /** If that number is unknown, it is infinite until this run has handled an event after this time. */
+  #leftUntil = "";
   /** Number of unhandled events of this run. */
   #unhandledCount = 0;
   /** The moment that {@linkcode canForgetMost} last looked at, and the number of events at which it looks again. */
@@ -214,7 +212,7 @@ export class CursorState {
 
   /** Records a handled event. Returns the record to store. */
   record({ id, time }: EventKey, progress: Progress): CursorRecord {
-    const { settled, listed, isNext = false, unhandled, unhandledSince = () => undefined } = progress;
+    const { settled, listed, isNext = false, unhandledSince = () => undefined } = progress;
     // A listing is in order, so all events up to this one have been handled. A digest needs more: exactly these events.
     // That is so if no later event had been handled before.
     const isListed = listed !== undefined &&
@@ -224,6 +222,7 @@ export class CursorState {
     this.#unhandledSince = unhandledSince;
     const before = this.#countLeft;
     this.#unhandledCount = progress.unhandledCount ?? 0;
+    if (this.#left === Infinity && time > this.#leftUntil) this.#left = 0;
     if (this.#left > 0) this.#left--;
     if (this.#left === 0) this.#leftSince = undefined;
     if (this.#digest !== undefined) {
@@ -245,8 +244,7 @@ export class CursorState {
     const count = this.#countLeft;
     const rest = {
       ...isListed ? { listed: true } as const : {},
-      ...unhandled === undefined ? {} : { left: unhandled },
-      ...count === 0 && before === 0 ? {} : { count },
+      ...count === 0 && before > 0 ? { count } : this.#leftRecord(),
     };
     // Without a digest, only the moment shows which events have arrived since. So store it now: this process may exit
     // before it stores the whole cursor.
@@ -292,24 +290,28 @@ export class CursorState {
     } else if (record.after) this.#after = { id: record.after, time: record.time };
     if (record.settled !== undefined) this.#settle(record.settled);
     if (record.seen !== undefined && record.listed) this.#passed({ id: record.seen, time: record.time });
-    this.#left = record.count ?? (record.left === undefined ? this.#left : 1);
-    this.#leftSince = this.#left === 0 ? undefined : earliest(this.#leftSince, record.left);
-    // This event may have come after the unhandled one, and have an earlier date.
-    if (record.left !== undefined && record.seen !== undefined) {
-      this.#leftSince = earliest(this.#leftSince, record.time);
+    if (record.count !== undefined) {
+      this.#left = record.count;
+      this.#leftSince = record.left;
+    } else if (record.left !== undefined) {
+      this.#left = Infinity;
+      this.#leftSince = earliest(this.#leftSince, record.left);
+      // This event may have come after the unhandled one, and have an earlier date.
+      if (record.seen !== undefined) this.#leftSince = earliest(this.#leftSince, record.time);
     }
+    // An event from a clock that is ahead may be the newest for years.
+    if (this.#left === Infinity) this.#leftUntil = earliest(this.#newest, formatTime(systemClock())) ?? "";
   }
 
   /** Forgets the events that need no separate record any more. Returns the records that are still needed. */
   compact(): CursorRecord[] {
     this.#forget();
     this.#lookAgainAt = 2 * this.#seen.size;
-    const left = this.#digest === undefined ? this.#oldestUnhandled : undefined;
     return [
       {
         after: this.#after?.id ?? null,
         time: this.#after?.time ?? "",
-        ...left === undefined ? {} : { left, count: this.#countLeft },
+        ...this.#leftRecord(),
         ...this.#lateRecord(),
         ...this.#settled === undefined ? {} : { settled: this.#settledRecord() },
       },
@@ -335,6 +337,13 @@ export class CursorState {
       return { time: isAhead ? timeAt(0) : time, digest: this.#digest.toString() };
     }
     return this.#last === undefined ? { time } : { time, last: this.#last };
+  }
+
+  #leftRecord(): Pick<CursorRecord, "left" | "count"> {
+    const left = this.#digest === undefined ? this.#oldestUnhandled : undefined;
+    if (left === undefined) return {};
+    // An event may have been returned since the last count.
+    return this.#left === Infinity ? { left } : { left, count: Math.max(1, this.#countLeft) };
   }
 
   #lateRecord(): Pick<Position, "late"> {

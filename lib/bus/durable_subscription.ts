@@ -64,6 +64,11 @@ export class DurableSubscription implements Subscription {
   #subscription: Subscription | undefined;
   /** The events that have been returned, beginning with the oldest that has not been handled. */
   readonly #returned = new Queue<Returned>();
+  /**
+   * Those of them that are dated before all that follow, so the first is the oldest. That may be a handled event from a clock
+   * that is behind. A client of a hub on NATS must not resume after it, since it would miss an unhandled one.
+   */
+  readonly #oldest: EventKey[] = [];
   readonly #unhandled = new Map<string, Returned>();
   /** The events that the following calls of `next()` acknowledge, one each. */
   readonly #toAcknowledge = new Queue<BusEvent>();
@@ -134,6 +139,8 @@ export class DurableSubscription implements Subscription {
     const { settled, listed } = subscription ?? {};
     const returned: Returned = { event: { id, time }, settled, listed, isHandled: false };
     this.#returned.push(returned);
+    this.#oldest.length = this.#oldest.findLastIndex((earlier) => earlier.time < time) + 1;
+    this.#oldest.push(returned.event);
     this.#unhandled.set(id, returned);
     this.#cursor?.returned(returned.event);
     const event = new DurableEvent(value, this);
@@ -180,10 +187,13 @@ export class DurableSubscription implements Subscription {
     }
     // The moment that the bus reported with an event is valid once all events before it have been handled, too.
     let last: Returned | undefined;
+    let passed = 0;
     for (let first; (first = this.#returned.first)?.isHandled;) {
       last = first;
       this.#returned.shift();
+      if (this.#oldest[passed] === first.event) passed++;
     }
+    this.#oldest.splice(0, passed);
     const settled = last?.settled;
     // While a bus returns a list of its events, others may arrive that come before them.
     const isNext = last !== undefined && (settled === undefined ? last.listed === undefined : last === returned);
@@ -192,9 +202,8 @@ export class DurableSubscription implements Subscription {
         settled,
         listed: last?.listed,
         isNext,
-        unhandled: this.#returned.first?.event.time,
         unhandledCount: this.#unhandled.size,
-        unhandledSince: () => this.#unhandledSince(),
+        unhandledSince: () => this.#oldest.at(0)?.time,
       })
     );
     if (this.#hasEnded) await this.#end();
@@ -216,18 +225,6 @@ export class DurableSubscription implements Subscription {
 
   [Symbol.asyncIterator](): this {
     return this;
-  }
-
-  /**
-   * Time of the oldest event that was returned since the first unhandled one. That may be a handled event from a clock
-   * that is behind. A client of a hub on NATS must not resume after it, since it would miss the unhandled one.
-   */
-  #unhandledSince(): string | undefined {
-    let oldest: string | undefined;
-    for (const { event: { time } } of this.#returned) {
-      if (oldest === undefined || time < oldest) oldest = time;
-    }
-    return oldest;
   }
 
   async #save(change: (cursor: Cursor) => void | Promise<void>): Promise<void> {

@@ -103,7 +103,8 @@ export function startPosition(from: Beginning): Position | undefined {
  * @param until the last event of the gap
  */
 export function isKnownGap({ after, seen, gone, unhandled }: Position, until: EventKey): boolean {
-  if (gone && !isAfter(until, gone)) return true;
+  // NATS does not know the time of a removed event, so its estimate may change.
+  if (gone && (until.id === gone.id || !isAfter(until, gone))) return true;
   if (unhandled !== undefined) return until.time < unhandled;
   // A gap up to `after` itself means that the server has lost this event, and possibly later ones.
   if (until.id !== after?.id && seen.some(({ id }) => id === until.id)) return true;

@@ -1,6 +1,7 @@
 /** Subscriptions with a cursor, and events that a subscription cannot return. */
 import assert from "node:assert/strict";
 import { prune } from "../../lib/directory/prune.ts";
+import { CursorState } from "../../lib/bus/cursor.ts";
 import { DurableSubscription } from "../../lib/bus/durable_subscription.ts";
 import { PulledSubscription } from "../../lib/bus/subscription.ts";
 import {
@@ -313,4 +314,15 @@ Deno.test("a cursor stays short while its subscriber reads thousands of stored e
   }
   assert.deepEqual(counts, [2500, 0]);
   assert(longest < 150_000, `it has had ${longest} characters`);
+});
+
+Deno.test("a cursor of an older version, which did not count unacknowledged events, passes none of them", () => {
+  const at = (second: number) => ({ id: `${second}`, time: `2026-05-08T12:34:0${second}.000000000Z` });
+  const state = new CursorState(5000);
+  state.restore({ seen: "4", time: at(4).time, left: at(1).time });
+  const positions = [1, 2, 3, 5].map((second) => {
+    state.record(at(second), { isNext: true });
+    return state.position.after;
+  });
+  assert.deepEqual(positions, [undefined, undefined, undefined, at(5)]);
 });

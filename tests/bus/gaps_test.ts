@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Bus, SubscribeOptions } from "../../mod.ts";
 import { within } from "../deadline.ts";
+import { temporaryDirectory } from "../temporary.ts";
 import { take } from "./reading.ts";
 import { type Access, direct, hub, ninep, publish, type Store, testOnEachStore } from "./removable_events.ts";
 
@@ -140,3 +141,44 @@ testOnEachStore(
     );
   },
 );
+
+/** Reads the stored events with a cursor, and leaves the last few unacknowledged. Returns their payloads, and the gaps. */
+async function readWith(cursor: string, store: Store, access: Access, inFlight = 0): Promise<string> {
+  const found: string[] = [];
+  await using bus = store.open();
+  const server = await access.serve(bus, 0);
+  const client = access.connect(bus, server.port);
+  const unhandled = [];
+  await using events = client.subscribe("n", { cursor, ack: "manual", until: "now", onGap: () => found.push("GAP") });
+  for await (const event of events) {
+    found.push(event.text());
+    if (unhandled.push(event) > inFlight) await unhandled.shift()?.ack();
+  }
+  await client.close();
+  await server.close();
+  return found.join(" ");
+}
+
+testOnEachStore("a cursor that always has an event in flight gets no gap for acknowledged ones", async (create) => {
+  using directory = temporaryDirectory();
+  for (const [name, access] of Object.entries({ direct, hub, ninep })) {
+    const [store, cursor] = [create(), `${directory.path}/${name}`];
+    const ids = await publish(store, ["n1", "n2", "n3", "n4", "n5"]);
+    await readWith(cursor, store, access, 1);
+    await store.remove(ids, 3);
+    assert.equal(await readWith(cursor, store, access), "n5", name);
+  }
+});
+
+testOnEachStore("a cursor gets one gap for an emptied bus, also after a new event", async (create) => {
+  using directory = temporaryDirectory();
+  for (const [name, access] of Object.entries({ direct, hub, ninep })) {
+    const [store, cursor] = [create(), `${directory.path}/${name}`];
+    const ids = await publish(store, ["n1", "n2"]);
+    await readWith(cursor, store, access, 1);
+    await store.remove(ids, 2);
+    assert.equal(await readWith(cursor, store, access), "GAP", name);
+    await publish(store, ["n3"]);
+    assert.equal(await readWith(cursor, store, access), "n3", name);
+  }
+});

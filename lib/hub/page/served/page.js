@@ -245,9 +245,9 @@ reason"in event&&typeof event.reason==="string"?event.reason:"";const code="code
 essage"in event&&typeof event.message==="string"?event.message:"";const[,status]=/status code: (\d{3})\b/.exec(message)??
 [];const reason2=message.replace(/^.*(?:failed to connect to WebSocket|' failed): /s,"")||"the connection failed";return[
 reason2,status===void 0?{}:{status:Number(status)}]}var CLOCK_TOLERANCE_MS=2e3;var SETTLING_MS=CLOCK_TOLERANCE_MS+3e3;function startPosition(from){if(typeof from==="string"||"last"in from||"since"in from)return void 0;if("seen"in from)return from;
-return{after:{id:from.after,time:""},seen:[]}}function isKnownGap({after,seen,gone,unhandled},until){if(gone&&!isAfter(until,
-gone))return true;if(unhandled!==void 0)return until.time<unhandled;if(until.id!==after?.id&&seen.some(({id})=>id===until.
-id))return true;return!gone&&!after&&seen.length>0&&seen.every(event=>isAfter(event,until))}function isAfter(event,other){
+return{after:{id:from.after,time:""},seen:[]}}function isKnownGap({after,seen,gone,unhandled},until){if(gone&&(until.id===
+gone.id||!isAfter(until,gone)))return true;if(unhandled!==void 0)return until.time<unhandled;if(until.id!==after?.id&&seen.
+some(({id})=>id===until.id))return true;return!gone&&!after&&seen.length>0&&seen.every(event=>isAfter(event,until))}function isAfter(event,other){
 return event.time>other.time||event.time===other.time&&event.id>other.id}var FilterWaiters=class{#waiters=new Set;add(filters){return new Promise((resolve,reject)=>this.#waiters.add({filters,resolve,
 reject}))}resolve(isInForce){for(const{resolve}of this.#take(({filters})=>filters.every(isInForce)))resolve()}reject(filters,error){
 for(const{reject}of this.#take(waiter=>waiter.filters.some(filter=>filters.has(filter)))){reject(error)}}fail(error){for(const{
