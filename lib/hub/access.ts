@@ -49,9 +49,9 @@ const MAX_NAMED = 5;
 /** A topic or a filter for one client alone. */
 const DIRECT = /^direct:([^.]+)/;
 
-/** Whether a topic is one for a single client. */
-export function isDirect(topic: string): boolean {
-  return DIRECT.test(topic);
+/** Returns the name of the only client that may read a topic; `undefined` if the topic is not for a single client. */
+export function recipientOf(topic: string): string | undefined {
+  return DIRECT.exec(topic)?.[1];
 }
 
 /**
@@ -132,7 +132,7 @@ export class Access {
 
   /** Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` of other clients. */
   mayReceive(topic: string): boolean {
-    const [, name] = DIRECT.exec(topic) ?? [];
+    const name = recipientOf(topic);
     return name === undefined || name === this.name;
   }
 
@@ -158,7 +158,7 @@ export class Access {
 
   /** Whether the client may read an event: one of the allowed filters matches it. */
   mayRead(topic: string): boolean {
-    const [, name] = DIRECT.exec(topic) ?? [];
+    const name = recipientOf(topic);
     return name === undefined ? this.#maySubscribeTo(topic) : name === this.name;
   }
 }

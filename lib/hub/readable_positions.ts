@@ -15,7 +15,7 @@ import type { Bus } from "../bus/bus.ts";
 import type { EventHead, EventKey } from "../bus/event.ts";
 import { BusError } from "../bus/errors.ts";
 import { type Beginning, isAfter } from "../bus/position.ts";
-import { type Access, isDirect } from "./access.ts";
+import { type Access, recipientOf } from "./access.ts";
 import { SubscriptionIndex } from "./subscription_index.ts";
 
 /** An event to resume after; `null` for the position before all events; `undefined` if the bus cannot report it. */
@@ -37,9 +37,13 @@ const LOOKS = [16, 256, 4096];
 /** The newest event that matches some filters of clients. */
 interface Known {
   readonly filters: readonly string[];
-  /** Whether it is one for a single client: `direct:NAME`. */
-  readonly isDirect: boolean;
+  /** The name of the client, if the filters are those for its `direct:NAME`. */
+  readonly recipient: string | undefined;
   position: ResumePosition;
+  /** Number of events that the hub had received with this event; 0 if it was looked up. */
+  arrival: number;
+  /** Number of events that the hub had received when a client first asked. */
+  readonly addedAfter: number;
   /** Number of events that the hub had received when a client last asked. */
   askedAfter: number;
   /** Resolves when the first position has been looked up. */
@@ -72,11 +76,12 @@ export class ReadablePositions {
   note({ id, time, topic }: EventHead): void {
     if (this.#known.size === 0) return;
     const position = { id, time };
-    const isForOne = isDirect(topic);
+    const recipient = recipientOf(topic);
     for (const known of this.#readers.match(topic)) {
       // The filter `>` also matches the `direct:NAME` of other clients.
-      if (known.isDirect !== isForOne) continue;
+      if (known.recipient !== recipient) continue;
       known.position = position;
+      known.arrival = this.#events + 1;
       known.received.resolve();
     }
     if (++this.#events % LOOK_EVENTS === 0) this.#forgetSome();
@@ -89,25 +94,34 @@ export class ReadablePositions {
    * @returns a promise if the hub has to look it up on the bus
    */
   of(access: Access): ResumePosition | Promise<ResumePosition> {
-    const known = access.direct.length === 0 ? [] : [this.#find(access.direct, true)];
-    if (access.common.length > 0 || known.length === 0) known.push(this.#find(access.common, false));
-    const newest = () => newestOf(known.map(({ position }) => position));
+    const known = access.direct.length === 0 ? [] : [this.#find(access.direct, access.name)];
+    if (access.common.length > 0 || known.length === 0) known.push(this.#find(access.common, undefined));
+    const newest = () => newestOf(known);
     const beginnings = known.flatMap(({ beginning }) => beginning ?? []);
     return beginnings.length === 0 ? newest() : Promise.all(beginnings).then(newest);
   }
 
-  #find(filters: readonly string[], isDirect: boolean): Known {
-    const key = JSON.stringify([isDirect, filters]);
-    const known = this.#known.get(key) ?? this.#add(filters, isDirect);
+  #find(filters: readonly string[], recipient: string | undefined): Known {
+    const key = JSON.stringify([recipient, filters]);
+    const known = this.#known.get(key) ?? this.#add(filters, recipient);
     known.askedAfter = this.#events;
     this.#known.delete(key);
     this.#known.set(key, known);
     return known;
   }
 
-  #add(filters: readonly string[], isDirect: boolean): Known {
+  #add(filters: readonly string[], recipient: string | undefined): Known {
     const received = Promise.withResolvers<void>();
-    const known: Known = { filters, isDirect, position: undefined, askedAfter: 0, beginning: undefined, received };
+    const known: Known = {
+      filters,
+      recipient,
+      position: undefined,
+      arrival: 0,
+      addedAfter: this.#events,
+      askedAfter: 0,
+      beginning: undefined,
+      received,
+    };
     for (const filter of filters) this.#readers.add(filter, known);
     known.beginning = this.#begin(known);
     return known;
@@ -164,7 +178,7 @@ export class ReadablePositions {
         if (subscription.caughtUp === undefined) return { newest: undefined, count };
         const { value, done } = await subscription.next();
         if (done) return { newest, count };
-        if (isDirect(value.topic) === known.isDirect) newest = { id: value.id, time: value.time };
+        if (recipientOf(value.topic) === known.recipient) newest = { id: value.id, time: value.time };
         if (isTurnOver()) await nextTurn();
       }
     } finally {
@@ -174,7 +188,11 @@ export class ReadablePositions {
   }
 }
 
-function newestOf(positions: readonly ResumePosition[]): ResumePosition {
+/** The clocks of publishers may differ. So dates decide only if the hub has not seen the order of the events. */
+function newestOf(known: readonly Known[]): ResumePosition {
+  const last = known.find(({ arrival }) => known.every((other) => arrival >= (other.arrival || other.addedAfter + 1)));
+  if (last !== undefined) return last.position;
+  const positions = known.map(({ position }) => position);
   const events = positions.flatMap((position) => position ?? []);
   if (events.length === 0) return positions.includes(undefined) ? undefined : null;
   return events.reduce((newest, event) => isAfter(event, newest) ? event : newest);

@@ -194,3 +194,29 @@ Deno.test("a client without an event resumes at the next hub, and receives each 
   }
   await hub[Symbol.asyncDispose]();
 });
+
+Deno.test("a client whose name looks like a filter gets no id of an event for another client", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const topic = "direct:bob.smith.secret";
+  const event = { ...await bus.publish(topic, "x"), topic };
+  const positions = new ReadablePositions(bus, () => Promise.resolve());
+  for (const name of ["*", "bob.smith"]) {
+    const access = new Access({ name, subscribe: ["x"] });
+    assert.equal(await positions.of(access), null);
+    positions.note(event);
+    assert.equal(await positions.of(access), null);
+  }
+});
+
+Deno.test("the position of a client is the event that arrived last, whatever its date", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const positions = new ReadablePositions(bus, () => Promise.resolve());
+  const access = new Access({ name: "bob" });
+  await positions.of(access);
+  for (const [year, topic] of [["2030", "direct:bob"], ["2020", "x"], ["2010", "direct:bob"]]) {
+    positions.note({ id: year, time: `${year}-01-01T00:00:00.000000000Z`, topic });
+    assert.equal((await positions.of(access))?.id, year);
+  }
+});
