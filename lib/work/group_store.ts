@@ -57,7 +57,7 @@ export interface GroupStore {
   /** Returns the number of dead jobs. */
   countDead(): Promise<number>;
 
-  /** Returns the ids of the dead jobs in the order of their events, without reading the rest of them. */
+  /** Returns the ids of the dead jobs, the oldest first. */
   deadIds(): Promise<readonly string[]>;
 
   /** Returns the dead jobs, with their events. Each may be read only when the caller asks for it. */

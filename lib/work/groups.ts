@@ -80,15 +80,18 @@ export class StoredGroups implements WorkGroups {
     });
   }
 
-  delete(group: string): Promise<void> {
-    return this.#with(group, async (store) => {
-      const keys = Array.from((await store.refresh()).workers.values(), ({ key }) => key);
-      // A group whose workers were killed still lists them. On a server, it takes seconds to find out that one is gone.
-      const gone = new Set<string>();
-      await Promise.all(Array.from(new Set(keys), async (key) => {
+  async delete(group: string): Promise<void> {
+    const keysIn = async (store: GroupStore) => Array.from((await store.refresh()).workers.values(), ({ key }) => key);
+    // A group whose workers were killed still lists them. On a server, it takes seconds to find out that one is gone.
+    const gone = new Set<string>();
+    await this.#with(group, async (store) => {
+      await Promise.all(Array.from(new Set(await keysIn(store)), async (key) => {
         if (await store.presenceOf(key) === "gone") gone.add(key);
       }));
-      const count = keys.filter((key) => !gone.has(key)).length;
+    });
+    // Read the group anew, since a supervisor may have started another worker meanwhile.
+    await this.#with(group, async (store) => {
+      const count = (await keysIn(store)).filter((key) => !gone.has(key)).length;
       if (count > 0) throw groupInUse(group, count);
       await this.#directory.remove(group);
     });

@@ -64,6 +64,13 @@ Deno.test("an operator can delete a group on Redis whose workers were killed", {
   await Promise.all(workers.map(({ status }) => status));
   // The server does not know yet that they are gone.
   await until("the end of their signs", async () => await server.run("KEYS", "{ollie}:group:g:process:*") === "");
+  // Another worker joins while the operator waits for a sign of the killed ones.
+  const refused = assert.rejects(bus.groups?.delete("g") ?? Promise.resolve(), /it has 1 worker/);
+  await using other = new RedisBus(server.url());
+  const jobs = other.work("g", "job.*");
+  await jobs.ready;
+  await refused;
+  await jobs.return();
   await bus.groups?.delete("g");
   assert.deepEqual(await bus.groups?.list(), []);
 });
