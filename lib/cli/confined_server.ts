@@ -5,9 +5,11 @@
  *
  * @module
  */
-import { type BusOptions, findBackend } from "../backends.ts";
+import { type BusOptions, findBackend, pathOfBus } from "../backends.ts";
 import type { BusAccess } from "../bus/backend.ts";
 import type { Timer } from "../bus/time.ts";
+import { prepareSystemCalls, systemCalls } from "../system/linux/system_calls.ts";
+import { serveSystemCalls } from "../system/linux/system_calls_port.ts";
 import type { GivenOptions } from "./args.ts";
 import { readBusOptions } from "./backend_options.ts";
 import type { Report, ServedBus } from "./confined_worker.ts";
@@ -58,6 +60,7 @@ export interface ServerProcess {
  */
 export function beginServer(): ServerProcess {
   const manager = notifySocket();
+  prepareSystemCalls();
   // If this program was loaded over the network, so is the worker.
   keepPermissions("read", "write", "net", "import");
   return { manager, signal: firstSignal() };
@@ -126,6 +129,9 @@ export async function runConfinedWorker<Settings>(
   const backend = findBackend(served.address);
   const others = { hosts: await backend.otherHosts?.(served.address) };
   const worker = workerFor(module, await backend.access(served.address), others, access);
+  const calls = new MessageChannel();
+  const path = pathOfBus(served.address);
+  serveSystemCalls(calls.port1, systemCalls, path && `${path}/events`);
   let overdue: Timer | undefined;
   try {
     const ended = Promise.withResolvers<number>();
@@ -148,7 +154,7 @@ export async function runConfinedWorker<Settings>(
         ended.reject(error);
       }
     };
-    worker.postMessage([served, settings, log], [remote, ...transferred]);
+    worker.postMessage([served, settings, log], [remote, calls.port2, ...transferred]);
     const first = await Promise.race([signal, ended.promise]);
     if (typeof first === "number") return first;
     starting = false;
@@ -162,6 +168,7 @@ export async function runConfinedWorker<Settings>(
   } finally {
     clearTimeout(overdue);
     worker.terminate();
+    calls.port1.close();
   }
 }
 

@@ -10,6 +10,8 @@ import { DueSchedule } from "../directory/later/due_schedule.ts";
 import { makeBus } from "../directory/presence.ts";
 import { retain } from "../directory/retention.ts";
 import { openBus } from "../open.ts";
+import { useSystemCalls } from "../system/linux/system_calls.ts";
+import { systemCallsOver } from "../system/linux/system_calls_port.ts";
 import { reasonOf } from "../system/os_error.ts";
 import { CommandError } from "./errors.ts";
 import { logLine, reportFailure } from "./failure.ts";
@@ -59,7 +61,8 @@ export function serveConfined<Settings>(
 ): void {
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
-    const [port] = event.ports;
+    const [port, calls] = event.ports;
+    useSystemCalls(systemCallsOver(calls));
     const [served, settings, log]: [ServedBus, Settings, LogFormat | undefined] = event.data;
     useLogFormat(log);
     const report = (report: Report) => port.postMessage(report);

@@ -197,7 +197,7 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 /**
- * Returns the maximum number of open connections. With TLS, the server cannot close a connection during its handshake.
+ * Returns the maximum number of open connections. Not every system lets a server close a connection during its TLS handshake.
  * So the process must be able to open as many files as connections.
  */
 function connectionsToOpen(maxConnections: number, certificate: string | undefined): number {

@@ -3,11 +3,7 @@
  *
  * @module
  */
-
-/**
- * The C library, which is loaded already. The system does not search the working directory for a name without a slash.
- */
-export const LIBRARY = "libc.so.6";
+import { LIBRARY } from "../system/linux/libc.ts";
 
 const STDOUT = 1;
 

@@ -6,9 +6,9 @@
  *
  * @module
  */
+import { LIBRARY } from "../system/linux/libc.ts";
 import { reasonOf } from "../system/os_error.ts";
 import { CommandError, UsageError } from "./errors.ts";
-import { LIBRARY } from "./reader_gone.ts";
 
 /** The command of fcntl(2) that returns the flags of a descriptor. */
 const F_GETFD = 1;

@@ -15,8 +15,24 @@ const LARGE = 50_000;
 /** Names in a piece. */
 const PIECE = 500;
 
-/** The module of the worker. */
-const WORKER = new URL("./listing_worker.ts", import.meta.url);
+/**
+ * The code of the worker. It is text, since a confined server may load no module from a file. The worker receives the path of
+ * a directory. It sends the names in several pieces, joined by `/`, and then `null`.
+ */
+const WORKER = `
+  onmessage = async ({ data: path }) => {
+    const names = [];
+    const send = () => {
+      const piece = new TextEncoder().encode(names.splice(0).join("/"));
+      postMessage(piece, [piece.buffer]);
+    };
+    for await (const { name, isDirectory } of Deno.readDir(path)) {
+      if (!isDirectory && names.push(name) === ${PIECE}) send();
+    }
+    if (names.length > 0) send();
+    postMessage(null);
+  };
+`;
 
 /**
  * Reads the names of all entries that are not directories. The event loop has a turn after every few names.
@@ -33,7 +49,7 @@ export async function* namesIn(path: string, expected: number): AsyncGenerator<r
 }
 
 async function* piecesOf(path: string, expected: number): AsyncGenerator<readonly string[], undefined> {
-  if (expected >= LARGE && isDenoBefore(2, 9) && mayRead(WORKER)) {
+  if (expected >= LARGE && isDenoBefore(2, 9)) {
     const pieces = namesByWorker(path);
     // If the worker cannot start, this thread reads the directory.
     const first = await pieces.next().catch(() => undefined);
@@ -54,14 +70,9 @@ async function* piecesOf(path: string, expected: number): AsyncGenerator<readonl
   yield names;
 }
 
-/** Whether this process may read a module. A server may read only its bus, and Deno would log that its worker failed. */
-function mayRead(module: URL): boolean {
-  return module.protocol !== "file:" || Deno.permissions.querySync({ name: "read", path: module }).state === "granted";
-}
-
 /** Lets a worker read the directory. Each piece takes the main thread some milliseconds. */
 async function* namesByWorker(path: string): AsyncGenerator<string[], undefined> {
-  const worker = new Worker(WORKER, { type: "module" });
+  const worker = new Worker(`data:text/javascript,${encodeURIComponent(WORKER)}`, { type: "module" });
   const utf8 = new TextDecoder();
   const pieces: Uint8Array[] = [];
   let isDone = false;

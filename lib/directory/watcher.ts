@@ -5,10 +5,14 @@
  * some. The kernel's queue of 16,384 overflows without notice in all of them. So a queue may have dropped some once it
  * has received as many watch events as it holds, unless it was empty in between.
  *
+ * On old releases, the command line reads the kernel's queue itself, and so avoids the short one.
+ *
  * @module
  */
 import { isDenoBefore } from "../system/deno_version.ts";
 import type { Timer } from "../bus/time.ts";
+import { inotifyWatch } from "../system/linux/inotify.ts";
+import { systemCalls } from "../system/linux/system_calls.ts";
 import { watchDirectory } from "../system/watch_directory.ts";
 import type { Watch } from "../system/watch_path.ts";
 import { ownText } from "../text/own_text.ts";
@@ -47,7 +51,7 @@ export class DirectoryWatcher {
   readonly #directory: string;
   readonly #watcher: Watch;
   readonly #listener: WatchListener;
-  readonly #queue = isDenoBefore(2, 9) ? DENO_QUEUE : KERNEL_QUEUE;
+  readonly #queue: number;
   /** Number of watch events since the queue was last known to be empty, or since the last complete listing began. */
   #count = 0;
   /** Number of watch events since the current listing began. It replaces `#count` when the listing ends. */
@@ -66,8 +70,12 @@ export class DirectoryWatcher {
    * @throws {Error} If the system provides no watch. It limits their number for each user.
    */
   constructor(directory: string, listener: WatchListener, mayLack = false) {
+    const inotify = isDenoBefore(2, 9) ? systemCalls.openInotify(directory) : undefined;
+    ({ watcher: this.#watcher, path: this.#directory } = inotify === undefined
+      ? watchDirectory(directory)
+      : { watcher: inotifyWatch(inotify), path: directory });
+    this.#queue = isDenoBefore(2, 9) && inotify === undefined ? DENO_QUEUE : KERNEL_QUEUE;
     if (mayLack) this.#count = this.#queue;
-    ({ watcher: this.#watcher, path: this.#directory } = watchDirectory(directory));
     this.#listener = listener;
     this.#follow();
   }

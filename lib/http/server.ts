@@ -29,7 +29,7 @@ export interface HttpServerOptions {
    * @default {false}
    */
   readonly reusePort?: boolean;
-  /** Maximum number of connections of all kinds. With TLS, further ones wait until one closes. */
+  /** Maximum number of connections of all kinds. */
   readonly maxConnections: number;
   /**
    * Maximum bytes of large answers that clients have yet to read. Beyond it, the server disconnects the client that has
@@ -110,49 +110,32 @@ export function serveHttp(options: HttpServerOptions): HttpServer {
     for (const connection of connections) connection.check(now);
   }, CHECK_MS);
   let ended: (() => void) | undefined;
-  /**
-   * Number of unfinished TLS handshakes. Deno sets no time limit to a handshake, and keeps its file descriptor even if
-   * the connection is closed (https://github.com/denoland/rustls-tokio-stream: the handshake is a task of its own).
-   */
-  let handshakes = 0;
   let isClosed = false;
-  const serve = async (stream: Deno.TcpConn | Deno.TlsConn) => {
-    if ("handshake" in stream) {
-      handshakes++;
-      try {
-        await stream.handshake();
-      } catch {
-        return closeStream(stream);
-      } finally {
-        handshakes--;
-      }
-    }
+  const serve = async (stream: DuplexStream) => {
     if (isClosed) return closeStream(stream);
-    await answer(stream);
-  };
-  const answer = async (stream: DuplexStream) => {
     const connection = new HttpConnection(stream, host);
     connections.add(connection);
     await connection.run();
     connections.delete(connection);
     if (connections.size === 0) ended?.();
   };
-  const accepting = acceptAll<Deno.TcpConn | Deno.TlsConn>({
+  const accepting = acceptAll<DuplexStream>({
     accept: () => listener.accept(),
     maxConnections,
-    connections: () => isClosed ? 0 : connections.size + handshakes,
+    connections: () => connections.size,
+    closing: () => listener.closing,
     evict: () => closeLongest(waiting, connections),
     serve,
     refuse: tls === undefined
       ? (connection) => connection.write(FULL).catch(() => {}).finally(() => closeStream(connection))
-      : undefined,
+      : closeStream,
     log,
   });
   return {
     addr,
     serve(stream) {
-      if (isClosed || connections.size + handshakes >= maxConnections) closeStream(stream);
-      else answer(stream);
+      if (connections.size >= maxConnections) closeStream(stream);
+      else serve(stream);
     },
     useCertificate: (certificate) => listener.useCertificate(certificate),
     async shutdown() {

@@ -14,7 +14,7 @@ import type { TokenVerifier } from "../hub/token_verifier.ts";
 import { acceptAll, closeLongest } from "../system/accept.ts";
 import { hostAndPort } from "../system/host_and_port.ts";
 import { IncompleteMemory } from "../system/incomplete.ts";
-import { closeStream } from "../system/input.ts";
+import { closeStream, type DuplexStream } from "../system/input.ts";
 import { isLoopback } from "../system/loopback.ts";
 import { type Certificate, ServerListener } from "../system/server_listener.ts";
 import { abilitiesOf } from "./abilities.ts";
@@ -189,23 +189,8 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
   });
   const http = { scheme, address: own, log, unread: memory, waiting: () => {} };
 
-  /**
-   * Number of unfinished TLS handshakes. As for HTTP, each keeps its file descriptor until its client closes the
-   * connection.
-   */
-  let handshakes = 0;
   let closed: Promise<void> | undefined;
-  const serve = async (connection: Deno.TcpConn | Deno.TlsConn) => {
-    if ("handshake" in connection) {
-      handshakes++;
-      try {
-        await connection.handshake();
-      } catch {
-        return closeStream(connection);
-      } finally {
-        handshakes--;
-      }
-    }
+  const serve = async (connection: DuplexStream) => {
     if (closed !== undefined) return closeStream(connection);
     const hosts: ProtocolHosts = { mqtt: { ...host, connected: () => waiting.delete(client) }, http, originPolicy };
     const client: MqttClient = new MqttClient(connection, hosts);
@@ -215,13 +200,14 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     clients.delete(client);
     waiting.delete(client);
   };
-  const accepting = acceptAll<Deno.TcpConn | Deno.TlsConn>({
+  const accepting = acceptAll<DuplexStream>({
     accept: () => listener.accept(),
     maxConnections,
-    connections: () => closed === undefined ? clients.size + handshakes : 0,
+    connections: () => clients.size,
+    closing: () => listener.closing,
     evict: () => closeLongest(waiting, clients),
     serve,
-    refuse: tls === undefined ? closeStream : undefined,
+    refuse: closeStream,
     log,
   });
   const checks = setInterval(() => {

@@ -14,6 +14,8 @@ export interface Acceptor<Connection> {
   readonly maxConnections: number;
   /** Returns the number of connections. */
   readonly connections: () => number;
+  /** Returns the number of closed connections that still have a file descriptor. */
+  readonly closing?: () => number;
   /**
    * Closes the connection that has kept the server waiting longest, such as for the rest of a request. Returns whether
    * there was such a connection.
@@ -55,6 +57,10 @@ const RETRY_MS = 100;
 /** File descriptors that are kept free for other uses, such as the files of a bus, once the limit is known. */
 export const RESERVED_FILES = 32;
 
+/** Number of these that closed connections may take, and the time for them to free some, in milliseconds. */
+const MAX_CLOSING = RESERVED_FILES / 2;
+const CLOSING_MS = 5;
+
 /**
  * How long a limit is valid after an error has shown it, and the time between two messages of a kind, in milliseconds.
  */
@@ -71,7 +77,7 @@ const MINUTE_MS = 60_000;
  * @param acceptor the server
  */
 export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Promise<void> {
-  const { maxConnections, connections, evict, refuse } = acceptor;
+  const { maxConnections, connections, closing = () => 0, evict, refuse } = acceptor;
   const log = oncePerMinute(acceptor.log);
   let found = { max: maxConnections, at: -Infinity };
   const hasRoom = () => {
@@ -86,6 +92,11 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
         await pause();
         continue;
       }
+      if (closing() >= MAX_CLOSING && connections() + closing() > found.max) {
+        log("full", `there are ${found.max} connections, the maximum: others wait until one closes`);
+        await pause(CLOSING_MS);
+        continue;
+      }
       const connection = await acceptor.accept();
       if (connection === undefined) return;
       if (refuse === undefined || hasRoom()) {
@@ -98,7 +109,7 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
       // With a pause here, clients that reset their connections would keep out the others.
       if (isReset(error)) continue;
       if (isOutOfFiles(error)) {
-        found = { max: Math.max(1, connections() - RESERVED_FILES), at: performance.now() };
+        found = { max: Math.max(1, connections() + closing() - RESERVED_FILES), at: performance.now() };
         while (connections() > found.max && evict());
         log(
           "files",
@@ -115,8 +126,8 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
   }
 }
 
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+function pause(milliseconds = RETRY_MS): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
 /**

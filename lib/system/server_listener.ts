@@ -5,6 +5,8 @@
  */
 import { acceptFrom } from "./accept.ts";
 import { freePort } from "./free_port.ts";
+import type { DuplexStream } from "./input.ts";
+import { TlsConnections } from "./tls_connections.ts";
 
 /** A certificate chain and its private key, both PEM. */
 export interface Certificate {
@@ -44,6 +46,7 @@ export class ServerListener {
   /** Where it listens. */
   readonly addr: Deno.NetAddr;
   #listener: Deno.TcpListener | Deno.TlsListener;
+  readonly #encrypted: TlsConnections | undefined;
   #isClosed = false;
 
   /**
@@ -62,16 +65,22 @@ export class ServerListener {
       // it by mistake.
       : this.#listenWithTls(reusePort ? port : freePort(hostname, port), tls);
     this.addr = this.#listener.addr;
+    this.#encrypted = tls && new TlsConnections();
+  }
+
+  /** Number of connections that the server has closed, and that still have a file descriptor. */
+  get closing(): number {
+    return this.#isClosed ? 0 : this.#encrypted?.closing ?? 0;
   }
 
   /** Waits for the next connection. Resolves with `undefined` once this is closed. */
-  async accept(): Promise<Deno.TcpConn | Deno.TlsConn | undefined> {
+  async accept(): Promise<DuplexStream | undefined> {
     while (!this.#isClosed) {
       const connection = await acceptFrom<Deno.TcpConn | Deno.TlsConn>(this.#listener);
       // Another listener has replaced this one.
       if (connection === undefined) continue;
-      // A TLS connection of Deno has no such method.
-      if ("setNoDelay" in connection) connection.setNoDelay();
+      if ("handshake" in connection) return this.#encrypted?.add(connection);
+      connection.setNoDelay();
       return connection;
     }
     return undefined;
@@ -97,6 +106,7 @@ export class ServerListener {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#listener.close();
+    this.#encrypted?.close();
   }
 
   /**

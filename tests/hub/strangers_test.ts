@@ -159,22 +159,20 @@ Deno.test("unfinished TLS handshakes do not take all files that a hub can open, 
   };
   using peer = await connect();
   await peer.subscribe("color");
-  {
-    using strangers = new Connections();
-    await strangers.open(port, files);
-    assert.match(
-      await running.stderr.next() ?? "",
-      /^ollie hub: there are \d+ connections, the maximum: others wait/,
-    );
-    await peer.say({ type: "color", payload: "red" });
-    assert.equal((await peer.hear()).payload, "red");
-  }
+  using strangers = new Connections();
+  await strangers.open(port, files);
+  await ending(strangers.all[0]);
+  await peer.say({ type: "color", payload: "red" });
+  assert.equal((await peer.hear()).payload, "red");
   using next = await connect();
   await next.say({ type: "color", payload: "green" });
   assert.equal((await peer.hear()).payload, "green");
   running.signal("SIGTERM");
   assert.equal((await running.status).code, 0);
-  assert.deepEqual(await running.stderr.rest(), []);
+  // New connections may come faster than the hub closes old ones.
+  for (const line of await running.stderr.rest()) {
+    assert.match(line, /^ollie hub: there are \d+ connections, the maximum: others wait/);
+  }
 });
 
 /** Creates a certificate for this test alone. */
