@@ -7,13 +7,14 @@
  * @module
  */
 import { isTurnOver, nextTurn } from "../async/event_loop.ts";
+import { MacrotaskQueue } from "../async/macrotask.ts";
 import { isDenoBefore } from "../system/deno_version.ts";
 
 /** Minimum number of entries for which a worker reads the directory. */
 const LARGE = 50_000;
 
 /** Names in a piece. */
-const PIECE = 500;
+const PIECE = 200;
 
 /**
  * The code of the worker. It is text, since a confined server may load no module from a file. The worker receives the path of
@@ -70,10 +71,11 @@ async function* piecesOf(path: string, expected: number): AsyncGenerator<readonl
   yield names;
 }
 
-/** Lets a worker read the directory. Each piece takes the main thread some milliseconds. */
+/** Lets a worker read the directory. */
 async function* namesByWorker(path: string): AsyncGenerator<string[], undefined> {
   const worker = new Worker(`data:text/javascript,${encodeURIComponent(WORKER)}`, { type: "module" });
   const utf8 = new TextDecoder();
+  const macrotasks = new MacrotaskQueue(Infinity);
   const pieces: Uint8Array[] = [];
   let isDone = false;
   let failure: Error | undefined;
@@ -95,6 +97,8 @@ async function* namesByWorker(path: string): AsyncGenerator<string[], undefined>
   try {
     worker.postMessage(path);
     for (;;) {
+      // Look for input after each piece. A 9P client receives only as many events in a turn as it has sent reads.
+      await new Promise<void>((resolve) => macrotasks.next(resolve));
       const piece = pieces.shift();
       if (piece !== undefined) yield utf8.decode(piece).split("/");
       else if (isDone) return;
@@ -103,5 +107,6 @@ async function* namesByWorker(path: string): AsyncGenerator<string[], undefined>
     }
   } finally {
     worker.terminate();
+    macrotasks.close();
   }
 }
