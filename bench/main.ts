@@ -19,6 +19,7 @@ import { redis } from "./redis.ts";
 import { REPORT, tableOf, withFigures } from "./report.ts";
 import { describeSetup } from "./setup.ts";
 import { restart } from "./restart.ts";
+import { retention } from "./retention.ts";
 import { startup } from "./startup.ts";
 import { work } from "./work.ts";
 
@@ -30,6 +31,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<Row[]>>> = {
   million,
   latest,
   lateness,
+  retention,
   filters,
   ninep,
   hub,

@@ -28,6 +28,9 @@ const BURST_RATE = 2000;
  */
 const SHARE = 20;
 
+/** The same if the directory would otherwise exceed a limit by more than in a burst. */
+const URGENT_SHARE = 4;
+
 /**
  * A run takes some time for each event in the directory. Other programs can make one run slow, so the estimate of that
  * time grows by this factor at most from one run to the next.
@@ -172,21 +175,30 @@ class DirectoryRetention implements Retention {
     }
     const size = run.left + run.events + 1;
     this.#cost = Math.min(this.#cost * DEARER, run.looked / size);
-    const wait = Math.max(this.#cost * size * SHARE, Math.min(this.#agePeriod, this.#untilTooMany(run, began)));
+    const { planned, latest } = this.#untilTooMany(run, began);
+    const took = this.#cost * size;
+    const rest = Math.max(took * URGENT_SHARE, Math.min(took * SHARE, latest));
+    const wait = Math.max(rest, Math.min(this.#agePeriod, planned));
     this.#last = { left: run.left, began };
     return wait;
   }
 
-  /** Returns the time until too many events are over a limit, in milliseconds, if their rate does not change. */
-  #untilTooMany({ events, left }: PruneRun, began: number): number {
+  /**
+   * Returns the time until too many events are over a limit, in milliseconds, if their rate does not change. `latest` is
+   * the time until there are as many as in a burst.
+   */
+  #untilTooMany({ events, left }: PruneRun, began: number): { planned: number; latest: number } {
     const { keep, maxBytes } = this.#limits;
-    if (keep === undefined && maxBytes === undefined) return Infinity;
-    if (this.#last === undefined) return 0;
+    if (keep === undefined && maxBytes === undefined) return { planned: Infinity, latest: Infinity };
+    if (this.#last === undefined) return { planned: 0, latest: Infinity };
     const rate = Math.max(0, left + events - this.#last.left) / (began - this.#last.began);
     // The number of events that fit in a number of bytes is not known.
     const room = keep === undefined || maxBytes !== undefined ? 1 : Math.max(1, keep - left);
-    const steady = rate === 0 ? Infinity : (room + left * TOLERANCE) / rate;
-    return Math.min(steady, (room + left * BURST_TOLERANCE) * 1000 / BURST_RATE);
+    const burst = room + left * BURST_TOLERANCE;
+    return {
+      planned: Math.min((room + left * TOLERANCE) / rate, burst * 1000 / BURST_RATE),
+      latest: burst / rate - (performance.now() - began),
+    };
   }
 
   /** Time between two looks for events that are too old, in milliseconds. */
