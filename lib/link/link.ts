@@ -100,11 +100,12 @@ const TURN_MS = 20;
 export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: LinkOptions = {}): Promise<Link> {
   const source = endOf(from, "the source bus");
   const target = endOf(to, "the target bus");
-  if (await isSame(source, target)) {
-    throw new BusError(`cannot link ${source.name} to ${target.name}: they are the same bus; name another bus`);
-  }
   const stop = new AbortController();
   const signal = options.signal === undefined ? stop.signal : AbortSignal.any([stop.signal, options.signal]);
+  // A server that does not answer must not delay the end of the link.
+  if (await Promise.race([isSame(source, target), whenAborted(signal)])) {
+    throw new BusError(`cannot link ${source.name} to ${target.name}: they are the same bus; name another bus`);
+  }
   const { promise: begun, resolve: begin } = Promise.withResolvers<void>();
   const running = copyAll(source, target, { ...options, signal, begin });
   await Promise.race([begun, running]);
@@ -116,6 +117,11 @@ export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: Link
     await finished;
   };
   return { finished, close, [Symbol.asyncDispose]: close };
+}
+
+function whenAborted(signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve();
+  return new Promise((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
 }
 
 function endOf(end: Bus | LinkEnd, name: string): LinkEnd {
@@ -168,7 +174,7 @@ async function copyAll(source: LinkEnd, target: LinkEnd, options: CopyOptions): 
 /** Transfers the events of the source. Subscribes again when the source fails. */
 async function follow(source: LinkEnd, transfers: Transfers, options: CopyOptions): Promise<void> {
   const { filter = ">", cursor, signal, begin, log = () => {} } = options;
-  const aborted = new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
+  const aborted = whenAborted(signal);
   let state: "new" | "there" | "away" = "new";
   for (let failures = 0; !signal.aborted;) {
     const subscription = source.bus.subscribe(filter, {

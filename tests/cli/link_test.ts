@@ -6,7 +6,7 @@ import { take } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
-import { ollie, Running, startServer } from "./ollie.ts";
+import { OLLIE, ollie, Running, startServer } from "./ollie.ts";
 
 /** Returns the events of a directory, in the order of their names. */
 function namesIn(bus: string): string[] {
@@ -429,4 +429,16 @@ Deno.test("a link refuses a wrong command line and suggests a right one", async 
   const { code, stderr } = await ollie(["link", a, `unix:${directory.path}/missing`]);
   assert.equal(code, 1);
   assert.match(stderr, /^ollie link: [^\n]*missing[^\n]*\n$/);
+});
+
+Deno.test("a signal ends ollie link while a server does not answer", async () => {
+  using directory = temporaryDirectory();
+  for (const address of ["ws://HOST", "tcp:HOST", "nats://HOST/app", "redis://HOST/app"]) {
+    using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    const target = address.replace("HOST", `127.0.0.1:${listener.addr.port}`);
+    await using running = new Running([...OLLIE, "link", directory.path, target]);
+    using _ = await within(listener.accept(), "the connection");
+    running.signal("SIGTERM");
+    assert.deepEqual([(await running.status).code, await running.stderr.rest()], [0, []], address);
+  }
 });
