@@ -135,9 +135,10 @@ export function discard({ path, file }: Replacement): void {
  *
  * @param path any path; the file may be missing
  * @returns the target of the link; the same path if it is not a link
- * @throws {Error} If it is a link in a directory where other users may have created it.
+ * @throws {Error} If it is a link in a directory where other users may have created it, or if such a link leads to its directory.
  */
 export function followOwnLink(path: string): string {
+  for (const { index } of path.matchAll(/(?<=[^/])\//g)) checkDirectoryLink(path.slice(0, index));
   if (unlessMissing(() => Deno.lstatSync(path))?.isSymlink !== true) return path;
   if (isSharedDirectory(Deno.statSync(directoryOf(path)))) {
     throw new Error(
@@ -145,6 +146,19 @@ export function followOwnLink(path: string): string {
     );
   }
   return unlessMissing(() => Deno.realPathSync(path)) ?? path;
+}
+
+/** Refuses a link in a shared directory, unless it belongs to root or to the owner of its target. */
+function checkDirectoryLink(path: string): void {
+  try {
+    const { isSymlink, uid } = Deno.lstatSync(path);
+    if (!isSymlink || uid === 0 || uid === Deno.statSync(path).uid) return;
+    if (!isSharedDirectory(Deno.statSync(directoryOf(path)))) return;
+  } catch {
+    // Deno may deny a look at the upper directories. Other errors come again when the caller opens the file.
+    return;
+  }
+  throw new Error(`${path} is a symbolic link that another user may have created; name its target`);
 }
 
 /**

@@ -411,3 +411,18 @@ Deno.test({
     await until("the lock", () => prune(path, { keep: 2 }).then(({ events }) => events === 3, () => false));
   },
 });
+
+Deno.test(
+  "a cursor follows no link to a directory that another user has planted",
+  { ignore: Deno.uid() !== 0 },
+  async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    Deno.chmodSync(path, 0o777);
+    Deno.mkdirSync(`${path}/private`);
+    Deno.symlinkSync("private", `${path}/state`);
+    (await CursorFile.open(`${path}/state/cursor`, 1000))[Symbol.dispose]();
+    assert(new Deno.Command("chown", { args: ["-h", "65534", `${path}/state`] }).outputSync().success);
+    await assert.rejects(CursorFile.open(`${path}/state/cursor`, 1000), /state is a symbolic link that another user/);
+  },
+);
