@@ -1,6 +1,7 @@
 /** One event of 600 MB in a directory: each interface reports it, with its name and size, and delivers the next. */
 import { REJECT } from "../lib/bus/subscription.ts";
 import assert from "node:assert/strict";
+import { connectAsync } from "mqtt";
 import { formatName } from "../lib/directory/name.ts";
 import { NinepClient } from "../lib/ninep/client.ts";
 import { NinepError } from "../lib/ninep/error.ts";
@@ -18,7 +19,7 @@ import { HubBus } from "../hub.ts";
 import { NinepBus } from "../ninep.ts";
 import { Spoke } from "../spoke.ts";
 import { take, textsOf } from "./bus/reading.ts";
-import { OLLIE, ollie, shell } from "./cli/ollie.ts";
+import { OLLIE, ollie, shell, startListening } from "./cli/ollie.ts";
 import { within } from "./deadline.ts";
 import { EventStream } from "./hub/event_stream.ts";
 import { HubProcess } from "./hub/hub_process.ts";
@@ -323,4 +324,37 @@ Deno.test("ollie sub --cursor reports an event of 600 MB once", async () => {
   assert.deepEqual([second.code, second.stdout], [1, "n after\n"]);
   assert.match(second.stderr, REPORT);
   assert.deepEqual([third.code, third.stdout, third.stderr], [0, "n last\n", ""]);
+});
+
+Deno.test("ollie 9p reports an event of 600 MB, prints the next one, and exits with status 1", async () => {
+  using directory = temporaryDirectory();
+  await using bus = (await poisoned(directory.path)).bus;
+  await using served = serve(bus);
+  const args = ["9p", "-a", `unix:${served.path}`, "rdwrs", "event"];
+  const { code, stdout, stderr } = await ollie(args, { stdin: "replay=all until=now" });
+  assert.deepEqual([code, stdout], [1, "n before\nn after\n"]);
+  assert.match(stderr, REPORT);
+});
+
+Deno.test("ollie ntfy logs an event of 600 MB, and sends the next one", async () => {
+  using directory = temporaryDirectory();
+  await (await poisoned(directory.path)).bus.close();
+  const { running, address } = await startListening("ntfy", ["-l", "127.0.0.1:0", directory.path]);
+  await using _ = running;
+  assert.equal(await (await fetch(new URL("/n,huge/raw?poll=1", address))).text(), "before\nafter\n");
+  assert.match(await running.stderr.next() ?? "", REPORT);
+});
+
+Deno.test("ollie mqtt logs an event of 600 MB, and sends the next one", async () => {
+  using directory = temporaryDirectory();
+  const { running, address } = await startListening("mqtt", ["-l", "127.0.0.1:0", directory.path]);
+  await using _ = running;
+  const client = await connectAsync(address);
+  const received = new Promise((resolve) => client.once("message", resolve));
+  await client.subscribeAsync("#");
+  plant(directory.path, HUGE);
+  plant(directory.path, 1, "after");
+  assert.equal(await within(received, "the next event"), "after");
+  assert.match(await running.stderr.next() ?? "", REPORT);
+  await client.endAsync();
 });

@@ -8,10 +8,12 @@ import { BusError } from "../bus/errors.ts";
 import { NinepClient, type RemoteFile } from "../ninep/client.ts";
 import { NinepError } from "../ninep/error.ts";
 import { DMDIR, type Stat } from "../ninep/message.ts";
+import { parseGap, UNREADABLE } from "../ninep/tree/bus_error.ts";
 import { reasonOf } from "../system/os_error.ts";
 import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord, printHelp } from "./args.ts";
 import { CommandError, UsageError } from "./errors.ts";
 import type { Command } from "./command.ts";
+import { logLine } from "./failure.ts";
 import { inputLines, inputPieces, readInput } from "./input.ts";
 import { printable, printablePieces } from "../text/printable.ts";
 import { print } from "./output.ts";
@@ -60,16 +62,19 @@ export const command: Command = {
 
 const NEWLINE = 10;
 
+/** Receives an error in the place of events, after which the file continues. */
+type OnMissed = (error: NinepError) => void;
+
 /** An action on a file. */
-type Action = (client: NinepClient, path: string) => Promise<void>;
+type Action = (client: NinepClient, path: string, onMissed: OnMissed) => Promise<void>;
 
 const ACTIONS: Readonly<Record<ActionWord, Action>> = {
-  read: async (client, path) => {
+  read: async (client, path, onMissed) => {
     if (isDirectory(await client.stat(path))) {
       throw new CommandError(`cannot read ${path}: it is a directory; ollie 9p ls ${path} lists it`);
     }
     await using file = await client.open(path, "read");
-    await printAll(file);
+    await printAll(file, onMissed);
   },
   write: async (client, path) => {
     const file = await client.open(path, "overwrite");
@@ -98,10 +103,10 @@ const ACTIONS: Readonly<Record<ActionWord, Action>> = {
       await ask(file, line);
     }
   },
-  rdwrs: async (client, path) => {
+  rdwrs: async (client, path, onMissed) => {
     await using file = await client.open(path, "readwrite");
     await ask(file, await readInput());
-    await printAll(file);
+    await printAll(file, onMissed);
   },
   ls: async (client, path) => {
     const stat = await client.stat(path);
@@ -136,10 +141,14 @@ export async function run(args: readonly string[]): Promise<number> {
 
   await using client = await NinepClient.connect(server);
   try {
-    const done = ACTIONS[action](client, path);
+    let status = 0;
+    const done = ACTIONS[action](client, path, ({ message }) => {
+      logLine("ollie 9p", `${path}: ${message}`);
+      status = 1;
+    });
     // The server receives the written bytes whether or not standard output has a reader.
     await (action === "write" ? done : Promise.race([done, leaving]));
-    return 0;
+    return status;
   } catch (error) {
     if (error instanceof DOMException && error.name === "AbortError") return INTERRUPTED;
     // The reader has closed the pipe, as `head` does.
@@ -184,16 +193,27 @@ async function ask(file: RemoteFile, request: Uint8Array): Promise<void> {
 }
 
 /** Prints a file to its end. */
-async function printAll(file: RemoteFile): Promise<void> {
+async function printAll(file: RemoteFile, onMissed: OnMissed): Promise<void> {
   const show = shownPieces();
   await interruptible(async (signal) => {
+    let lastMissed: string | undefined;
     for (let offset = 0n;;) {
-      const data = await file.read({ offset, signal });
+      const data = await file.read({ offset, signal }).catch((error) => {
+        // A file that repeats an error does not continue.
+        if (!isMissed(error) || error.message === lastMissed) throw error;
+        lastMissed = error.message;
+        onMissed(error);
+      });
+      if (data === undefined) continue;
       if (data.length === 0) return;
       await print(show(data));
       offset += BigInt(data.length);
     }
   });
+}
+
+function isMissed(error: unknown): error is NinepError {
+  return error instanceof NinepError && (error.message.startsWith(UNREADABLE) || parseGap(error.message) !== undefined);
 }
 
 /** Returns a function that escapes control characters in the pieces of a file, if they go to a terminal. */

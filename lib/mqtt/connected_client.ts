@@ -20,8 +20,10 @@ export interface ClientHost {
   readonly maxSubscriptions: number;
   /** The topic filters of all connected clients. */
   readonly filters: FilterTotal;
-  /** Receives what a client did wrong or has missed, as a sentence. */
+  /** Receives what a client did wrong, as a sentence. */
   readonly report: (message: string) => void;
+  /** Receives a kind of error, and a sentence about events that a client has missed. MQTT cannot report them to the client. */
+  readonly warn: (kind: string, message: string) => void;
 }
 
 /** A client. */

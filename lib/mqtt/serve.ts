@@ -11,7 +11,7 @@ import { ClientAccess } from "../hub/client_access.ts";
 import { FilterTotal } from "../filter/filter_total.ts";
 import { OriginPolicy } from "../hub/origin_policy.ts";
 import type { TokenVerifier } from "../hub/token_verifier.ts";
-import { acceptAll, closeLongest } from "../system/accept.ts";
+import { acceptAll, closeLongest, oncePerMinute } from "../system/accept.ts";
 import { hostAndPort } from "../system/host_and_port.ts";
 import { IncompleteMemory } from "../system/incomplete.ts";
 import { closeStream, type DuplexStream } from "../system/input.ts";
@@ -73,7 +73,7 @@ export interface ServeMqttOptions {
   readonly maxSubscriptions?: number;
   /** Receives messages for the operator, such as that the server refuses connections. */
   readonly log?: (message: string) => void;
-  /** Receives a sentence when the server refuses something that a client sends, or a client misses events. */
+  /** Receives a sentence when the server refuses something that a client sends. */
   readonly onReport?: (message: string) => void;
 }
 
@@ -179,6 +179,7 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     maxSubscriptions,
     filters: new FilterTotal(Math.max(MAX_FILTERS, FILTERING_CLIENTS * maxSubscriptions), () => clients),
     logIn: (password: string | undefined) => logIn(access, password),
+    warn: oncePerMinute(log),
     report: options.onReport ?? (() => {}),
   };
   const originPolicy = new OriginPolicy({

@@ -126,7 +126,7 @@ export class ClientSubscriber {
   }
 
   #add({ filter, noLocal }: SubscribeFilter): ClientSubscription {
-    const { id, session, host: { bus, abilities, maxSubscriptions, report } } = this.#client;
+    const { id, session, host: { bus, abilities, maxSubscriptions, warn } } = this.#client;
     if (session.subscriptions.size >= maxSubscriptions) {
       throw new MqttError(Reason.quotaExceeded, `a client may have ${maxSubscriptions} subscriptions`);
     }
@@ -139,7 +139,7 @@ export class ClientSubscriber {
       filters: this.#permitted(filter),
       qos: 0,
       isDurable: session.lifetimeMs > 0,
-      onMissed: ({ message }) => report(`${JSON.stringify(id)} has missed events: ${message}`),
+      onMissed: ({ name, message }) => warn(name, `${JSON.stringify(id)} has missed events: ${message}`),
     });
     session.subscriptions.set(filter, subscription);
     return subscription;

@@ -12,6 +12,7 @@ import type { TokenVerifier } from "../hub/token_verifier.ts";
 import { hostAndPort } from "../system/host_and_port.ts";
 import { isLoopback } from "../system/loopback.ts";
 import type { Certificate } from "../system/server_listener.ts";
+import { oncePerMinute } from "../system/accept.ts";
 import { NtfyServer } from "./server.ts";
 
 /** Options of {@linkcode serveNtfy}. */
@@ -122,7 +123,8 @@ export function serveNtfy(bus: Bus, options: ServeNtfyOptions = {}): ServedNtfy 
     allowed: options.allowedOrigins ?? [],
     ownHost: address,
   });
-  const server = new NtfyServer({ bus, tokens, anonymous, originPolicy, maxMessageBytes, onReport });
+  const warn = oncePerMinute(log);
+  const server = new NtfyServer({ bus, tokens, anonymous, originPolicy, maxMessageBytes, onReport, warn });
   const handle = (request: Request) => server.handle(request);
   const http = startListening({ hostname, port, tls, maxConnections, handle, log }, serveHttp);
   let closed: Promise<void> | undefined;

@@ -35,6 +35,8 @@ export interface NtfyServerOptions {
   readonly maxMessageBytes: number;
   /** Receives a sentence when the server refuses a request. */
   readonly onReport: (message: string) => void;
+  /** Receives a kind of error, and a sentence about events that a client has missed. */
+  readonly warn: (kind: string, message: string) => void;
 }
 
 /** Maximum bytes of all incomplete messages together, and the number of messages of the maximum size that must fit. */
@@ -143,7 +145,7 @@ export class NtfyServer {
   ): Response | undefined {
     const { access } = client;
     const { from, isPoll } = readSubscription(request);
-    const streamFormat = formatNamed(format, topics, isPoll);
+    const streamFormat = formatNamed(format, topics, isPoll, this.#options.warn);
     if (streamFormat === undefined) return undefined;
     const filters = filterList(topics.split(","));
     for (const filter of filters) checkMaySubscribe(access, filter);

@@ -71,20 +71,28 @@ const utf8 = new TextEncoder();
  * @param name the last part of the path
  * @param topics as the client has asked for them
  * @param isPoll whether the stream ends after the stored messages, and has no `open` before them
+ * @param warn receives the kind and the text of each gap and error, since clients of ntfy know neither
  * @returns `undefined` if there is no such format
  */
-export function formatNamed(name: string, topics: string, isPoll: boolean): StreamFormat | undefined {
+export function formatNamed(
+  name: string,
+  topics: string,
+  isPoll: boolean,
+  warn: (kind: string, message: string) => void,
+): StreamFormat | undefined {
   if (!Object.hasOwn(FORMATS, name)) return undefined;
   const { contentType, write } = FORMATS[name];
   const control = (event: string) => utf8.encode(write(event, formatControl(event, topics), ""));
-  // Clients of ntfy know neither gaps nor errors.
-  const nothing = () => new Uint8Array();
+  const missed = (kind: string, reason: string) => {
+    warn(kind, `a client has missed events: ${reason}`);
+    return new Uint8Array();
+  };
   return {
     contentType,
-    begin: () => isPoll ? nothing() : control("open"),
+    begin: () => isPoll ? new Uint8Array() : control("open"),
     heartbeat: () => control("keepalive"),
     event: (event) => utf8.encode(write("message", formatMessage(event), textOf(event.payload))),
-    gap: nothing,
-    error: nothing,
+    gap: ({ message }) => missed("gap", message),
+    error: (reason) => missed("error", reason),
   };
 }

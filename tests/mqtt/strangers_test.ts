@@ -85,6 +85,7 @@ function hostOf(bus: MemoryBus, filters: FilterTotal): ConnectionHost {
     filters,
     logIn: () => Promise.resolve({ access: undefined, keep: () => () => {} }),
     connected: () => {},
+    warn: () => {},
     report: () => {},
   };
 }
