@@ -8,6 +8,7 @@
 import { type BusOptions, findBackend, pathOfBus } from "../backends.ts";
 import type { BusAccess } from "../bus/backend.ts";
 import type { Timer } from "../bus/time.ts";
+import { raiseFileLimit } from "../system/linux/file_limit.ts";
 import { prepareSystemCalls, systemCalls } from "../system/linux/system_calls.ts";
 import { serveSystemCalls } from "../system/linux/system_calls_port.ts";
 import type { GivenOptions } from "./args.ts";
@@ -60,6 +61,7 @@ export interface ServerProcess {
  */
 export function beginServer(): ServerProcess {
   const manager = notifySocket();
+  raiseFileLimit();
   prepareSystemCalls();
   // If this program was loaded over the network, so is the worker.
   keepPermissions("read", "write", "net", "import");

@@ -1,6 +1,6 @@
 /**
- * The number of files that this process may open. Deno raises the soft limit to the hard one at its start, but reports
- * the limit only to a program with every permission. So this module opens files to find the limit.
+ * The number of files that this process may open. Deno reports the limit only to a program with every permission.
+ * So this module opens files to find the limit.
  *
  * @module
  */

@@ -71,8 +71,7 @@ const MINUTE_MS = 60_000;
  * server waiting longest. If the server waits for none, the new one is refused.
  *
  * Deno does not tell a confined program how many files it may open: `/proc/self/limits` requires all permissions. So
- * the limit is found when `accept` fails. For a minute after that, the server accepts fewer connections. Deno has
- * raised the soft limit to the hard one at its start.
+ * the limit is found when `accept` fails. For a minute after that, the server accepts fewer connections.
  *
  * @param acceptor the server
  */

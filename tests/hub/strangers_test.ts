@@ -321,3 +321,10 @@ Deno.test("a hub stops reading from a client that does not read its pongs, and c
   }
   await sending;
 });
+
+Deno.test("a server raises its limit of open files as far as it may", async () => {
+  const limits = 'ulimit -n 900; ulimit -S -n 100; exec "$@"';
+  await using running = new Running(["sh", "-c", limits, "-", ...OLLIE, "hub", "--listen", "127.0.0.1:0"]);
+  assert.match(await running.stderr.next() ?? "", /listening on/);
+  assert.match(Deno.readTextFileSync(`/proc/${running.pid}/limits`), /^Max open files +900 +900 /m);
+});

@@ -16,6 +16,8 @@ const SYMBOLS = {
   close: { parameters: ["i32"], result: "i32" },
   closeInThread: { name: "close", parameters: ["i32"], result: "i32", nonblocking: true },
   getdtablesize: { parameters: [], result: "i32" },
+  getrlimit: { parameters: ["i32", "buffer"], result: "i32" },
+  setrlimit: { parameters: ["i32", "buffer"], result: "i32" },
   getpeername: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
   getsockname: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
   inet_pton: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
