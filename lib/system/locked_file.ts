@@ -138,7 +138,7 @@ export function discard({ path, file }: Replacement): void {
  * @throws {Error} If it is a link in a directory where other users may have created it, or if such a link leads to its directory.
  */
 export function followOwnLink(path: string): string {
-  for (const { index } of path.matchAll(/(?<=[^/])\//g)) checkDirectoryLink(path.slice(0, index));
+  checkDirectoryLinks(path);
   if (unlessMissing(() => Deno.lstatSync(path))?.isSymlink !== true) return path;
   if (isSharedDirectory(Deno.statSync(directoryOf(path)))) {
     throw new Error(
@@ -148,17 +148,24 @@ export function followOwnLink(path: string): string {
   return unlessMissing(() => Deno.realPathSync(path)) ?? path;
 }
 
-/** Refuses a link in a shared directory, unless it belongs to root or to the owner of its target. */
-function checkDirectoryLink(path: string): void {
-  try {
-    const { isSymlink, uid } = Deno.lstatSync(path);
-    if (!isSymlink || uid === 0 || uid === Deno.statSync(path).uid) return;
-    if (!isSharedDirectory(Deno.statSync(directoryOf(path)))) return;
-  } catch {
-    // Deno may deny a look at the upper directories. Other errors come again when the caller opens the file.
-    return;
+/** Refuses a link on the way to a file, unless it belongs to root or to the owner of its target. */
+function checkDirectoryLinks(path: string): void {
+  let isShared = false;
+  for (const { index } of path.matchAll(/(?<=[^/])\//g)) {
+    const part = path.slice(0, index);
+    // Without this permission, Deno would ask the user for it.
+    if (Deno.permissions.querySync({ name: "read", path: directoryOf(part) }).state !== "granted") continue;
+    try {
+      // Below a shared directory, another user may have created every directory.
+      isShared ||= isSharedDirectory(Deno.statSync(directoryOf(part)));
+      const { isSymlink, uid } = Deno.lstatSync(part);
+      if (!isShared || !isSymlink || uid === 0 || uid === unlessMissing(() => Deno.statSync(part))?.uid) continue;
+    } catch {
+      // The error comes again when the caller opens the file.
+      continue;
+    }
+    throw new Error(`${part} is a symbolic link that another user may have created; name its target`);
   }
-  throw new Error(`${path} is a symbolic link that another user may have created; name its target`);
 }
 
 /**

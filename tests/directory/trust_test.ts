@@ -420,9 +420,12 @@ Deno.test(
     const { path } = directory;
     Deno.chmodSync(path, 0o777);
     Deno.mkdirSync(`${path}/private`);
-    Deno.symlinkSync("private", `${path}/state`);
-    (await CursorFile.open(`${path}/state/cursor`, 1000))[Symbol.dispose]();
-    assert(new Deno.Command("chown", { args: ["-h", "65534", `${path}/state`] }).outputSync().success);
-    await assert.rejects(CursorFile.open(`${path}/state/cursor`, 1000), /state is a symbolic link that another user/);
+    Deno.mkdirSync(`${path}/inner`, { mode: 0o755 });
+    for (const link of [`${path}/state`, `${path}/inner/state`]) {
+      Deno.symlinkSync(`${path}/private`, link);
+      (await CursorFile.open(`${link}/cursor`, 1000))[Symbol.dispose]();
+      assert(new Deno.Command("chown", { args: ["-h", "65534", link] }).outputSync().success);
+      await assert.rejects(CursorFile.open(`${link}/cursor`, 1000), /state is a symbolic link that another user/);
+    }
   },
 );
