@@ -57,8 +57,10 @@ const RETRY_MS = 100;
 /** File descriptors that are kept free for other uses, such as the files of a bus, once the limit is known. */
 export const RESERVED_FILES = 32;
 
-/** Number of these that closed connections may take, and the time for them to free some, in milliseconds. */
-const MAX_CLOSING = RESERVED_FILES / 2;
+/** Number of these that closed connections may take. */
+export const MAX_CLOSING: number = RESERVED_FILES / 2;
+
+/** Time for closed connections to free some of them, in milliseconds. */
 const CLOSING_MS = 5;
 
 /**

@@ -46,7 +46,7 @@ export class ServerListener {
   /** Where it listens. */
   readonly addr: Deno.NetAddr;
   #listener: Deno.TcpListener | Deno.TlsListener;
-  readonly #encrypted: TlsConnections | undefined;
+  readonly #encrypted = new TlsConnections();
   #isClosed = false;
 
   /**
@@ -65,12 +65,11 @@ export class ServerListener {
       // it by mistake.
       : this.#listenWithTls(reusePort ? port : freePort(hostname, port), tls);
     this.addr = this.#listener.addr;
-    this.#encrypted = tls && new TlsConnections();
   }
 
   /** Number of connections that the server has closed, and that still have a file descriptor. */
   get closing(): number {
-    return this.#isClosed ? 0 : this.#encrypted?.closing ?? 0;
+    return this.#isClosed ? 0 : this.#encrypted.closing;
   }
 
   /** Waits for the next connection. Resolves with `undefined` once this is closed. */
@@ -79,7 +78,7 @@ export class ServerListener {
       const connection = await acceptFrom<Deno.TcpConn | Deno.TlsConn>(this.#listener);
       // Another listener has replaced this one.
       if (connection === undefined) continue;
-      if ("handshake" in connection) return this.#encrypted?.add(connection);
+      if ("handshake" in connection) return this.#encrypted.add(connection);
       connection.setNoDelay();
       return connection;
     }
@@ -106,7 +105,6 @@ export class ServerListener {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#listener.close();
-    this.#encrypted?.close();
   }
 
   /**

@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { MAX_CLOSING } from "./accept.ts";
 import { closeStream, type DuplexStream } from "./input.ts";
 import type { Endpoints } from "./linux/shut_down.ts";
 import { systemCalls } from "./linux/system_calls.ts";
@@ -16,15 +17,21 @@ import { systemCalls } from "./linux/system_calls.ts";
 /** Time for a client to read the last bytes of a closed connection, in milliseconds. It may get up to twice as long. */
 const LINGER_MS = 5000;
 
+/**
+ * Time for which unfinished handshakes wait for a common search among the open files, in milliseconds. With thousands of
+ * files, a search takes milliseconds.
+ */
+const GATHER_MS = 100;
+
 /** The TLS connections of one server. */
 export class TlsConnections {
+  /** The last connection between each two addresses. A client may use a port again before the server has closed its end. */
+  readonly #newest = new Map<string, Endpoints>();
   /** Closed connections whose handshakes have not ended. */
   readonly #abandoned = new Set<Endpoints>();
-  /** Other closed connections, by their addresses: those since the last sweep, and those for the next one. */
-  #closed = new Map<string, Endpoints>();
-  #overdue = new Map<string, Endpoints>();
-  readonly #sweeps = setInterval(() => this.#sweep(), LINGER_MS);
-  #soon: ReturnType<typeof setTimeout> | undefined;
+  /** Closed connections that wait for a search: during their handshakes, and after them. */
+  readonly #urgent: Endpoints[] = [];
+  readonly #lingering: Endpoints[] = [];
 
   /** Number of connections that the server has closed during their handshakes, and that are still open. */
   get closing(): number {
@@ -40,8 +47,7 @@ export class TlsConnections {
   add(connection: Deno.TlsConn): DuplexStream {
     const { localAddr, remoteAddr } = connection;
     const endpoints = { localAddr, remoteAddr };
-    // A client may use the port of a closed connection again.
-    for (const earlier of [this.#closed, this.#overdue]) earlier.delete(keyOf(endpoints));
+    this.#newest.set(keyOf(endpoints), endpoints);
     let state: "handshake" | "open" | "closed" = "handshake";
     const isOpen = Promise.withResolvers<boolean>();
     connection.handshake().then(() => true, () => false).then((hasSucceeded) => {
@@ -60,33 +66,41 @@ export class TlsConnections {
           this.#abandon(endpoints);
         } else if (state === "open") {
           closeStream(connection);
-          this.#closed.set(keyOf(endpoints), endpoints);
+          this.#linger(endpoints);
         }
         state = "closed";
       },
     };
   }
 
-  /** Stops the sweeps. Call it when the server stops. */
-  close(): void {
-    clearInterval(this.#sweeps);
-  }
-
-  /** The connections of one turn share a search among the open files. */
   #abandon(endpoints: Endpoints): void {
     this.#abandoned.add(endpoints);
-    this.#soon ??= setTimeout(() => {
-      this.#soon = undefined;
-      systemCalls.shutDown([...this.#abandoned]);
-    });
+    const search = () => this.#shutDown(this.#urgent.splice(0));
+    const count = this.#urgent.push(endpoints);
+    if (count === 1) after(GATHER_MS, search);
+    // The server now waits for their file descriptors.
+    else if (count === MAX_CLOSING) queueMicrotask(search);
   }
 
   /** Deno does not report whether it has closed a connection. Most of these are closed, and the system call ignores them. */
-  #sweep(): void {
-    if (this.#overdue.size > 0) systemCalls.shutDown([...this.#overdue.values()]);
-    this.#overdue = this.#closed;
-    this.#closed = new Map();
+  #linger(endpoints: Endpoints): void {
+    if (this.#lingering.push(endpoints) > 1) return;
+    after(LINGER_MS, () => {
+      const closed = this.#lingering.splice(0);
+      after(LINGER_MS, () => this.#shutDown(closed));
+    });
   }
+
+  #shutDown(closed: readonly Endpoints[]): void {
+    const newest = closed.filter((endpoints) => this.#newest.get(keyOf(endpoints)) === endpoints);
+    for (const endpoints of newest) this.#newest.delete(keyOf(endpoints));
+    if (newest.length > 0) systemCalls.shutDown(newest);
+  }
+}
+
+/** Calls back after a time, also if the server has stopped. This timer does not keep the process running. */
+function after(milliseconds: number, callback: () => void): void {
+  Deno.unrefTimer(setTimeout(callback, milliseconds));
 }
 
 function keyOf({ localAddr, remoteAddr }: Endpoints): string {

@@ -1,6 +1,7 @@
 /** A server with a certificate closes the connections of clients that send nothing, or read nothing. */
 import assert from "node:assert/strict";
 import { ServerListener } from "../../lib/system/server_listener.ts";
+import { TlsConnections } from "../../lib/system/tls_connections.ts";
 import { startListening } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { certificate, noOpenssl } from "../hub/certificate.ts";
@@ -91,4 +92,24 @@ Deno.test("a closed connection frees its file descriptor although its client rea
   connection.close();
   await until("a socket without a file", () => (socket()?.inode ?? "0") === "0");
   await within(writing, "the end of the write");
+});
+
+Deno.test("a server that closes a connection leaves a newer one from the same port open", { ignore }, async () => {
+  using listener = Deno.listen({ hostname, port: 0 });
+  const connections = new TlsConnections();
+  // Deno cannot choose the port of a client. So one socket stands for both connections, whose handshakes never end.
+  const add = ({ localAddr, remoteAddr }: Deno.TcpConn) => {
+    return connections.add({ localAddr, remoteAddr, handshake: () => new Promise(() => {}) } as Deno.TlsConn);
+  };
+  using client = await Deno.connect(listener.addr);
+  using reused = await listener.accept();
+  using stranger = await Deno.connect(listener.addr);
+  using other = await listener.accept();
+  const older = add(reused);
+  add(reused);
+  older.close();
+  add(other).close();
+  await closed(stranger);
+  await reused.write(Uint8Array.of(1));
+  assert.equal(await client.read(new Uint8Array(1)), 1);
 });
