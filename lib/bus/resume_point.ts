@@ -67,6 +67,8 @@ export class ResumePoint {
   #behind: EventKey | null | undefined;
   /** The client has last asked the hub for the events after this one. */
   #asked: EventKey | null | undefined;
+  /** A restarted 9P server may repeat the events dated since this time, also those from before the subscription. */
+  #repeatedSince: string | undefined;
   /** When the replay was listed, if the base is part of one. Events that arrived later are still to come, even if they precede the base. */
   #listed: string | undefined;
   /** An event of the replay that is dated before this time becomes `#behind`. */
@@ -186,6 +188,7 @@ export class ResumePoint {
    */
   note({ id, time }: EventKey, bytes: number): boolean {
     const event = { id, time };
+    if (this.#precedesSubscription(event)) return false;
     if (this.#isReplay) {
       this.begin(event);
       this.#base = event;
@@ -210,7 +213,7 @@ export class ResumePoint {
   noteGap(until: EventKey): boolean {
     const gap = `${until.time} ${until.id}`;
     const unhandled = this.#unhandled;
-    if (this.#gaps.has(gap) || this.#seen.has(until.id)) return false;
+    if (this.#gaps.has(gap) || this.#seen.has(until.id) || this.#precedesSubscription(until)) return false;
     if (unhandled === undefined && this.#handled.has(until.id)) return false;
     if (!this.#isLive && !this.#isLate(until)) {
       const seen = [...this.#handled.values(), ...this.#seen.values()];
@@ -219,6 +222,11 @@ export class ResumePoint {
     if (this.#gaps.size === MAX_GAPS) this.#gaps.clear();
     this.#gaps.add(gap);
     return true;
+  }
+
+  #precedesSubscription(event: EventKey): boolean {
+    if (this.#isLive || this.#repeatedSince === undefined || !this.#asked) return false;
+    return event.time >= this.#repeatedSince && !isAfter(event, this.#asked);
   }
 
   /** Whether an event has arrived late. A gap up to such an event is new to the client. */
@@ -260,8 +268,7 @@ export class ResumePoint {
 
   /**
    * Returns the position to ask a 9P server for. For a subscription that has just begun, this position is earlier than
-   * that of {@linkcode resume}, and it has no reported moment. If the position had a reported moment, a
-   * restarted server might send events from before the subscription, which this object does not remember.
+   * that of {@linkcode resume}.
    *
    * @param takesSettled whether the server accepts a moment with its last event. Older servers send more events again
    * @param now the present time, in milliseconds since 1970
@@ -272,12 +279,10 @@ export class ResumePoint {
     const behind = this.#asked = this.#behind;
     if (behind === undefined) return undefined;
     const moment = this.#settled ?? this.#listed;
-    // With the moment, the server also repeats the events dated shortly before it. If `behind` is that recent, some of
-    // them precede the subscription.
-    const isFarBack = moment !== undefined &&
-      (behind?.time ?? "") < startOfMillisecond(millisecondsOf(moment) - SETTLING_MS);
-    if (!isFarBack) return { after: behind?.id ?? null };
-    if (takesSettled && this.#settled !== undefined && this.#last !== undefined) {
+    if (moment === undefined) return { after: behind?.id ?? null };
+    const edge = this.#repeatedSince = startOfMillisecond(millisecondsOf(moment) - SETTLING_MS);
+    const isFarBack = (behind?.time ?? "") < edge;
+    if (isFarBack && takesSettled && this.#settled !== undefined && this.#last !== undefined) {
       return { after: this.#last.id, settled: this.#settled };
     }
     return { after: behind?.id ?? null, listed: moment };

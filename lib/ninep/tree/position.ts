@@ -1,7 +1,8 @@
 /**
  * The record of `event.json` with the position where a subscription begins, which `tell=position` requests:
- * `{"after":{"id","time"},"gone":{"id","time"}}`. `after` is `null` if the bus has had no event yet, and missing if the
- * bus keeps none. `gone` is the last removed event, if there is one. Older servers do not send it.
+ * `{"after":{"id","time"},"gone":{"id","time"},"listed":TIME}`. `after` is `null` if the bus has had no event yet, and
+ * missing if the bus keeps none. `gone` is the last removed event, if there is one. `listed` is the moment of the position,
+ * if the bus reports one. Older servers send neither.
  *
  * @module
  */
@@ -15,7 +16,8 @@ import type { EventKey } from "../../bus/event.ts";
  */
 export function formatPosition(position: Position | undefined): Uint8Array {
   const after = position && (keyIn(position.after) ?? null);
-  return new TextEncoder().encode(`${JSON.stringify({ after, gone: keyIn(position?.gone) })}\n`);
+  const record = { after, gone: keyIn(position?.gone), listed: position?.settled?.time };
+  return new TextEncoder().encode(`${JSON.stringify(record)}\n`);
 }
 
 /**
@@ -31,7 +33,8 @@ export function parsePosition(line: Uint8Array): Position | "none" | undefined {
     if (!("after" in said)) return "none";
     const after = keyIn(said.after);
     if (after === undefined && said.after !== null) return undefined;
-    return { after, seen: [], gone: "gone" in said ? keyIn(said.gone) : undefined };
+    const settled = "listed" in said && typeof said.listed === "string" ? { settled: { time: said.listed } } : {};
+    return { after, seen: [], gone: "gone" in said ? keyIn(said.gone) : undefined, ...settled };
   } catch {
     return undefined;
   }

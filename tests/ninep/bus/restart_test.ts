@@ -92,6 +92,21 @@ for (const [where, from, past] of BEGINNINGS) {
     }
     assert.deepEqual(got, [...past, ...published.slice(2)]);
   });
+
+  Deno.test(`a subscription that begins ${where} receives an old event that came while its 9P server was down`, async () => {
+    await using place = await new Place().start();
+    for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
+    await using bus = new NinepBus(place.address);
+    await using events = bus.subscribe(">", { ...REJECT, from });
+    await events.ready;
+    await take(events, past.length);
+    await place.stop();
+    await place.bus.publish("copy", "old", { time: "2020-01-01T00:00:00Z" });
+    await place.bus.publish("n", "2");
+    await place.start();
+    await place.bus.publish("n", "3");
+    assert.deepEqual(await textsOf(events, 2), ["old", "2"]);
+  });
 }
 
 Deno.test("a subscription to the latest events does not go back to earlier ones when its 9P server restarts", async () => {
