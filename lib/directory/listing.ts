@@ -96,9 +96,15 @@ async function* namesByWorker(path: string): AsyncGenerator<string[], undefined>
   };
   try {
     worker.postMessage(path);
-    for (;;) {
-      // Look for input after each piece. A 9P client receives only as many events in a turn as it has sent reads.
-      await new Promise<void>((resolve) => macrotasks.next(resolve));
+    for (let pauseAt = 0;;) {
+      // Look for input often, since a 9P client receives only as many events in a turn as it has sent reads. But keep a
+      // part of the time if the turns are long.
+      const paused = performance.now();
+      if (paused >= pauseAt) {
+        await new Promise<void>((resolve) => macrotasks.next(resolve));
+        const resumed = performance.now();
+        pauseAt = resumed + (resumed - paused) / 4;
+      }
       const piece = pieces.shift();
       if (piece !== undefined) yield utf8.decode(piece).split("/");
       else if (isDone) return;
