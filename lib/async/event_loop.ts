@@ -37,7 +37,7 @@ const LONG_MS = 10;
 /** Maximum time in which turns follow one another before the process looks for input, in milliseconds. */
 const ROW_MS = 6;
 
-const macrotasks = new MacrotaskQueue(Infinity);
+const macrotasks = new MacrotaskQueue(ROW_MS);
 
 /** Functions that resume waiting work. The work that has waited longest comes first. */
 const waiting = new Queue<() => void>();
@@ -53,9 +53,6 @@ let end = 0;
 
 /** Whether the next turn is about to begin. */
 let isScheduled = false;
-
-/** When the process last looked for input, on the same clock. */
-let lookedAt = 0;
 
 /**
  * Whether the time of this turn is over. If so, wait for {@linkcode nextTurn}, then do one step without asking again:
@@ -99,21 +96,7 @@ function isIdle(): boolean {
 
 function schedule(): void {
   isScheduled = true;
-  macrotasks.next(beginTurn);
-}
-
-/**
- * Begins a turn. While callbacks of `setImmediate` follow one another, Deno 2.9 looks for input in every 61st turn only.
- * But it always does so when it has nothing to do until a timer fires.
- */
-function beginTurn(): void {
-  if (isIdle() || performance.now() - lookedAt < ROW_MS) resumeSome();
-  else setTimeout(look);
-}
-
-function look(): void {
-  lookedAt = performance.now();
-  resumeSome();
+  macrotasks.next(resumeSome);
 }
 
 async function resumeSome(): Promise<void> {

@@ -223,24 +223,29 @@ class Decoder {
   }
 }
 
-const FIRST_BYTES = 256;
-
 /** Encodes messages into one buffer, so that many leave in one write. */
 export class Encoder {
   /** The dialect of the next messages. */
   dialect: Dialect;
+  readonly #bufferBytes: number;
   #bytes = new Uint8Array(0);
   #view = new DataView(this.#bytes.buffer);
+  /** Where the messages begin that have not been taken, and where they end. */
+  #taken = 0;
   #at = 0;
 
-  /** @param dialect the dialect of the connection */
-  constructor(dialect: Dialect) {
+  /**
+   * @param dialect the dialect of the connection
+   * @param bufferBytes minimum size of a buffer. Messages use the rest of one after {@linkcode take}
+   */
+  constructor(dialect: Dialect, bufferBytes = 256) {
     this.dialect = dialect;
+    this.#bufferBytes = bufferBytes;
   }
 
   /** Bytes added since the last {@linkcode take}. */
   get size(): number {
-    return this.#at;
+    return this.#at - this.#taken;
   }
 
   /**
@@ -263,11 +268,14 @@ export class Encoder {
     this.#view.setUint32(start, this.#at - start, true);
   }
 
-  /** Returns all messages added, and starts a new buffer. */
+  /** Returns the messages added since the last call. Later messages do not overwrite them. */
   take(): Uint8Array {
-    const taken = this.#bytes.subarray(0, this.#at);
-    this.#bytes = new Uint8Array(0);
-    this.#at = 0;
+    const taken = this.#bytes.subarray(this.#taken, this.#at);
+    if (this.#at + taken.length > this.#bufferBytes) {
+      this.#bytes = new Uint8Array(0);
+      this.#at = 0;
+    }
+    this.#taken = this.#at;
     return taken;
   }
 
@@ -287,7 +295,7 @@ export class Encoder {
     const at = this.#at;
     const end = at + bytes;
     if (end > this.#bytes.length) {
-      const larger = new Uint8Array(Math.max(FIRST_BYTES, 2 * this.#bytes.length, end));
+      const larger = new Uint8Array(Math.max(this.#bufferBytes, 2 * this.#bytes.length, end));
       larger.set(this.#bytes.subarray(0, at));
       this.#bytes = larger;
       this.#view = new DataView(larger.buffer);

@@ -61,6 +61,9 @@ export class FrameReader {
 /** Bytes of queued output above which `room` makes the sender wait. */
 const HIGH_WATER_BYTES = 256 * 1024;
 
+/** Bytes of a buffer that short writes share. To allocate one takes longer than to encode a message. */
+const BUFFER_BYTES = 2048;
+
 /** Recognizes another protocol by its first bytes. Its client is most often at the wrong port. */
 function otherProtocol(start: Uint8Array): string | undefined {
   if (/^(GET |HEAD|POST|PUT |OPTI|HTTP)/.test(String.fromCharCode(...start))) return "HTTP";
@@ -82,7 +85,7 @@ export class FrameWriter extends Encoder {
    * @param onFailure called once, when a write fails
    */
   constructor(stream: ByteStream, onFailure: (error: unknown) => void) {
-    super("9P2000");
+    super("9P2000", BUFFER_BYTES);
     this.#stream = stream;
     this.#onFailure = onFailure;
   }

@@ -1,5 +1,6 @@
 /** Long work of many clients takes turns. The clock of these tests only moves when work is done. */
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { isTurnOver, nextLongTurn, nextTurn } from "../../lib/async/event_loop.ts";
 
 let now = 1000;
@@ -25,6 +26,16 @@ function startWork(count: number) {
   };
   return { clients, stop };
 }
+
+Deno.test("work does not wait for a timer if the event loop was idle before", async () => {
+  for (let round = 0; round < 5; round++) {
+    now += 100;
+    let hasTurn = false;
+    nextTurn().then(() => hasTurn = true);
+    await setImmediate();
+    assert(hasTurn);
+  }
+});
 
 Deno.test("a timer soon fires, however many clients have long work, and each client has its share", async () => {
   const { clients, stop } = startWork(200);

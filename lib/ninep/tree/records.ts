@@ -207,8 +207,9 @@ export class RecordReads {
 
   #answer(request: ReadRequest): void {
     const { offset, count } = request;
-    const data = this.#rest.subarray(0, count);
-    this.#setRest(this.#rest.subarray(data.length));
+    const isWhole = this.#rest.length <= count;
+    const data = isWhole ? this.#rest : this.#rest.subarray(0, count);
+    this.#setRest(isWhole ? NOTHING : this.#rest.subarray(count));
     this.#last = data.length === count
       ? undefined
       : { end: offset + BigInt(data.length), lacking: count - data.length, longest: count === this.#how.iounit };
