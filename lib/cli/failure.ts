@@ -5,7 +5,7 @@
  */
 import { BusError } from "../bus/errors.ts";
 import { TopicError } from "../bus/topic.ts";
-import { FilterError } from "../filter/filter.ts";
+import { FilterError } from "../filter/filter_error.ts";
 import { withoutLogin } from "../bus/address.ts";
 import { missingPermission } from "../system/missing_permission.ts";
 import { printable } from "../text/printable.ts";

@@ -17,7 +17,7 @@ import { readPlain } from "../system/plain_file.ts";
 import { SETTLED_MS } from "./followed_directory.ts";
 import { existingEvents, LatestNames } from "./latest_names.ts";
 import { checkPart, makePart, shareAsEvents } from "./parts.ts";
-import { recentNamesSince } from "./recent_names.ts";
+import { recentNamesSince } from "./recent_names_reader.ts";
 
 const FORMAT = "ollie latest 1";
 

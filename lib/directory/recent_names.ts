@@ -11,14 +11,11 @@
  *
  * @module
  */
-import { isTurnOver, nextTurn } from "../async/event_loop.ts";
 import { writeAllSync } from "../system/bytes.ts";
 import { unlessMissing } from "../system/missing_file.ts";
-import { isSame, openPlain, readPlainText } from "../system/plain_file.ts";
+import { isSame } from "../system/plain_file.ts";
 import type { Timer } from "../bus/time.ts";
-import { filterInSlices } from "./long_lists.ts";
-import { parseName } from "./name.ts";
-import { checkPart, fewFilesIn, makePart } from "./parts.ts";
+import { fewFilesIn, makePart } from "./parts.ts";
 
 /** Length of the minute at the start of an event's name. A file in `DIR/recent/` is named after its minute. */
 const MINUTE_LENGTH = "2026-05-08T12:34".length;
@@ -39,25 +36,7 @@ const KEEP_MS = 150_000;
  * Maximum number of users with files of their own, because they may not write to each other's. Each has one file a
  * minute. All but the first user add `~N` to the file's name.
  */
-const MAX_USERS = 8;
-
-/** Maximum number of files that are read, the newest ones. Another user may have created thousands. */
-const MAX_FILES = 4 * MAX_USERS;
-
-/** The name of a file. */
-const FILE_NAME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?:~\d)?$/;
-
-/** Maximum bytes of one read. */
-const CHUNK_BYTES = 64 * 1024;
-
-/** Maximum number of reads before other work has its turn. They return about 4,000 names. */
-const MAX_CHUNKS = 4;
-
-/** Maximum bytes of the files that {@linkcode recentNamesSince} reads: some 100,000 names, which take a tenth of a second. */
-const MAX_BYTES = 8 * 1024 * 1024;
-
-/** Maximum length of a line in characters. A file name has 255 bytes at most. */
-const MAX_LINE = 1000;
+export const MAX_USERS = 8;
 
 /** Writes the names of the events that one publisher has published. */
 export class RecentNamesWriter {
@@ -171,122 +150,8 @@ function removeOldFiles(directory: string): void {
   }
 }
 
-/** A file that is being read. */
-interface ReadFile {
-  readonly file: Deno.FsFile;
-  readonly utf8: TextDecoder;
-  /** The text after the last newline. */
-  rest: string;
-}
-
-/** Reads the names that publishers add. */
-export class RecentNamesReader implements Disposable {
-  readonly #bus: string;
-  readonly #directory: string;
-  readonly #files = new Map<string, ReadFile>();
-  readonly #chunk = new Uint8Array(CHUNK_BYTES);
-  /** Modification time of the directory at the last listing, in milliseconds since 1970. */
-  #listed: number | undefined;
-
-  /** @param bus the directory of the bus */
-  constructor(bus: string) {
-    this.#bus = bus;
-    this.#directory = `${bus}/recent`;
-  }
-
-  /** Skips the names that exist already. */
-  skip(): void {
-    ignoringErrors(() => {
-      this.#findFiles();
-      for (const { file } of this.#files.values()) file.seekSync(0, Deno.SeekMode.End);
-    });
-  }
-
-  /** Returns the names that were added since the last call, in order. Other text may be among them. */
-  read(): string[] {
-    const names: string[] = [];
-    ignoringErrors(() => {
-      this.#findFiles();
-      let chunks = 0;
-      for (const minute of [...this.#files.keys()].sort()) {
-        const file = this.#files.get(minute);
-        while (chunks < MAX_CHUNKS && file !== undefined && this.#readOn(file, names)) chunks++;
-      }
-    });
-    return names;
-  }
-
-  /** Closes the files. */
-  [Symbol.dispose](): void {
-    for (const { file } of this.#files.values()) file.close();
-    this.#files.clear();
-    this.#listed = undefined;
-  }
-
-  #findFiles(): void {
-    const modified = unlessMissing(() => checkPart(this.#bus, "recent"))?.mtime?.getTime();
-    // A file that was created in the same step of the clock as the listing does not change this time.
-    if (modified === undefined || (modified === this.#listed && Date.now() - modified > 100)) return;
-    this.#listed = modified;
-    const all: string[] = [];
-    for (const { name, isFile } of fewFilesIn(this.#directory)) {
-      if (isFile && FILE_NAME.test(name)) all.push(name);
-    }
-    const there = new Set(all.sort().slice(-MAX_FILES));
-    for (const name of there) {
-      if (this.#files.has(name)) continue;
-      // This user may not be allowed to read some files.
-      ignoringErrors(() => {
-        const file = openPlain(`${this.#directory}/${name}`);
-        this.#files.set(name, { file, utf8: new TextDecoder(), rest: "" });
-      });
-    }
-    for (const [name, { file }] of this.#files) {
-      if (there.has(name)) continue;
-      file.close();
-      this.#files.delete(name);
-    }
-  }
-
-  /** Reads the next part of a file. Returns `false` at its end. */
-  #readOn(read: ReadFile, names: string[]): boolean {
-    const count = read.file.readSync(this.#chunk);
-    if (count === null || count === 0) return false;
-    const lines = (read.rest + read.utf8.decode(this.#chunk.subarray(0, count), { stream: true })).split("\n");
-    read.rest = lines.pop() ?? "";
-    // Such a line is not a name. Another user may have written any text.
-    if (read.rest.length > MAX_LINE) read.rest = "";
-    for (const line of lines) if (line !== "") names.push(line);
-    return true;
-  }
-}
-
-/**
- * Returns the names that publishers have added since a moment, and some earlier ones.
- *
- * @param bus the directory of the bus
- * @param moment ISO 8601, UTC
- * @returns `undefined` if there are too many, or some of them have been removed
- * @throws {Error} If a file cannot be read.
- */
-export async function recentNamesSince(bus: string, moment: string): Promise<readonly string[] | undefined> {
-  checkPart(bus, "recent");
-  const files = fewFilesIn(`${bus}/recent`).map(({ name }) => name).filter((name) => FILE_NAME.test(name)).sort();
-  // The oldest files are removed first.
-  if (files.length === 0 || files.length > MAX_FILES || files[0] > moment) return undefined;
-  let rest = MAX_BYTES;
-  const names: (readonly string[])[] = [];
-  for (const file of files) {
-    if (isTurnOver()) await nextTurn();
-    const text = readPlainText(`${bus}/recent/${file}`, rest);
-    rest -= text.length;
-    names.push(await filterInSlices(text.split("\n"), (line) => parseName(line) !== undefined));
-  }
-  return names.flat();
-}
-
 /** Runs an action that may fail. */
-function ignoringErrors(action: () => void): void {
+export function ignoringErrors(action: () => void): void {
   try {
     action();
   } catch {

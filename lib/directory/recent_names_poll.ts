@@ -5,7 +5,7 @@
  * @module
  */
 import type { Timer } from "../bus/time.ts";
-import { RecentNamesReader } from "./recent_names.ts";
+import { RecentNamesReader } from "./recent_names_reader.ts";
 
 /** Delay of the first read after a watch event, and of the reads after that, in milliseconds. */
 const FIRST_DELAY_MS = 5;

@@ -14,13 +14,10 @@
  * @module
  */
 import { FilterBlocks } from "./blocks.ts";
+import { FilterError } from "./filter_error.ts";
 import { FilterShapes } from "./shapes.ts";
 
-/** A filter is invalid. The message names the filter and the remedy. */
-export class FilterError extends Error {
-  /** `"FilterError"`. */
-  override name = "FilterError";
-}
+export { FilterError };
 
 /**
  * Maximum length of a filter in characters: longer than any topic, and short enough for functions that call themselves

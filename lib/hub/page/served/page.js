@@ -109,7 +109,7 @@ const isOpen=segments.at(-1)===">";const places=(isOpen?segments.slice(0,-1):seg
 if(segment==="*")return any;let bits=named.get(segment);if(bits===void 0)named.set(segment,bits=new FilterBits);return bits});
 places.push(isOpen?this.#depths[segments.length-1].opens:this.#depths[segments.length].ends);return places}};function namesFor(segment){
 const names=[segment];for(let colon=segment.indexOf(":");colon>=0&&colon+1<segment.length;colon=segment.indexOf(":",colon+
-1)){if(colon>0)names.push(`${segment.slice(0,colon+1)}*`)}return names}var BY_NAME=0;var ANY=1;var FilterShapes=class{#root={filters:0};#most;#size=0;constructor(most){this.#most=most}add(segments){
+1)){if(colon>0)names.push(`${segment.slice(0,colon+1)}*`)}return names}var FilterError=class extends Error{name="FilterError"};var BY_NAME=0;var ANY=1;var FilterShapes=class{#root={filters:0};#most;#size=0;constructor(most){this.#most=most}add(segments){
 let known=this.#root;let depth=0;while(depth<segments.length&&(known=known.next?.get(wayBy(segments[depth])))!==void 0)depth++;
 const news=segments.length-depth;if(this.#size+news>this.#most)return false;this.#size+=news;let shape=this.#root;for(const segment of segments){
 const way=wayBy(segment);shape.next??=new Map;let next=shape.next.get(way);if(next===void 0)shape.next.set(way,next={filters:0});
@@ -117,37 +117,37 @@ next.filters++;shape=next}return true}delete(segments){let shape=this.#root;for(
 const way=wayBy(segment);const next=shape.next?.get(way);if(next===void 0)throw new Error(`the filter ${segments.join(".")}\
  cannot be removed: it was not added`);if(--next.filters===0){shape.next?.delete(way);this.#size-=segments.length-depth;
 return}shape=next}}};function wayBy(segment){if(segment==="*")return ANY;if(segment.length<=2||!segment.endsWith(":*"))return BY_NAME;
-let colons=0;for(let at=segment.indexOf(":");at>=0;at=segment.indexOf(":",at+1))colons++;return ANY+colons}var FilterError=class extends Error{name="FilterError"};var MAX_FILTER_CHARACTERS=1e3;var ORDINARY=/^[^.>]+(?:\.[^.>]+)*(?:\.>)?$/;
-function checkFilter(filter){if(filter.length>MAX_FILTER_CHARACTERS||!ORDINARY.test(filter))segmentsOf(filter)}function filterList(filter){
-const filters=typeof filter==="string"?[filter]:[...filter];filters.forEach(checkFilter);return filters}function segmentsOf(filter){
-if(filter.length>MAX_FILTER_CHARACTERS){throw new FilterError(`the filter "${filter.slice(0,20)}..." has ${filter.length}\
- characters, and ${MAX_FILTER_CHARACTERS} are allowed`)}if(filter==="*")return[">"];const segments=filter.split(".");if(filter===
-"")throw new FilterError(`the filter "" is empty: to match every event, use >`);if(segments.includes("")){throw new FilterError(
-`the filter ${JSON.stringify(filter)} has an empty segment: to match any one segment there, use *`)}if(segments.slice(0,
--1).includes(">")){throw new FilterError(`the filter ${JSON.stringify(filter)} has > before its end: > stands last; to m\
-atch any one segment, use *`)}return segments}function isLiteral(filter){return!/(^|[.:])\*(\.|$)|(^|\.)>$/.test(filter)}
-function prefixOf(segment){return segment.length>2&&segment.endsWith(":*")?segment.slice(0,-1):void 0}function compileFilter(filter){
-const pattern=segmentsOf(filter);if(pattern[0]===">")return()=>true;const open=pattern.at(-1)===">";const tests=(open?pattern.
-slice(0,-1):pattern).map(segmentTest);return topic=>{const segments=topic.split(".");return(open?segments.length>tests.length:
-segments.length===tests.length)&&tests.every((test,i)=>test(segments[i]))}}var FEW_FILTERS=8;function compileFilters(filters){
-if(filters.length<=FEW_FILTERS){const tests=filters.map(compileFilter);return topic=>tests.some(test=>test(topic))}const list4=filterList(
-filters);let tree;return topic=>{tree??=treeOf(list4);return tree.match(topic).size>0}}function treeOf(filters){const tree=new FilterTree;
-for(const filter of filters)tree.add(filter,true);return tree}function filterCovers(wide,narrow){const patterns=segmentsOf(
-wide);checkFilter(narrow);if(patterns[0]===">")return true;const segments=narrow==="*"?[">"]:narrow.split(".",patterns.length+
-1);for(const[at,pattern]of patterns.entries()){if(at>=segments.length)return false;if(pattern===">")return true;const segment=segments[at];
-if(segment===">")return false;if(segment!==pattern&&!segmentTest(pattern)(segment))return false}return patterns.length===
-segments.length}function segmentTest(pattern){if(pattern==="*")return()=>true;const prefix=prefixOf(pattern);if(prefix===
-void 0)return segment=>segment===pattern;return segment=>hasPrefix(segment,prefix)}function hasPrefix(segment,prefix){return segment.
-length>prefix.length&&segment.startsWith(prefix)}var MAX_SHAPES=1e3;var Node=class{before;exact;prefixed;any;here;beyond;constructor(before){
-this.before=before}};var NOTHING=[];var FilterTree=class{#root=new Node(NOTHING);#every=new Set;#shapes=new FilterShapes(
-MAX_SHAPES);#blocks;#size=0;get size(){return this.#size}add(filter,value){if(filter==="*"){if(!this.#every.has(value))this.#size++;
-this.#every.add(value);return}const segments=segmentsOf(filter);const open=segments.at(-1)===">";const path=open?segments.
-slice(0,-1):segments;if(this.#blocks?.has(filter)||!this.#shapes.add(path)){this.#blocks??=new FilterBlocks;if(this.#blocks.
-add(filter,segments,value))this.#size++;return}const node=nodeAt(this.#root,path);const held=open?node.beyond??=new Set:
-node.here??=new Set;if(held.has(value)){this.#shapes.delete(path)}else{held.add(value);this.#size++}}delete(filter,value){
-if(filter==="*"){const had=this.#every.delete(value);if(had)this.#size--;return had}const segments=segmentsOf(filter);const inBlocks=this.#blocks?.
-has(filter)??false;const held=inBlocks?this.#blocks?.delete(filter,segments,value)??false:remove(this.#root,segments,0,value);
-if(held)this.#size--;if(held&&!inBlocks)this.#shapes.delete(segments.at(-1)===">"?segments.slice(0,-1):segments);return held}match(topic){
+let colons=0;for(let at=segment.indexOf(":");at>=0;at=segment.indexOf(":",at+1))colons++;return ANY+colons}var MAX_FILTER_CHARACTERS=1e3;var ORDINARY=/^[^.>]+(?:\.[^.>]+)*(?:\.>)?$/;function checkFilter(filter){if(filter.length>
+MAX_FILTER_CHARACTERS||!ORDINARY.test(filter))segmentsOf(filter)}function filterList(filter){const filters=typeof filter===
+"string"?[filter]:[...filter];filters.forEach(checkFilter);return filters}function segmentsOf(filter){if(filter.length>MAX_FILTER_CHARACTERS){
+throw new FilterError(`the filter "${filter.slice(0,20)}..." has ${filter.length} characters, and ${MAX_FILTER_CHARACTERS}\
+ are allowed`)}if(filter==="*")return[">"];const segments=filter.split(".");if(filter==="")throw new FilterError(`the fi\
+lter "" is empty: to match every event, use >`);if(segments.includes("")){throw new FilterError(`the filter ${JSON.stringify(
+filter)} has an empty segment: to match any one segment there, use *`)}if(segments.slice(0,-1).includes(">")){throw new FilterError(
+`the filter ${JSON.stringify(filter)} has > before its end: > stands last; to match any one segment, use *`)}return segments}
+function isLiteral(filter){return!/(^|[.:])\*(\.|$)|(^|\.)>$/.test(filter)}function prefixOf(segment){return segment.length>
+2&&segment.endsWith(":*")?segment.slice(0,-1):void 0}function compileFilter(filter){const pattern=segmentsOf(filter);if(pattern[0]===
+">")return()=>true;const open=pattern.at(-1)===">";const tests=(open?pattern.slice(0,-1):pattern).map(segmentTest);return topic=>{
+const segments=topic.split(".");return(open?segments.length>tests.length:segments.length===tests.length)&&tests.every((test,i)=>test(
+segments[i]))}}var FEW_FILTERS=8;function compileFilters(filters){if(filters.length<=FEW_FILTERS){const tests=filters.map(
+compileFilter);return topic=>tests.some(test=>test(topic))}const list4=filterList(filters);let tree;return topic=>{tree??=
+treeOf(list4);return tree.match(topic).size>0}}function treeOf(filters){const tree=new FilterTree;for(const filter of filters)
+tree.add(filter,true);return tree}function filterCovers(wide,narrow){const patterns=segmentsOf(wide);checkFilter(narrow);
+if(patterns[0]===">")return true;const segments=narrow==="*"?[">"]:narrow.split(".",patterns.length+1);for(const[at,pattern]of patterns.
+entries()){if(at>=segments.length)return false;if(pattern===">")return true;const segment=segments[at];if(segment===">")
+return false;if(segment!==pattern&&!segmentTest(pattern)(segment))return false}return patterns.length===segments.length}
+function segmentTest(pattern){if(pattern==="*")return()=>true;const prefix=prefixOf(pattern);if(prefix===void 0)return segment=>segment===
+pattern;return segment=>hasPrefix(segment,prefix)}function hasPrefix(segment,prefix){return segment.length>prefix.length&&
+segment.startsWith(prefix)}var MAX_SHAPES=1e3;var Node=class{before;exact;prefixed;any;here;beyond;constructor(before){this.
+before=before}};var NOTHING=[];var FilterTree=class{#root=new Node(NOTHING);#every=new Set;#shapes=new FilterShapes(MAX_SHAPES);#blocks;#size=0;get size(){
+return this.#size}add(filter,value){if(filter==="*"){if(!this.#every.has(value))this.#size++;this.#every.add(value);return}
+const segments=segmentsOf(filter);const open=segments.at(-1)===">";const path=open?segments.slice(0,-1):segments;if(this.#blocks?.
+has(filter)||!this.#shapes.add(path)){this.#blocks??=new FilterBlocks;if(this.#blocks.add(filter,segments,value))this.#size++;
+return}const node=nodeAt(this.#root,path);const held=open?node.beyond??=new Set:node.here??=new Set;if(held.has(value)){
+this.#shapes.delete(path)}else{held.add(value);this.#size++}}delete(filter,value){if(filter==="*"){const had=this.#every.
+delete(value);if(had)this.#size--;return had}const segments=segmentsOf(filter);const inBlocks=this.#blocks?.has(filter)??
+false;const held=inBlocks?this.#blocks?.delete(filter,segments,value)??false:remove(this.#root,segments,0,value);if(held)
+this.#size--;if(held&&!inBlocks)this.#shapes.delete(segments.at(-1)===">"?segments.slice(0,-1):segments);return held}match(topic){
 const found=new Set(this.#every);const segments=topic.split(".");collect(this.#root,segments,0,found);this.#blocks?.match(
 segments,found);return found}};function nodeAt(root,path){let node=root;for(let depth=0;;){const shared=countShared(node.
 before,path,depth);if(shared<node.before.length)split(node,shared);depth+=shared;if(depth===path.length)return node;const segment=path[depth++];
