@@ -4,7 +4,7 @@
  * @module
  */
 import type { Timer } from "../bus/time.ts";
-import { sortNames } from "./name.ts";
+import { isNameAfter, sortNames } from "./name.ts";
 
 /** Facts about an event that is held back. */
 export interface HeldEvent {
@@ -18,6 +18,9 @@ export interface HeldEvent {
 export class HeldEvents {
   readonly #onTimeout: () => void;
   #events = new Map<string, HeldEvent>();
+  /** Whether they are in order. If so, none comes after `#last`. */
+  #isSorted = true;
+  #last = "";
   #timer: Timer | undefined;
   /** Resolves when an event is removed. */
   #removal = Promise.withResolvers<void>();
@@ -40,6 +43,10 @@ export class HeldEvents {
   /** Holds an event back. If it is held already, its first time counts. */
   add(name: string, { isWatched, since }: HeldEvent): void {
     const held = this.#events.get(name);
+    if (held === undefined) {
+      this.#isSorted = this.size === 0 || (this.#isSorted && isNameAfter(name, this.#last));
+      this.#last = name;
+    }
     this.#events.set(name, { isWatched: isWatched || held?.isWatched === true, since: held?.since ?? since });
   }
 
@@ -62,7 +69,22 @@ export class HeldEvents {
 
   /** Returns the names of all events, in order. */
   names(): string[] {
-    return sortNames([...this.#events.keys()]);
+    return [...this.#inOrder()];
+  }
+
+  /** Sorts only after a change of the order. After a burst, the follower asks once for each of thousands of events. */
+  #inOrder(): Iterable<string> {
+    if (!this.#isSorted) {
+      const unsorted = this.#events;
+      this.#events = new Map();
+      for (const name of sortNames([...unsorted.keys()])) {
+        const event = unsorted.get(name);
+        if (event !== undefined) this.#events.set(name, event);
+        this.#last = name;
+      }
+      this.#isSorted = true;
+    }
+    return this.#events.keys();
   }
 
   /** Returns the names up to the last event that a watch event reported, in order. */
@@ -73,9 +95,12 @@ export class HeldEvents {
 
   /** Returns the names that come before an event, in order. */
   namesBefore(name: string): string[] {
-    if (this.size === 0) return [];
-    const names = sortNames([...this.#events.keys()].filter((held) => held !== name).concat(name));
-    return names.slice(0, names.indexOf(name));
+    const names: string[] = [];
+    for (const held of this.#inOrder()) {
+      if (!isNameAfter(name, held)) break;
+      names.push(held);
+    }
+    return names;
   }
 
   /** Removes all events and stops the timer. */
