@@ -67,8 +67,6 @@ export class ResumePoint {
   #behind: EventKey | null | undefined;
   /** The client has last asked the hub for the events after this one. */
   #asked: EventKey | null | undefined;
-  /** A restarted 9P server may repeat the events dated since this time, also those from before the subscription. */
-  #repeatedSince: string | undefined;
   /** When the replay was listed, if the base is part of one. Events that arrived later are still to come, even if they precede the base. */
   #listed: string | undefined;
   /** An event of the replay that is dated before this time becomes `#behind`. */
@@ -157,7 +155,7 @@ export class ResumePoint {
   /** Records that the following events are a replay in the bus's order, as it was listed at a moment. */
   listed(time: string): void {
     this.#listed = time;
-    this.#listedEdge = startOfMillisecond(millisecondsOf(time) - SETTLING_MS);
+    this.#listedEdge = settlingEdge(time);
     this.#isReplay = true;
     this.#isLive = false;
     this.#settled = this.#last = undefined;
@@ -188,7 +186,6 @@ export class ResumePoint {
    */
   note({ id, time }: EventKey, bytes: number): boolean {
     const event = { id, time };
-    if (this.#precedesSubscription(event)) return false;
     if (this.#isReplay) {
       this.begin(event);
       this.#base = event;
@@ -213,7 +210,7 @@ export class ResumePoint {
   noteGap(until: EventKey): boolean {
     const gap = `${until.time} ${until.id}`;
     const unhandled = this.#unhandled;
-    if (this.#gaps.has(gap) || this.#seen.has(until.id) || this.#precedesSubscription(until)) return false;
+    if (this.#gaps.has(gap) || this.#seen.has(until.id)) return false;
     if (unhandled === undefined && this.#handled.has(until.id)) return false;
     if (!this.#isLive && !this.#isLate(until)) {
       const seen = [...this.#handled.values(), ...this.#seen.values()];
@@ -224,15 +221,15 @@ export class ResumePoint {
     return true;
   }
 
-  #precedesSubscription(event: EventKey): boolean {
-    if (this.#isLive || this.#repeatedSince === undefined || !this.#asked) return false;
-    return event.time >= this.#repeatedSince && !isAfter(event, this.#asked);
+  /** The event after which the client has last asked to resume; `null` for the start of the bus. */
+  get asked(): EventKey | null | undefined {
+    return this.#asked;
   }
 
   /** Whether an event has arrived late. A gap up to such an event is new to the client. */
   #isLate(event: EventKey): boolean {
     if (this.#settled !== undefined) {
-      return event.time < startOfMillisecond(millisecondsOf(this.#settled) - SETTLING_MS);
+      return event.time < settlingEdge(this.#settled);
     }
     // A replay comes in order. The events that have arrived since it was listed follow it, with any date.
     const last = this.#isReplay ? this.#base : this.#asked;
@@ -268,24 +265,22 @@ export class ResumePoint {
 
   /**
    * Returns the position to ask a 9P server for. For a subscription that has just begun, this position is earlier than
-   * that of {@linkcode resume}.
+   * that of {@linkcode resume}. Call {@linkcode disconnected} first.
    *
    * @param takesSettled whether the server accepts a moment with its last event. Older servers send more events again
-   * @param now the present time, in milliseconds since 1970
    * @returns `undefined` if it is unknown
    */
-  resumeBehind(takesSettled: boolean, now = Date.now()): ResumeFrom | undefined {
-    if (!this.isExact) this.#forgetOutsideWindow(now);
+  resumeBehind(takesSettled: boolean): ResumeFrom | undefined {
     const behind = this.#asked = this.#behind;
     if (behind === undefined) return undefined;
     const moment = this.#settled ?? this.#listed;
-    if (moment === undefined) return { after: behind?.id ?? null };
-    const edge = this.#repeatedSince = startOfMillisecond(millisecondsOf(moment) - SETTLING_MS);
-    const isFarBack = (behind?.time ?? "") < edge;
+    const after = behind?.id ?? null;
+    if (moment === undefined) return { after };
+    const isFarBack = (behind?.time ?? "") < settlingEdge(moment);
     if (isFarBack && takesSettled && this.#settled !== undefined && this.#last !== undefined) {
       return { after: this.#last.id, settled: this.#settled };
     }
-    return { after: behind?.id ?? null, listed: moment };
+    return { after, listed: moment };
   }
 
   /** Forgets events when there are twice as many as needed: each time, it looks at all of them. */
@@ -348,4 +343,9 @@ export class ResumePoint {
     this.#bytes -= this.#seen.get(id)?.bytes ?? 0;
     this.#seen.delete(id);
   }
+}
+
+/** Returns the date from which on a bus may repeat events, for a client that resumes at a moment. */
+export function settlingEdge(moment: string): string {
+  return startOfMillisecond(millisecondsOf(moment) - SETTLING_MS);
 }

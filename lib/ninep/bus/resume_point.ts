@@ -6,7 +6,7 @@
 import type { Beginning, Position } from "../../bus/position.ts";
 import type { EventHead, EventKey } from "../../bus/event.ts";
 import type { Moment } from "../../bus/remote_subscription.ts";
-import { ResumePoint } from "../../bus/resume_point.ts";
+import { ResumePoint, settlingEdge } from "../../bus/resume_point.ts";
 import { BEFORE_ALL, isAfter, startPosition } from "../../bus/position.ts";
 
 /** Records the received events, and returns the options of the request for those that follow. */
@@ -17,6 +17,8 @@ export class NinepResumePoint {
   readonly #done: ReadonlySet<string>;
   #hasReceived = false;
   #isResumed = false;
+  /** Until live events come, a restarted server may send all that are dated since this time. */
+  #repeatedSince: string | undefined;
   /** The first event received of each topic, where the subscription began with the latest ones. */
   readonly #firsts = new Map<string, EventKey>();
   /** Whether the bus keeps no events. Then no subscription can resume. */
@@ -86,6 +88,7 @@ export class NinepResumePoint {
     const position = this.#received.resumeBehind(!this.#isOldServer);
     if (position === undefined) return undefined;
     const { after, settled, listed } = position;
+    this.#repeatedSince = listed && settlingEdge(listed);
     return [
       wordAfter(after ?? undefined),
       ...settled === undefined ? [] : [`settled=${settled}`],
@@ -109,10 +112,19 @@ export class NinepResumePoint {
   isNew(event: EventHead, bytes: number, { settled, listed }: Moment = {}): boolean {
     if (listed !== undefined) this.#received.listed(listed);
     const isDone = this.#done.has(event.id);
-    const isNew = this.#received.note(event, bytes) && !isDone && !this.#isReplaced(event);
+    const isNew = !this.#precedesSubscription(event) && this.#received.note(event, bytes) && !isDone &&
+      !this.#isReplaced(event);
     this.#hasReceived ||= !isDone;
-    if (settled !== undefined) this.#received.settled(settled);
+    if (settled !== undefined) {
+      this.#received.settled(settled);
+      this.#repeatedSince = undefined;
+    }
     return isNew;
+  }
+
+  #precedesSubscription(event: EventKey): boolean {
+    const { asked } = this.#received;
+    return !!asked && this.#repeatedSince !== undefined && event.time >= this.#repeatedSince && !isAfter(event, asked);
   }
 
   /** Whether an event comes before the first one of its topic, where the subscription began with the latest ones. */
@@ -126,7 +138,7 @@ export class NinepResumePoint {
 
   /** Records that the events up to `until` have been removed. Returns whether no earlier gap has covered them. */
   isNewGap(until: EventKey): boolean {
-    return this.#received.noteGap(until);
+    return !this.#precedesSubscription(until) && this.#received.noteGap(until);
   }
 }
 

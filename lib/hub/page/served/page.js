@@ -252,7 +252,7 @@ return event.time>other.time||event.time===other.time&&event.id>other.id}var Fil
 reject}))}resolve(isInForce){for(const{resolve}of this.#take(({filters})=>filters.every(isInForce)))resolve()}reject(filters,error){
 for(const{reject}of this.#take(waiter=>waiter.filters.some(filter=>filters.has(filter)))){reject(error)}}fail(error){for(const{
 reject}of this.#take(()=>true))reject(error)}#take(isTaken){const taken=[...this.#waiters].filter(isTaken);for(const waiter of taken)
-this.#waiters.delete(waiter);return taken}};var WINDOW_MS=5e3;var MAX_EVENTS=2e3;var MAX_BYTES=4*1024*1024;var MAX_SETTLING_EVENTS=2e4;var MAX_GAPS=1e3;var ResumePoint=class{#base;#behind;#asked;#repeatedSince;#listed;#listedEdge="";#isReplay=false;#settled;#last;#isLive=false;#handled=new Map;#seen=new Map;#bytes=0;#gone;#unhandled;#gaps=new Set;beginAt({
+this.#waiters.delete(waiter);return taken}};var WINDOW_MS=5e3;var MAX_EVENTS=2e3;var MAX_BYTES=4*1024*1024;var MAX_SETTLING_EVENTS=2e4;var MAX_GAPS=1e3;var ResumePoint=class{#base;#behind;#asked;#listed;#listedEdge="";#isReplay=false;#settled;#last;#isLive=false;#handled=new Map;#seen=new Map;#bytes=0;#gone;#unhandled;#gaps=new Set;beginAt({
 after,seen,gone,settled,unhandled}){this.begin(after??null,settled);for(const event of seen)if(event.id!==after?.id)this.#handled.
 set(event.id,event);this.#gone=gone;this.#unhandled=unhandled}begin(after,settled){if(this.#base!==void 0)return;this.#base=
 this.#behind=this.#asked=after;if(settled===void 0)return;if(settled.last===void 0){this.#listed=settled.time}else{this.#settled=
@@ -260,39 +260,36 @@ settled.time;this.#last={id:settled.last,time:""}}}clear(){this.#base=this.#behi
 this.#last=void 0;this.#isReplay=this.#isLive=false;this.#seen.clear();this.#bytes=0}disconnected(isInOrder=true){this.#isReplay=
 this.#isLive=false;if(this.isExact)return;this.#forgetOutsideWindow(Date.now());const[base,last]=[this.#base,this.#last];
 const isNext=last&&this.#seen.has(last.id)&&(base===null||base?.time&&last.time>=base.time);if(isInOrder&&isNext)this.#forgetBefore(
-"",last);this.#last=void 0}listed(time){this.#listed=time;this.#listedEdge=startOfMillisecond(millisecondsOf(time)-SETTLING_MS);
-this.#isReplay=true;this.#isLive=false;this.#settled=this.#last=void 0}settled(time,last){this.#isReplay=false;this.#isLive=
-true;if(last!==void 0)this.#last=last;if(this.#settled!==void 0&&time<=this.#settled)return;this.#settled=time;this.#forgetSettled(
-time)}note({id,time},bytes){const event={id,time};if(this.#precedesSubscription(event))return false;if(this.#isReplay){this.
-begin(event);this.#base=event;if(time<this.#listedEdge)this.#behind=event}if(this.#isReplay||this.#isLive||this.#settled===
-void 0)this.#last=event;if(this.#seen.has(id))return false;this.begin(event);this.#unhandled=void 0;this.#seen.set(id,{id,
-time,bytes,received:Date.now()});this.#bytes+=bytes;this.#keepWithinBounds();return!this.#handled.delete(id)}noteGap(until){
-const gap2=`${until.time} ${until.id}`;const unhandled=this.#unhandled;if(this.#gaps.has(gap2)||this.#seen.has(until.id)||
-this.#precedesSubscription(until))return false;if(unhandled===void 0&&this.#handled.has(until.id))return false;if(!this.#isLive&&
+"",last);this.#last=void 0}listed(time){this.#listed=time;this.#listedEdge=settlingEdge(time);this.#isReplay=true;this.#isLive=
+false;this.#settled=this.#last=void 0}settled(time,last){this.#isReplay=false;this.#isLive=true;if(last!==void 0)this.#last=
+last;if(this.#settled!==void 0&&time<=this.#settled)return;this.#settled=time;this.#forgetSettled(time)}note({id,time},bytes){
+const event={id,time};if(this.#isReplay){this.begin(event);this.#base=event;if(time<this.#listedEdge)this.#behind=event}
+if(this.#isReplay||this.#isLive||this.#settled===void 0)this.#last=event;if(this.#seen.has(id))return false;this.begin(event);
+this.#unhandled=void 0;this.#seen.set(id,{id,time,bytes,received:Date.now()});this.#bytes+=bytes;this.#keepWithinBounds();
+return!this.#handled.delete(id)}noteGap(until){const gap2=`${until.time} ${until.id}`;const unhandled=this.#unhandled;if(this.#gaps.
+has(gap2)||this.#seen.has(until.id))return false;if(unhandled===void 0&&this.#handled.has(until.id))return false;if(!this.#isLive&&
 !this.#isLate(until)){const seen=[...this.#handled.values(),...this.#seen.values()];if(isKnownGap({after:this.#base??void 0,
 seen,gone:this.#gone,unhandled},until))return false}if(this.#gaps.size===MAX_GAPS)this.#gaps.clear();this.#gaps.add(gap2);
-return true}#precedesSubscription(event){if(this.#isLive||this.#repeatedSince===void 0||!this.#asked)return false;return event.
-time>=this.#repeatedSince&&!isAfter(event,this.#asked)}#isLate(event){if(this.#settled!==void 0){return event.time<startOfMillisecond(
-millisecondsOf(this.#settled)-SETTLING_MS)}const last=this.#isReplay?this.#base:this.#asked;return this.#listed!==void 0&&
-!!last&&!isAfter(event,last)}isBackdated({time}){return time<(this.#base?.time??"")}get isExact(){return this.#settled!==
-void 0||this.#listed!==void 0}resume(now2=Date.now()){if(this.#settled!==void 0&&this.#last!==void 0){return{after:this.#last.
-id,settled:this.#settled}}this.#asked=this.#base;if(this.#base===void 0)return void 0;if(this.#listed!==void 0)return{after:this.#base?.
-id??null,listed:this.#listed};this.#forgetOutsideWindow(now2);return{after:this.#base?.id??null}}resumeBehind(takesSettled,now2=Date.
-now()){if(!this.isExact)this.#forgetOutsideWindow(now2);const behind=this.#asked=this.#behind;if(behind===void 0)return void 0;
-const moment=this.#settled??this.#listed;if(moment===void 0)return{after:behind?.id??null};const edge=this.#repeatedSince=
-startOfMillisecond(millisecondsOf(moment)-SETTLING_MS);const isFarBack=(behind?.time??"")<edge;if(isFarBack&&takesSettled&&
-this.#settled!==void 0&&this.#last!==void 0){return{after:this.#last.id,settled:this.#settled}}return{after:behind?.id??
-null,listed:moment}}#keepWithinBounds(){if(!this.isExact){if(this.#seen.size>2*MAX_EVENTS||this.#bytes>2*MAX_BYTES)this.#forgetBefore(
-"");return}if(this.#seen.size<=2*MAX_SETTLING_EVENTS)return;const listed=this.#isReplay?this.#listedEdge:"";for(const[id,
-{time}]of this.#seen){if(this.#seen.size<=MAX_SETTLING_EVENTS&&time>=listed)return;this.#forget(id)}}#forgetSettled(moment){
-const latest=millisecondsOf(moment)-SETTLING_MS;const edge=startOfMillisecond(latest);for(const event of this.#seen.values()){
-if(event.received>=latest)return;if(event.time<edge)this.#leaveBehind(event)}}#forgetOutsideWindow(now2){let newest="";for(const{
-time}of this.#seen.values())if(time>newest)newest=time;const newestMs=Math.min(millisecondsOf(newest),now2);this.#forgetBefore(
+return true}get asked(){return this.#asked}#isLate(event){if(this.#settled!==void 0){return event.time<settlingEdge(this.#settled)}
+const last=this.#isReplay?this.#base:this.#asked;return this.#listed!==void 0&&!!last&&!isAfter(event,last)}isBackdated({
+time}){return time<(this.#base?.time??"")}get isExact(){return this.#settled!==void 0||this.#listed!==void 0}resume(now2=Date.
+now()){if(this.#settled!==void 0&&this.#last!==void 0){return{after:this.#last.id,settled:this.#settled}}this.#asked=this.#base;
+if(this.#base===void 0)return void 0;if(this.#listed!==void 0)return{after:this.#base?.id??null,listed:this.#listed};this.#forgetOutsideWindow(
+now2);return{after:this.#base?.id??null}}resumeBehind(takesSettled){const behind=this.#asked=this.#behind;if(behind===void 0)
+return void 0;const moment=this.#settled??this.#listed;const after=behind?.id??null;if(moment===void 0)return{after};const isFarBack=(behind?.
+time??"")<settlingEdge(moment);if(isFarBack&&takesSettled&&this.#settled!==void 0&&this.#last!==void 0){return{after:this.#last.
+id,settled:this.#settled}}return{after,listed:moment}}#keepWithinBounds(){if(!this.isExact){if(this.#seen.size>2*MAX_EVENTS||
+this.#bytes>2*MAX_BYTES)this.#forgetBefore("");return}if(this.#seen.size<=2*MAX_SETTLING_EVENTS)return;const listed=this.#isReplay?
+this.#listedEdge:"";for(const[id,{time}]of this.#seen){if(this.#seen.size<=MAX_SETTLING_EVENTS&&time>=listed)return;this.#forget(
+id)}}#forgetSettled(moment){const latest=millisecondsOf(moment)-SETTLING_MS;const edge=startOfMillisecond(latest);for(const event of this.#seen.
+values()){if(event.received>=latest)return;if(event.time<edge)this.#leaveBehind(event)}}#forgetOutsideWindow(now2){let newest="";
+for(const{time}of this.#seen.values())if(time>newest)newest=time;const newestMs=Math.min(millisecondsOf(newest),now2);this.#forgetBefore(
 newestMs>=WINDOW_MS?startOfMillisecond(newestMs-WINDOW_MS):"")}#forgetBefore(edge,last){for(const event of this.#seen.values()){
 if(!last&&event.time>=edge&&this.#seen.size<=MAX_EVENTS&&this.#bytes<=MAX_BYTES)return;this.#forget(event.id);this.#base=
 this.#behind=event;if(event.id===last?.id)return}}#leaveBehind(event){this.#forget(event.id);if(!this.#base||isAfter(event,
 this.#base))this.#base=event;if(!this.#behind||isAfter(event,this.#behind))this.#behind=event}#forget(id){this.#bytes-=this.#seen.
-get(id)?.bytes??0;this.#seen.delete(id)}};var ClientSubscriptions=class{#client;#extent;#via;#texts;#beginsAnew;#resumePoint=new ResumePoint;#wanted=new Map;#matching;#held=new Set;#refused=new Map;#waiters=new FilterWaiters;#ask;#asked=0;#syncIsDue=false;#hasMoreToAsk=false;constructor(client,extent,{
+get(id)?.bytes??0;this.#seen.delete(id)}};function settlingEdge(moment){return startOfMillisecond(millisecondsOf(moment)-
+SETTLING_MS)}var ClientSubscriptions=class{#client;#extent;#via;#texts;#beginsAnew;#resumePoint=new ResumePoint;#wanted=new Map;#matching;#held=new Set;#refused=new Map;#waiters=new FilterWaiters;#ask;#asked=0;#syncIsDue=false;#hasMoreToAsk=false;constructor(client,extent,{
 via=false,beginsAnew=false,texts}){this.#client=client;this.#extent=extent;this.#via=via;this.#texts=texts;this.#beginsAnew=
 beginsAnew;const position=startPosition(extent.from);if(position!==void 0)this.#resumePoint.beginAt(position)}get isAsked(){
 return!this.#syncIsDue&&!this.#hasMoreToAsk}get areInForce(){return this.#held.size===this.#wanted.size}hasRefused(filter){
