@@ -1,5 +1,5 @@
 /**
- * Lets a server close its TLS connections, whatever their clients do.
+ * Lets a server close its TLS connections, even if their clients do nothing.
  *
  * After `close()`, Deno keeps a TLS connection open until the handshake has ended and all written bytes are sent. It sets
  * no time limit to either (https://github.com/denoland/rustls-tokio-stream). So clients that send nothing, or read nothing,

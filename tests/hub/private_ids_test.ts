@@ -209,7 +209,7 @@ Deno.test("a client whose name looks like a filter gets no id of an event for an
   }
 });
 
-Deno.test("the position of a client is the event that arrived last, whatever its date", async () => {
+Deno.test("the position of a client is the event that arrived last, even with an earlier date", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   const positions = new ReadablePositions(bus, () => Promise.resolve());

@@ -101,9 +101,9 @@ Deno.test("a server that closes a connection leaves a newer one from the same po
   const add = ({ localAddr, remoteAddr }: Deno.TcpConn) => {
     return connections.add({ localAddr, remoteAddr, handshake: () => new Promise(() => {}) } as Deno.TlsConn);
   };
-  using client = await Deno.connect(listener.addr);
+  using client = await Deno.connect({ hostname, port: listener.addr.port });
   using reused = await listener.accept();
-  using stranger = await Deno.connect(listener.addr);
+  using stranger = await Deno.connect({ hostname, port: listener.addr.port });
   using other = await listener.accept();
   const older = add(reused);
   add(reused);

@@ -21,7 +21,10 @@ function watchesOf(pid: number, path: string): string[] {
   });
 }
 
-/** Changes a directory before any watch event is read. Returns the watch events up to the end of the watch. */
+/**
+ * Changes a directory before any watch event is read. Returns the watch events up to the end of the watch. The change must
+ * open no file in this process: a program that another test starts would keep it open for a moment.
+ */
 async function watched(change: (path: string) => void): Promise<string[]> {
   using directory = temporaryDirectory();
   const path = `${directory.path}/events`;
@@ -37,7 +40,7 @@ Deno.test("a watch reports each change of a burst in order, until its directory 
   const names = Array.from({ length: 1000 }, (_, i) => `grün${i}`);
   const events = await watched((path) => {
     for (const name of names) {
-      Deno.writeTextFileSync(`${path}/new`, "x");
+      Deno.symlinkSync("x", `${path}/new`);
       Deno.renameSync(`${path}/new`, `${path}/${name}`);
       Deno.removeSync(`${path}/${name}`);
     }
@@ -45,14 +48,22 @@ Deno.test("a watch reports each change of a burst in order, until its directory 
   });
   assert.deepEqual(
     events,
-    names.flatMap((name) => ["create new", "access new", "remove new", `rename ${name}`, `remove ${name}`]),
+    names.flatMap((name) => ["create new", "remove new", `rename ${name}`, `remove ${name}`]),
   );
+});
+
+Deno.test("a watch reports that a writer has closed a file", options, async () => {
+  const events = await watched((path) => {
+    new Deno.Command("sh", { args: ["-c", 'echo red > "$0/color"; rm -r "$0"', path] }).outputSync();
+  });
+  assert.deepEqual(events, ["create color", "access color", "remove color"]);
 });
 
 Deno.test("a watch ends when the kernel's queue overflows", options, async () => {
   const limit = Number(Deno.readTextFileSync("/proc/sys/fs/inotify/max_queued_events"));
   const events = await watched((path) => {
-    for (let i = 0; i < limit; i++) Deno.writeTextFileSync(`${path}/${i % 2}`, "");
+    Deno.mkdirSync(`${path}/0`);
+    for (let i = 0; i < limit / 2; i++) Deno.renameSync(`${path}/${i}`, `${path}/${i + 1}`);
   });
   assert.equal(events.length, limit);
 });
