@@ -23,6 +23,12 @@ const PATIENCE = 1 / 4;
 /** About how many writes to sockets there are in one turn of the event loop. */
 const SLICE_WRITES = 256;
 
+/**
+ * Minimum time for live events in one turn, in milliseconds. A replay or a listing can use up every turn. The hub would then
+ * deliver one live event in each.
+ */
+const LIVE_MS = 2;
+
 /** The hub does not pause for a client that has read nothing for so long, in milliseconds. */
 const PROGRESS_MS = 500;
 
@@ -74,6 +80,8 @@ export class Scheduler {
   #lastFlushMs = 0;
   /** Bytes of events since the sockets had their last turn. */
   #turnBytes = 0;
+  /** When the hub last resumed after a pause. */
+  #resumedAt = 0;
   /** Queues whose socket is full, with what it had sent when it last made progress. */
   readonly #full = new Map<SendQueue, { sentBytes: number; since: number }>();
   #lookTimer: Timer | undefined;
@@ -116,8 +124,9 @@ export class Scheduler {
   }
 
   /** Resolves in the next turn of the event loop. */
-  turn(): Promise<void> {
-    return new Promise((resolve) => this.#macrotasks.next(resolve));
+  async turn(): Promise<void> {
+    await new Promise<void>((resolve) => this.#macrotasks.next(resolve));
+    this.#resumedAt = performance.now();
   }
 
   /**
@@ -133,7 +142,7 @@ export class Scheduler {
     if (this.#turnBytes >= TURN_BYTES) return this.#letClientsRead(this.#turnBytes);
     // This does not wait for `nextTurn`, since all clients wait for these events, and `nextTurn` comes after the long
     // work of single clients.
-    return isTurnOver() ? this.turn() : undefined;
+    return isTurnOver() && performance.now() - this.#resumedAt >= LIVE_MS ? this.turn() : undefined;
   }
 
   /** Lets the sockets send. Then waits for clients that are far behind, but only while they read. */

@@ -1,5 +1,6 @@
 /** When the scheduler flushes queues, and when it pauses the hub. The test controls the clock. */
 import assert from "node:assert/strict";
+import { isTurnOver } from "../../lib/async/event_loop.ts";
 import { frameOf } from "../../lib/hub/frame.ts";
 import { Scheduler } from "../../lib/hub/scheduler.ts";
 import { SendQueue } from "../../lib/hub/send_queue.ts";
@@ -198,4 +199,16 @@ Deno.test("the hub pauses when the turn of the event loop is over, also if no cl
   assert.equal(scene.scheduler.pause(0), undefined);
   now += 1;
   await (scene.scheduler.pause(0) ?? assert.fail("the hub has no pause"));
+});
+
+Deno.test("after a pause, the hub has 2 ms for live events, even if other work has used up the turn", async () => {
+  await using scene = new Scene();
+  const turn = scene.scheduler.turn();
+  while (!isTurnOver()) now += 0.25;
+  await turn;
+  let events = 0;
+  let pause;
+  for (; (pause = scene.scheduler.pause(1)) === undefined; now += 0.25) events++;
+  await pause;
+  assert.equal(events, 8);
 });
