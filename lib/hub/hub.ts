@@ -404,11 +404,11 @@ export class Hub {
     this.#closeAll(1013, "the hub may have missed events of its bus: connect again, and resume");
   }
 
-  /** Reports removed events to every subscriber, since their topics are unknown. */
+  /** Reports removed events to every subscriber of live events, since their topics are unknown. */
   #reportGap(gap: GapError): void {
     this.#options.log?.(gap.message);
     for (const { session } of this.#clients.values()) {
-      if (session.subscriptions.size > 0) session.tellGap(gap);
+      if (session.hasLiveFilter) session.tellGap(gap);
     }
   }
 

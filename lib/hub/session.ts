@@ -110,6 +110,12 @@ export class ClientSession implements HubConnection {
     return this.subscriptions.keys();
   }
 
+  /** Whether the client depends on the hub's own subscription. A replay reads the bus by itself, and has its own gaps. */
+  get hasLiveFilter(): boolean {
+    for (const replay of this.subscriptions.values()) if (replay === undefined) return true;
+    return false;
+  }
+
   get queuedBytes(): number {
     return this.#queue.bytes;
   }
@@ -170,7 +176,7 @@ export class ClientSession implements HubConnection {
   /** Reports a live event that cannot be read, in its place, if the client would have received it. */
   deliverUnreadable(error: UnreadableEventError): void {
     const { event } = error;
-    if (event === undefined ? this.subscriptions.size > 0 : this.replays.takesLive(event)) this.#tellUnreadable(error);
+    if (event === undefined ? this.hasLiveFilter : this.replays.takesLive(event)) this.#tellUnreadable(error);
   }
 
   /** Reports a stored event that cannot be read, in the place where a replay would have returned it. */

@@ -4,7 +4,7 @@ import { keyOf } from "../../lib/directory/order.ts";
 import { prune } from "../../lib/directory/prune.ts";
 import { PulledSubscription, type ReaderOptions, REJECT } from "../../lib/bus/subscription.ts";
 import { Hub } from "../../lib/hub/hub.ts";
-import { type BusEvent, GapError, MemoryBus, type SubscribeOptions } from "../../mod.ts";
+import { type BusEvent, GapError, MemoryBus, type SubscribeOptions, UnreadableEventError } from "../../mod.ts";
 import { DirectoryBus } from "../../directory.ts";
 import { HubBus } from "../../hub.ts";
 import { NinepBus, serveNinep } from "../../ninep.ts";
@@ -160,15 +160,18 @@ class Given extends PulledSubscription {
   protected release(): void {}
 }
 
-Deno.test("all subscribers of a hub get a gap in place of an event that the hub could not read in time", async () => {
-  const begun = Promise.withResolvers<Given>();
-  class GivenBus extends MemoryBus {
-    protected override subscribeTo(_filters: readonly string[], options: SubscribeOptions) {
-      const given = new Given(options);
-      begun.resolve(given);
-      return given;
-    }
+/** A bus whose subscriptions the test feeds. The first one is that of the hub. */
+class GivenBus extends MemoryBus {
+  readonly given: Given[] = [];
+
+  override subscribe(_filters: string | readonly string[], options: SubscribeOptions = {}): Given {
+    const given = new Given(options);
+    this.given.push(given);
+    return given;
   }
+}
+
+Deno.test("all subscribers of a hub get a gap in place of an event that the hub could not read in time", async () => {
   const bus = new GivenBus();
   const log: string[] = [];
   const hub = new Hub(bus, { log: (message) => log.push(message) });
@@ -186,7 +189,7 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   port2.postMessage('{"type":"__ping","payload":1}');
   await until("the subscription", () => heard.length === 1);
   const gap = new GapError("bus", { after: names[0], until: keyOf(names[1]) });
-  (await begun.promise).give(event(names[0], "1"), gap, event(names[2], "3"));
+  bus.given[0].give(event(names[0], "1"), gap, event(names[2], "3"));
   await within(whole, "all of it");
   assert.deepEqual(heard.map(({ type }) => type), ["__pong", "n", "__gap", "n"]);
   assert.deepEqual(heard[2].payload, {
@@ -199,6 +202,38 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   await hub.close();
   for (const port of [port2, other.port2]) port.close();
 });
+
+for (const hasLiveFilter of [false, true]) {
+  const client = hasLiveFilter ? "with a replay and a live filter gets the" : "with only a replay gets no";
+  Deno.test(`a client ${client} reports of events that the hub itself has missed`, async () => {
+    const bus = new GivenBus();
+    const log: string[] = [];
+    const hub = new Hub(bus, { log: (message) => log.push(message) });
+    await hub.ready;
+    // The hub stays behind, so the replay does not become live.
+    Object.defineProperty(bus.given[0], "caughtUp", { value: false });
+    const { port1, port2 } = new MessageChannel();
+    hub.addConnection(port1);
+    const types: string[] = [];
+    port2.onmessage = ({ data }) => types.push(JSON.parse(data).type);
+    try {
+      if (hasLiveFilter) port2.postMessage('{"type":"__subscribe","payload":{"topic":"other"}}');
+      port2.postMessage('{"type":"__subscribe","payload":{"topic":"n","replay":"all"}}');
+      await until("the replay", () => types.length === 1);
+      const [live, replay] = bus.given;
+      replay.give(event(names[0], "1"));
+      await until("the first event", () => types.length === 2);
+      live.give(new GapError("bus", { after: undefined, until: keyOf(names[0]) }), new UnreadableEventError("damaged"));
+      await until("the reports", () => log.length === 2);
+      replay.give(event(names[1], "2"));
+      await until("the second event", () => types.lastIndexOf("n") > 1);
+      assert.deepEqual(types, ["__subscribed", "n", ...hasLiveFilter ? ["__gap", "__error"] : [], "n"]);
+    } finally {
+      await hub.close();
+      port2.close();
+    }
+  });
+}
 
 Deno.test("a client accepts a gap from a hub, and rejects a malformed one", async () => {
   await using hub = new ScriptedHub();
