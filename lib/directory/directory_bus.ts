@@ -183,6 +183,8 @@ export class DirectoryBus extends AbstractBus {
     const subscription = new DirectorySubscription({
       bus: this.#records.path,
       read,
+      // The last events of the topics come from a file, which can be ahead of the follower.
+      isGone: (name) => options.from !== "latest" && this.#follower?.isGone(name) === true,
       log: this.#records.log,
       filters,
       start,

@@ -205,6 +205,11 @@ export class DirectoryFollower {
     else this.#report(name);
   }
 
+  /** Whether the last listing has shown that an event is gone. The follower must have listed or reported it before. */
+  isGone(name: string): boolean {
+    return this.#lastListing !== undefined && !this.#reported.present.has(name);
+  }
+
   // Reporting events, and holding them back.
 
   #hasReported(name: string): boolean {

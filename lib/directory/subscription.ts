@@ -30,6 +30,8 @@ export interface DirectorySubscriptionOptions {
   readonly bus: string;
   /** Reads an event. */
   readonly read: EventFiles["read"];
+  /** Whether an event is known to be gone, without a look at its file. */
+  readonly isGone?: (name: string) => boolean;
   /** The events that arrive, if they match a filter of any subscription. */
   readonly log: ArrivalLog;
   /** The filters, which have been checked. */
@@ -95,6 +97,7 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
   readonly filters: readonly string[];
   readonly #bus: string;
   readonly #read: EventFiles["read"];
+  readonly #isGone: DirectorySubscriptionOptions["isGone"];
   readonly #log: ArrivalLog;
   #matches: (topic: string) => boolean;
   /**
@@ -150,6 +153,7 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
     const { after, seen } = options.start ?? { after: undefined, seen: [] };
     this.#bus = options.bus;
     this.#read = options.read;
+    this.#isGone = options.isGone;
     this.#log = options.log;
     this.filters = options.filters;
     this.#matches = compileFilters(options.filters);
@@ -361,7 +365,8 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
     if (this.#end !== undefined && !isDatedBefore(name, this.#end)) return undefined;
     let event;
     try {
-      event = this.#read(name);
+      // A read that fails is slow. In a long gap, prune could stay ahead of the subscriber for ever.
+      event = this.#missed !== undefined && this.#isGone?.(name) ? "gone" as const : this.#read(name);
     } catch (error) {
       if (!isOutOfFiles(error)) throw error;
       this.#wait(new Promise((resolve) => this.#retry = setTimeout(resolve, RETRY_MS)));
