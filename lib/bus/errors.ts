@@ -70,7 +70,7 @@ export class OversizedEventError extends UnreadableEventError {
 export class GapError extends BusError {
   /** `"GapError"`. */
   override name = "GapError";
-  /** The id of the event before the gap. `undefined` if the subscriber had received none, or if late events are in the gap. */
+  /** The id of the event before the gap. `undefined` if the subscriber had received none, or if late events may be in the gap. */
   readonly after: string | undefined;
   /** The last removed event that is known. */
   readonly until: EventKey;

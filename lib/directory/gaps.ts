@@ -4,7 +4,7 @@
  * @module
  */
 import { inSlices } from "./long_lists.ts";
-import { isNameAfter } from "./name.ts";
+import { formatName, isNameAfter } from "./name.ts";
 import { countUpTo, type NameRange, withName } from "./order.ts";
 
 /** Removed events in a row. */
@@ -72,4 +72,9 @@ export async function findGaps(
   const others = Array.from(gaps, ([at, missed]) => ({ at: late.length + at, missed })).sort((a, b) => a.at - b.at);
   // Report missed late events right after the late ones. The next event gives the subscriber a position after them.
   return missedLate === undefined ? others : [{ at: late.length, missed: missedLate }, ...others];
+}
+
+/** Extends a gap back to the earliest date, since late events may be in it. */
+export function withOpenStart({ at, missed }: Gap): Gap {
+  return { at, missed: withName(missed, formatName(0n, "")) };
 }

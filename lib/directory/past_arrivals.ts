@@ -49,6 +49,8 @@ export interface PastArrivals {
   has(name: string): boolean;
   /** The last of the events that the client has received, in the order of events. It may have been removed. */
   readonly last: string | undefined;
+  /** Whether the servers still have the records of all events that they have found since. */
+  readonly isComplete: boolean;
   /** Selects some of the removed events that any server has found since, and that the client wants and has not received. */
   unread(searcher: Searcher, isSelected: (name: string) => boolean): Promise<readonly string[]>;
 }
@@ -81,6 +83,8 @@ class ServerArrivals {
    * position than the others.
    */
   #index: LineIndex = { from: Infinity, lines: new Map(), last: [] };
+  /** Whether the server has removed its first file. */
+  #lacksStart = false;
   #indexing: Promise<unknown> = Promise.resolve();
 
   /** Whether these are the arrivals in some files, or in the earlier part of them. */
@@ -90,6 +94,7 @@ class ServerArrivals {
 
   /** Reads what has been added to the files since the last time. */
   async read(files: readonly ArrivalsFile[]): Promise<void> {
+    this.#lacksStart = files[0].number > 0;
     for (const file of files) {
       try {
         await awaitFiles(() => this.#readFile(file));
@@ -134,6 +139,11 @@ class ServerArrivals {
     return this.#momentPlaces.has(moment);
   }
 
+  /** Whether the files have all events that this server has found since a time. */
+  #reaches(time: string): boolean {
+    return !this.#lacksStart || (this.#moments.length > 0 && this.#lines[this.#moments[0]] <= `${MOMENT}${time}`);
+  }
+
   /** Finds the events that arrived after a time, and possibly some that arrived shortly before it. */
   async since(time: string, searcher: Searcher): Promise<readonly string[]> {
     // A server writes a moment after the events that arrived before it. So begin one moment earlier, or at the start.
@@ -160,6 +170,7 @@ class ServerArrivals {
     return {
       has,
       last: index.last[position - index.from],
+      isComplete: others.every((server) => server.#reaches(time)),
       unread: async (searcher, isSelected) => {
         const unread: (readonly string[])[] = [];
         const here = this.#search.find(position + 1, searcher);

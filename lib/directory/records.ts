@@ -19,6 +19,8 @@ export interface ArrivalsSince {
   readonly arrived: readonly string[] | undefined;
   /** The arrivals at the servers of the bus, if another process reported the position. */
   readonly past: PastArrivals | undefined;
+  /** Whether some of the arrivals are not recorded any more. Late events may then have come and gone unnoticed. */
+  readonly areForgotten: boolean;
 }
 
 /** The records of one directory. */
@@ -85,9 +87,13 @@ export class DirectoryRecords {
   /** Finds out what arrived before and after the position of a subscriber that resumes. */
   async arrivalsSince(settled: Settled | undefined, searcher: Searcher): Promise<ArrivalsSince> {
     // A digest shows more: which events the subscriber has handled, in any order.
-    if (settled === undefined || settled.digest !== undefined) return { arrived: undefined, past: undefined };
+    if (settled === undefined || settled.digest !== undefined) {
+      return { arrived: undefined, past: undefined, areForgotten: false };
+    }
     const arrived = await this.recent.afterSettled(settled, searcher);
-    return { arrived, past: arrived === undefined ? await this.past.find(settled) : undefined };
+    if (arrived !== undefined) return { arrived, past: undefined, areForgotten: false };
+    const past = await this.past.find(settled);
+    return { arrived, past, areForgotten: past?.isComplete !== true };
   }
 
   /** Adds an event that has arrived. The bus itself adds it to the log, if a subscription matches. */

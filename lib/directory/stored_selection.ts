@@ -10,7 +10,7 @@ import type { SubscribeOptions } from "../bus/bus.ts";
 import { IdDigest } from "../bus/id_digest.ts";
 import { BEFORE_ALL, type Position, type Settled, startPosition } from "../bus/position.ts";
 import { millisecondsOf, timeAt } from "../bus/time.ts";
-import { findGaps, splitAtGaps } from "./gaps.ts";
+import { findGaps, splitAtGaps, withOpenStart } from "./gaps.ts";
 import { findLateEvents } from "./late_events.ts";
 import type { ListedNames } from "./listing_schedule.ts";
 import { filterInSlices, mergeInSlices, sortInSlices, withoutInSlices } from "./long_lists.ts";
@@ -123,7 +123,8 @@ export class StoredSelection {
     const missed = await this.#missedSince(start, removed, isThere, arrivals.past);
     const { after } = remaining;
     const isLate = (name: string) => after !== undefined && !isNameAfter(name, after);
-    return { ...stored, gaps: await findGaps(missed, isLate, stored), position };
+    const gaps = await findGaps(missed, isLate, stored);
+    return { ...stored, gaps: arrivals.areForgotten ? gaps.map(withOpenStart) : gaps, position };
   }
 
   /** Drops the events after the end. Otherwise, they would count as some of the last events. */

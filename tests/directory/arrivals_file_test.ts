@@ -378,3 +378,23 @@ Deno.test("other tasks run while a server finds what a client has missed among 1
   assert.equal((await finding)?.length, 131_072);
   assert(turns >= 20, `${turns}`);
 });
+
+for (const lost of ["its position", "later arrivals"]) {
+  Deno.test(`the gap of a client includes removed late events if the record of ${lost} is gone`, async () => {
+    using directory = temporaryDirectory();
+    const scene = new Scene(directory.path);
+    scene.arrive(60_000);
+    {
+      await using bus = await startServer(directory.path);
+      await scene.read(bus, 1);
+    }
+    for (const age of [100_000, 0, 0]) scene.arrive(age);
+    if (lost === "its position") Deno.removeSync(`${directory.path}/arrivals`, { recursive: true });
+    // Another server has removed its first file.
+    else Deno.writeTextFileSync(`${directory.path}/arrivals/${"a".repeat(16)}.1`, `=${formatTime(systemClock())}\n`);
+    await prune(directory.path, { keep: 1 });
+    await using bus = await startServer(directory.path);
+    await scene.read(bus, 2);
+    assert.deepEqual([...scene.owed], []);
+  });
+}
