@@ -123,8 +123,8 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
   #last: string | undefined;
   /** Whether a missing event is a gap. A subscriber that asked for all stored events begins with the first that exists. */
   #isOwed: boolean;
-  /** Whether the directory was listed when the subscription began, or since. */
-  #isListed = false;
+  /** When the subscription began, if the directory was listed neither then nor since: ISO 8601, UTC. */
+  #unlistedSince: string | undefined;
   /**
    * If the subscription began with the last event of each topic: set while some of these events may be missing.
    *
@@ -209,7 +209,7 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
     this.#isPartial = isPartial;
     if (isPartial) this.#latest = { began: formatTime(systemClock()), names: rest, received: new LatestNames() };
     if (settled !== undefined) this.settledBefore(settled);
-    this.#isListed = isListed && !isPartial;
+    this.#unlistedSince = isListed && !isPartial ? undefined : formatTime(systemClock());
     this.begun(position);
   }
 
@@ -228,10 +228,10 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
    */
   missed(position: number, name: string, turn?: Promise<void>): void {
     // It may have arrived before the subscription began, if no listing has shown what was there by then.
-    if (this.#replay !== undefined && !this.#isListed) this.#done.add(name);
+    if (this.#unlistedSince !== undefined && isDatedBefore(name, this.#unlistedSince)) this.#done.add(name);
     this.#unread.add(position);
     // One gap reports all that a listing has found missing.
-    queueMicrotask(() => this.wakeIn(turn));
+    this.wakeIn(turn ?? Promise.resolve());
   }
 
   /** Records that a matching event is in the log. `turn` resolves when the subscription may return it. */
@@ -243,7 +243,7 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
   /** Records that each event that arrived before a moment is stored or in the log by now. */
   settledBefore(moment: string): void {
     if (this.#replay === undefined || this.#isPartial) return;
-    this.#isListed = true;
+    this.#unlistedSince = undefined;
     this.#settledAhead.splice(1, 1, { moment, position: this.#log.end });
   }
 

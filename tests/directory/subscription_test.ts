@@ -118,3 +118,27 @@ Deno.test("a subscription that resumes until now returns an event that was publi
     ]);
   }
 });
+
+for (const isPartial of [false, true]) {
+  const when = isPartial ? "before" : "after";
+  Deno.test(`a subscription catches up only with the gap for a new event that it misses ${when} its first listing`, async () => {
+    const log = new ArrivalLog();
+    const gap = Promise.withResolvers<string>();
+    await using subscription = new DirectorySubscription({
+      bus: "bus",
+      read: () => "gone",
+      log,
+      filters: [">"],
+      start: undefined,
+      options: { onGap: ({ until }) => gap.resolve(until.id) },
+      catchUp: () => Promise.resolve(),
+      release: () => {},
+    });
+    subscription.begin({ late: [], rest: [], settled: undefined, isPartial });
+    subscription.next();
+    const name = formatName(BigInt(Date.now() + 1000) * 1_000_000n, "n");
+    subscription.missed(log.push(name), name);
+    assert.equal(subscription.caughtUp, false);
+    assert.equal(await within(gap.promise, "the gap"), name);
+  });
+}
