@@ -24,9 +24,12 @@ const PATIENCE = 1 / 4;
 const SLICE_WRITES = 256;
 
 /**
- * Minimum time for live events in one turn, in milliseconds. A replay or a listing can use up every turn. The hub would then
- * deliver one live event in each.
+ * Number of live events for which each turn has room, unless they take more than so many milliseconds. A replay
+ * or a listing can use up every turn. The hub would then deliver one live event in each.
+ *
+ * A replay sends four times as many in a turn. It must be faster than the live events, or it never catches up.
  */
+const LIVE_EVENTS = 8;
 const LIVE_MS = 2;
 
 /** The hub does not pause for a client that has read nothing for so long, in milliseconds. */
@@ -80,8 +83,9 @@ export class Scheduler {
   #lastFlushMs = 0;
   /** Bytes of events since the sockets had their last turn. */
   #turnBytes = 0;
-  /** When the hub last resumed after a pause. */
+  /** When the hub last resumed after a pause, and how many events it has read since. */
   #resumedAt = 0;
+  #eventsSince = 0;
   /** Queues whose socket is full, with what it had sent when it last made progress. */
   readonly #full = new Map<SendQueue, { sentBytes: number; since: number }>();
   #lookTimer: Timer | undefined;
@@ -127,6 +131,7 @@ export class Scheduler {
   async turn(): Promise<void> {
     await new Promise<void>((resolve) => this.#macrotasks.next(resolve));
     this.#resumedAt = performance.now();
+    this.#eventsSince = 0;
   }
 
   /**
@@ -140,9 +145,10 @@ export class Scheduler {
   pause(bytes: number): Promise<void> | undefined {
     this.#turnBytes += bytes;
     if (this.#turnBytes >= TURN_BYTES) return this.#letClientsRead(this.#turnBytes);
+    if (++this.#eventsSince < LIVE_EVENTS && performance.now() - this.#resumedAt < LIVE_MS) return undefined;
     // This does not wait for `nextTurn`, since all clients wait for these events, and `nextTurn` comes after the long
     // work of single clients.
-    return isTurnOver() && performance.now() - this.#resumedAt >= LIVE_MS ? this.turn() : undefined;
+    return isTurnOver() ? this.turn() : undefined;
   }
 
   /** Lets the sockets send. Then waits for clients that are far behind, but only while they read. */

@@ -201,14 +201,20 @@ Deno.test("the hub pauses when the turn of the event loop is over, also if no cl
   await (scene.scheduler.pause(0) ?? assert.fail("the hub has no pause"));
 });
 
-Deno.test("after a pause, the hub has 2 ms for live events, even if other work has used up the turn", async () => {
-  await using scene = new Scene();
-  const turn = scene.scheduler.turn();
-  while (!isTurnOver()) now += 0.25;
-  await turn;
-  let events = 0;
-  let pause;
-  for (; (pause = scene.scheduler.pause(1)) === undefined; now += 0.25) events++;
-  await pause;
-  assert.equal(events, 8);
-});
+for (const [eventMs, expected] of [[0, 8], [0.5, 4]]) {
+  Deno.test(`the hub reads ${expected} live events of ${eventMs} ms in a turn that other work has used up`, async () => {
+    await using scene = new Scene();
+    await scene.scheduler.turn();
+    const turn = scene.scheduler.turn();
+    while (!isTurnOver()) now += 0.25;
+    await turn;
+    let events = 0;
+    let pause;
+    for (; pause === undefined && events < 100; events++) {
+      now += eventMs;
+      pause = scene.scheduler.pause(1);
+    }
+    await pause;
+    assert.equal(events, expected);
+  });
+}
