@@ -6,6 +6,10 @@ import { DirectoryBus } from "../../directory.ts";
 import { until } from "../deadline.ts";
 import { make, nameAt } from "./bus_files.ts";
 
+// Deno 2.9 prepares for signals a moment after its start, and panics if it then gets no file descriptor. A listener
+// makes it prepare now.
+Deno.addSignalListener("SIGUSR2", () => {});
+
 const [directory] = Deno.args;
 const path = `${directory}/bus`;
 make(path, []);
