@@ -3,6 +3,9 @@
 /** The limit in milliseconds. Only a hang takes so long, however busy the machine is. */
 export const DEADLINE_MS = 300_000;
 
+/** The real clock, also while a test replaces `performance.now()`. */
+const realNow = performance.now.bind(performance);
+
 /**
  * Waits for a promise with a limit, since a test that hangs reports nothing.
  *
@@ -27,9 +30,9 @@ export async function within<T>(promise: Promise<T>, what: string, milliseconds 
  * files.
  */
 export async function until(what: string, ask: () => boolean | Promise<boolean>): Promise<void> {
-  const start = performance.now();
-  for (let asked = start; !await ask(); asked = performance.now()) {
-    const now = performance.now();
+  const start = realNow();
+  for (let asked = start; !await ask(); asked = realNow()) {
+    const now = realNow();
     if (now - start > DEADLINE_MS) throw new Error(`${what} did not come within ${DEADLINE_MS} ms`);
     // A check may list thousands of files. Leave most of the processor to the processes that the test waits for.
     await new Promise((resolve) => setTimeout(resolve, Math.max(10, 4 * (now - asked))));

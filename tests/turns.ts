@@ -1,10 +1,58 @@
-/** Counts turns of the event loop, for tests of long work that must let other tasks run. */
+/**
+ * Makes the turns of the event loop the same on every machine, for tests of long work that must let other tasks run.
+ *
+ * With the real clock, a fast machine does the work in one turn. Timers cannot count turns either, since a fast machine
+ * has more turns between two of them.
+ */
+import { setImmediate } from "node:timers/promises";
 
-/** Counts the turns in which other tasks could run during some work. */
+/** Advances `performance.now()` for the rest of a test file. To set it back would make the present turn longer. */
+export function skipTime(milliseconds: number): void {
+  const before = performance.now.bind(performance);
+  performance.now = () => before() + milliseconds;
+}
+
+/**
+ * Replaces `performance.now()` with a clock that advances only when it is read. Disposing lets real time pass again.
+ *
+ * @param stepMs time that each reading takes, in milliseconds. A turn has 2 ms
+ */
+export function steppedClock(stepMs: number): Disposable {
+  const before = performance.now.bind(performance);
+  let now = Math.ceil(before());
+  performance.now = () => now += stepMs;
+  return {
+    [Symbol.dispose]() {
+      performance.now = before;
+      skipTime(now - before());
+    },
+  };
+}
+
+/** Counts the turns in which something happens. */
+export class TurnCounter {
+  /** Number of calls of {@linkcode count} in each turn that had any. */
+  readonly turns: number[] = [];
+  /** Resolves when the last counted turn is over; `undefined` if it is. */
+  ending: Promise<void> | undefined;
+
+  /** Counts one step in the present turn. */
+  count(): void {
+    if (this.ending === undefined) this.turns.push(0);
+    this.turns[this.turns.length - 1]++;
+    this.ending ??= setImmediate().then(() => this.ending = undefined);
+  }
+}
+
+/** Counts the turns in which some work reads the clock. So a wait for a file or a timer adds no turns. */
 export async function turnsDuring(work: Promise<unknown>): Promise<number> {
-  let [turns, isDone] = [0, false];
-  const done = work.finally(() => isDone = true);
-  for (; !isDone; turns++) await new Promise((resolve) => setTimeout(resolve));
-  await done;
-  return turns;
+  const { now } = performance;
+  const counter = new TurnCounter();
+  performance.now = () => {
+    counter.count();
+    return now.call(performance);
+  };
+  await work.finally(() => performance.now = now);
+  await counter.ending;
+  return counter.turns.length;
 }

@@ -11,6 +11,7 @@ import { formatTime, systemClock } from "../../lib/bus/time.ts";
 import { GapError, type SubscribeOptions } from "../../mod.ts";
 import { DirectoryBus } from "../../directory.ts";
 import { within } from "../deadline.ts";
+import { skipTime, steppedClock, turnsDuring } from "../turns.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { replace } from "./scripted_watch.ts";
@@ -339,44 +340,31 @@ Deno.test("a made-up event does not make a server read the files in arrivals/ ag
   plant(directory.path, "0123456789abcdef.0", [`=${settled.time}`, nameAt(1)]);
   const reader = new PastArrivalsReader(directory.path);
   assert.deepEqual(await (await reader.find(settled))?.unread(every, () => true), [nameAt(1)]);
-  // Ten seconds pass.
-  const now = performance.now;
-  performance.now = () => now.call(performance) + 10_000;
-  try {
-    let opened = 0;
-    const openSync = Deno.openSync;
-    using _counting = replace("openSync", (...args) => {
-      opened++;
-      return openSync(...args);
-    });
-    assert.deepEqual(await (await reader.find(settled))?.unread(every, () => true), [nameAt(1)]);
-    assert.equal(opened, 0);
-    plant(directory.path, "0123456789abcdef.0", [`=${settled.time}`, nameAt(1), nameAt(5), nameAt(6)]);
-    performance.now = () => now.call(performance) + 20_000;
-    assert.deepEqual(await (await reader.find(settled))?.unread(every, () => true), [nameAt(6)]);
-    assert.equal(opened, 1);
-  } finally {
-    performance.now = now;
-  }
+  skipTime(10_000);
+  let opened = 0;
+  const openSync = Deno.openSync;
+  using _counting = replace("openSync", (...args) => {
+    opened++;
+    return openSync(...args);
+  });
+  assert.deepEqual(await (await reader.find(settled))?.unread(every, () => true), [nameAt(1)]);
+  assert.equal(opened, 0);
+  plant(directory.path, "0123456789abcdef.0", [`=${settled.time}`, nameAt(1), nameAt(5), nameAt(6)]);
+  skipTime(10_000);
+  assert.deepEqual(await (await reader.find(settled))?.unread(every, () => true), [nameAt(6)]);
+  assert.equal(opened, 1);
 });
 
 Deno.test("other tasks run while a server finds what a client has missed among 130,000 arrivals", async () => {
   using directory = temporaryDirectory();
   using writer = new ArrivalsWriter(directory.path);
   const { time } = await fill(writer, 10);
-  // Each look at this clock moves it, so the time of a turn is soon over on every machine. The test above has set the
-  // clock 20 s ahead. So this one begins there, since a clock that goes back would make the present turn 20 s longer.
-  let now = performance.now() + 20_000;
-  performance.now = () => now += 0.1;
-  let [turns, isDone] = [0, false];
-  const finding = new PastArrivalsReader(directory.path).find({ time, last: nameAt(1) }).then(async (arrivals) => {
-    const unread = await arrivals?.unread(every, () => true);
-    isDone = true;
-    return unread;
-  });
-  for (; !isDone; turns++) await new Promise((resolve) => setTimeout(resolve));
+  using _clock = steppedClock(0.1);
+  const finding = new PastArrivalsReader(directory.path).find({ time, last: nameAt(1) })
+    .then((arrivals) => arrivals?.unread(every, () => true));
+  const turns = await turnsDuring(finding);
   assert.equal((await finding)?.length, 131_072);
-  assert(turns >= 20, `${turns}`);
+  assert(turns >= 100, `${turns}`);
 });
 
 for (const lost of ["its position", "later arrivals"]) {

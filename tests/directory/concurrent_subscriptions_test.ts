@@ -6,10 +6,9 @@ import { LateArrivals } from "../../lib/directory/late_arrivals.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { textsOf } from "../bus/reading.ts";
 import { make, nameAt } from "./bus_files.ts";
-import { turnsDuring } from "../turns.ts";
+import { steppedClock, turnsDuring } from "../turns.ts";
 
-let now = performance.now();
-performance.now = () => now += 0.1;
+steppedClock(0.1);
 
 Deno.test("subscriptions that begin together search 10,000 names in turn, and let other tasks run in between", async () => {
   using directory = temporaryDirectory();
@@ -17,7 +16,7 @@ Deno.test("subscriptions that begin together search 10,000 names in turn, and le
   await using bus = new DirectoryBus(directory.path);
   const subscriptions = Array.from({ length: 20 }, () => bus.subscribe("n", { from: "start" }));
   const turns = await turnsDuring(Promise.all(subscriptions.map(({ ready }) => ready)));
-  assert(turns >= 20, `other tasks had ${turns} turns`);
+  assert(turns >= 100, `other tasks had ${turns} turns`);
   for (const subscription of subscriptions) assert.deepEqual(await textsOf(subscription, 1), [nameAt(0)]);
 });
 
@@ -36,7 +35,7 @@ Deno.test("if many subscriptions ask for the last events at once, they look at e
   try {
     const subscriptions = Array.from({ length: 20 }, () => bus.subscribe("n.*", { from: "latest" }));
     const turns = await turnsDuring(Promise.all(subscriptions.map(({ ready }) => ready)));
-    assert(turns >= 20, `other tasks had ${turns} turns`);
+    assert(turns >= 100, `other tasks had ${turns} turns`);
     assert(looks < 2 * names.length, `they looked ${looks} times at ${names.length} files`);
     for (const subscription of subscriptions) assert.deepEqual(await textsOf(subscription, 2), names.slice(0, 2));
   } finally {
@@ -57,7 +56,7 @@ Deno.test("other tasks run while a subscriber passes thousands of events that we
   for (const name of names.slice(1, -1)) Deno.removeSync(`${directory.path}/events/${name}`);
   const next = textsOf(events, 1);
   const turns = await turnsDuring(next);
-  assert(turns >= 20, `other tasks had ${turns} turns`);
+  assert(turns >= 100, `other tasks had ${turns} turns`);
   assert.deepEqual(await next, names.slice(-1));
 });
 
@@ -69,5 +68,5 @@ Deno.test("other tasks run while clients that resume look through thousands of l
   const since = () => late.since("2026-01-01T00:00:00.000Z", names);
   await since();
   const turns = await turnsDuring(Promise.all(Array.from({ length: 20 }, since)));
-  assert(turns >= 20, `other tasks had ${turns} turns`);
+  assert(turns >= 100, `other tasks had ${turns} turns`);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { filterInSlices, mergeInSlices, sortInSlices } from "../../lib/directory/long_lists.ts";
 import { sortNames } from "../../lib/directory/name.ts";
 import { nameAt } from "./bus_files.ts";
-import { turnsDuring } from "../turns.ts";
+import { steppedClock, turnsDuring } from "../turns.ts";
 
 /** Returns a number of names in no order. Some spell their time as other programs do. */
 function mixedNames(count: number): string[] {
@@ -29,11 +29,9 @@ Deno.test("two sorted lists are merged", async () => {
 
 Deno.test("other tasks run while long lists are sorted and filtered", async () => {
   const names = mixedNames(50_000);
-  // The time of a turn is over after 40 looks at the clock on every machine.
-  let now = performance.now();
-  performance.now = () => now += 0.1;
-  assert(await turnsDuring(sortInSlices(names)) >= 13);
+  using _clock = steppedClock(0.02);
+  assert(await turnsDuring(sortInSlices(names)) >= 100);
   const lists = Array.from({ length: 20 }, () => filterInSlices(names, (name) => name.endsWith("_n.3")));
-  assert(await turnsDuring(Promise.all(lists)) >= 20);
+  assert(await turnsDuring(Promise.all(lists)) >= 100);
   for (const list of lists) assert.deepEqual(await list, names.filter((name) => name.endsWith("_n.3")));
 });

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { topicOfName } from "../../lib/directory/name.ts";
 import { type Searcher, SharedSearch } from "../../lib/directory/shared_search.ts";
 import { compileFilters } from "../../lib/filter/filter.ts";
+import { steppedClock } from "../turns.ts";
 import { nameAt } from "./bus_files.ts";
 
 const names = Array.from({ length: 3000 }, (_, i) => nameAt(i, `user.${i % 7}.${i % 2 === 0 ? "even" : "odd"}`));
@@ -49,6 +50,7 @@ Deno.test("if a subscription ends during its search, others with the same filter
 });
 
 Deno.test("a search near the end of a list does not wait for one with thousands of filters", async () => {
+  using _clock = steppedClock(0.1);
   const search = SharedSearch.in(names);
   const many = searcher(...Array.from({ length: 2000 }, (_, i) => `user.*.${i}`), "user.3.odd");
   const ended: string[] = [];

@@ -7,6 +7,7 @@ import { IncompleteMemory } from "../../lib/system/incomplete.ts";
 import { within } from "../deadline.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 import { streamOf } from "../stream_of.ts";
+import { steppedClock } from "../turns.ts";
 
 const utf8 = new TextEncoder();
 
@@ -135,6 +136,7 @@ Deno.test("pipelined requests are answered in turn, and an unread body is not ta
 Deno.test("a client gets twenty answers while four others send chunks of one byte", async () => {
   await using scene = await new Scene();
   const { connection, reader } = await scene.connect();
+  using _clock = steppedClock(0.005);
   let done = 0;
   const sending = Array.from({ length: 4 }, async () => {
     const other = await scene.connect(post("/echo", "Transfer-Encoding: chunked", "Connection: close"));

@@ -7,6 +7,7 @@ import { nextTurn } from "../../lib/async/event_loop.ts";
 import { storedTexts, take } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
+import { steppedClock } from "../turns.ts";
 import { ManualSocket } from "./manual_socket.ts";
 import { OPCODE, RawWebSocket } from "./raw_websocket.ts";
 import { ServedDirectory } from "./served_directory.ts";
@@ -112,6 +113,7 @@ async function receivingLong(bus: MemoryBus): Promise<{ readonly hub: Hub; reado
 }
 
 Deno.test("before a hub closes, it publishes all events of a client that has disconnected", async () => {
+  using _clock = steppedClock(2);
   await using bus = new MemoryBus();
   const { hub, socket } = await receivingLong(bus);
   hub.removeConnection(socket);
@@ -120,6 +122,7 @@ Deno.test("before a hub closes, it publishes all events of a client that has dis
 });
 
 Deno.test("a hub drops the events that wait when the token of their client is revoked", async () => {
+  using _clock = steppedClock(2);
   await using bus = new MemoryBus();
   const { hub, socket } = await receivingLong(bus);
   await hub.changeAccess(socket, undefined);

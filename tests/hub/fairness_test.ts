@@ -10,6 +10,7 @@ import { Replay } from "../../lib/hub/replay.ts";
 import { parseSubscribe } from "../../lib/hub/subscribe_request.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { until, within } from "../deadline.ts";
+import { steppedClock } from "../turns.ts";
 import { writeAll } from "./bytes_reader.ts";
 import { HubProcess } from "./hub_process.ts";
 import { ManualSocket } from "./manual_socket.ts";
@@ -121,6 +122,7 @@ Deno.test("the hub parses a large event and encodes it in two turns", async () =
   await using scene = await Scene.start();
   const socket = scene.connect();
   scene.say(socket, { type: "__subscribe", payload: { topic: "n" } });
+  using _clock = steppedClock(2);
   scene.say(socket, { type: "n", payload: Array(400_000).fill(1) });
   for (let i = 0; i < 1000; i++) await undefined;
   assert.equal(scene.hub.stats.delivered, 0);
@@ -139,6 +141,7 @@ Deno.test("the hub encodes large stored events for many clients in many turns", 
     hub.addConnection(socket);
     hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: `n.${i}`, replay: "all" } }));
   }
+  using _clock = steppedClock(1);
   const counts = [0];
   while (counts[0] < 20) {
     await new Promise((resolve) => setTimeout(resolve));
@@ -157,6 +160,7 @@ Deno.test("a hub continues to work while it opens a hundred groups for one clien
   await hub.ready;
   const socket = new ManualSocket();
   hub.addConnection(socket);
+  using _clock = steppedClock(0.5);
   for (let i = 0; i < 100; i++) {
     hub.receive(socket, JSON.stringify({ type: "__work", payload: { group: `${i}` }, ref: i }));
   }

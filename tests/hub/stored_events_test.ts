@@ -4,6 +4,7 @@ import { DirectoryBus } from "../../directory.ts";
 import { MemoryBus } from "../../mod.ts";
 import { serveHub } from "../../hub.ts";
 import { temporaryDirectory } from "../temporary.ts";
+import { steppedClock } from "../turns.ts";
 import { HubProcess } from "./hub_process.ts";
 import { type Heard, RawWebSocket } from "./raw_websocket.ts";
 
@@ -159,8 +160,12 @@ Deno.test("the hub refuses `text` without `until`, and a text that it cannot sea
 });
 
 Deno.test("the hub answers while it searches a long payload", async () => {
-  await using scene = await sceneWith(["a", `${"x".repeat(10_000_000)}y`]);
-  const { peer } = scene;
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("a", `${"x".repeat(10_000_000)}y`);
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  using peer = await RawWebSocket.connect(Number(new URL(hub.url).port));
+  using _clock = steppedClock(0.5);
   // All but the last are at the end of the payload.
   const text = [...Array.from({ length: 4 }, (_, i) => `${"x".repeat(90 + i)}y`), `${"x".repeat(99)}z`];
   await peer.say(subscribe("a", { replay: "all", until: "now", text }));

@@ -6,6 +6,7 @@ import { ClientSubscription } from "../../lib/mqtt/client_subscription.ts";
 import { busFiltersOf } from "../../lib/mqtt/topic.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
+import { steppedClock } from "../turns.ts";
 
 /** Subscribes to a filter, for a client whose session outlasts its connection. */
 function subscribeTo(bus: DirectoryBus, filter: string): ClientSubscription {
@@ -80,6 +81,7 @@ Deno.test("other work has its turn while a filter passes by many last events", a
   await bus.publish("a", "begin");
   for (let i = 0; i < 2000; i++) await bus.publish(`a.${i}`, "x");
   await bus.publish("b", "end");
+  using _clock = steppedClock(0.1);
   let hadTurn = false;
   const turns: boolean[] = [];
   const onSent = () => {

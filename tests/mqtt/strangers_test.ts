@@ -21,7 +21,7 @@ import { within } from "../deadline.ts";
 import { has, startListening } from "../cli/ollie.ts";
 import { streamOf } from "../stream_of.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { turnsDuring } from "../turns.ts";
+import { steppedClock, TurnCounter, turnsDuring } from "../turns.ts";
 import { TestClient } from "./mqtt_client.ts";
 import { CONNECT, ending, open, read } from "./raw_client.ts";
 
@@ -287,6 +287,7 @@ Deno.test("other connections have their turn while a client has many packets wai
     streamOf(Uint8Array.from({ length: 2 * count }, (_, i) => i % 2 === 0 ? PINGREQ : 0)),
     LIMITS,
   );
+  using _clock = steppedClock(0.001);
   let turns = 0;
   const timer = setInterval(() => turns++, 0);
   let read = 0;
@@ -300,8 +301,9 @@ Deno.test("other connections have their turn while a client has many packets wai
 Deno.test("other connections have their turn while a hundred strangers complete a long CONNECT at once", async () => {
   const connect = connectWith(Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`name ${i}`, "x"])));
   const strangers = Array.from({ length: 100 }, () => new PacketStream(streamOf(connect), LIMITS));
+  using _clock = steppedClock(1);
   const turns = await turnsDuring(Promise.all(strangers.map((stranger) => stranger.readConnect())));
-  assert(turns > 3, `there were ${turns} turns`);
+  assert(turns >= 50, `there were ${turns} turns`);
   await nextTurn();
 });
 
@@ -310,6 +312,7 @@ Deno.test("other connections have their turn while a client sends many empty Web
   const frame = [0x82, 0x80, 0, 0, 0, 0];
   const stream = streamOf(Uint8Array.from({ length: frame.length * count }, (_, i) => frame[i % frame.length]));
   const frames = new WebSocketStream(stream, new Input(stream));
+  using _clock = steppedClock(0.001);
   let turns = 0;
   const timer = setInterval(() => turns++, 0);
   assert.equal(await frames.read(new Uint8Array(1)), null);
@@ -407,23 +410,21 @@ Deno.test("if clients leave too much unread, the one that has read nothing for l
 
 /** A bus that counts how many subscriptions begin or end in one turn of the event loop. */
 class TurnCountingBus extends MemoryBus {
-  most = 0;
-  #now = 0;
+  changes = new TurnCounter();
+
+  get most(): number {
+    return Math.max(0, ...this.changes.turns);
+  }
 
   override subscribe(...[filter, options]: Parameters<MemoryBus["subscribe"]>): ReturnType<MemoryBus["subscribe"]> {
-    this.#count();
+    this.changes.count();
     const subscription = super.subscribe(filter, options);
     const end = subscription.return.bind(subscription);
     subscription.return = () => {
-      this.#count();
+      this.changes.count();
       return end();
     };
     return subscription;
-  }
-
-  #count(): void {
-    if (this.#now++ === 0) setTimeout(() => this.#now = 0);
-    this.most = Math.max(this.most, this.#now);
   }
 }
 
@@ -432,9 +433,10 @@ Deno.test("other clients have their turn while a client subscribes to many topic
   const count = 10_000;
   const served = await serveMqtt(bus, { port: 0, maxSubscriptions: count });
   const client = await TestClient.connect(served.url);
+  using _clock = steppedClock(0.01);
   await client.client.subscribeAsync(Array.from({ length: count }, (_, i) => `${i}`));
   assert(bus.most < count / 2, `${bus.most} subscriptions began in one turn`);
-  bus.most = 0;
+  bus.changes = new TurnCounter();
   await client[Symbol.asyncDispose]();
   await served.close();
   assert(bus.most > 0 && bus.most < count / 2, `${bus.most} subscriptions ended in one turn`);

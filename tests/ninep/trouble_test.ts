@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { BusError, MemoryBus, type Published } from "../../mod.ts";
+import { steppedClock } from "../turns.ts";
 import { event, ScriptedBus } from "./scripted.ts";
 import { textOf } from "../../lib/bus/event_text.ts";
 import type { OpenMode } from "../../lib/ninep/file.ts";
@@ -389,6 +390,7 @@ Deno.test("a client's event is published before the server has checked the lines
   const write = (text: string) =>
     new Promise<void>((done, fail) => open().write({ offset: 0n, data: new TextEncoder().encode(text), done, fail }));
   const lines = 300_000;
+  using _clock = steppedClock(0.01);
   const long = write("\n".repeat(lines));
   await write("\n");
   assert(checks < lines, `the short write waited for ${checks} lines`);

@@ -11,11 +11,10 @@ import { CurrentPosition } from "../../lib/ninep/tree/current_position.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
 import { SubscribedCatalog } from "../../lib/ninep/tree/subscribed_catalog.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { turnsDuring } from "../turns.ts";
+import { steppedClock, TurnCounter, turnsDuring } from "../turns.ts";
 import { event } from "./scripted.ts";
 
-let now = 1000;
-performance.now = () => now += 0.5;
+steppedClock(0.5);
 
 const how: OpenMode = {
   read: true,
@@ -52,7 +51,7 @@ Deno.test("long events for many fids are formatted in several turns", async () =
   await Promise.all(fids.map((fid) => read(fid, 0)));
   await bus.publish("n", "x".repeat(200_000));
   const turns = await turnsDuring(Promise.all(fids.map((fid) => read(fid))));
-  assert(turns >= 5, `it took ${turns} turns`);
+  assert(turns >= 25, `it took ${turns} turns`);
   for (const fid of fids) fid.close("clunk");
 });
 
@@ -120,11 +119,14 @@ for (const kind of ["mem:", "a directory"]) {
     await using bus = kind === "mem:" ? new MemoryBus() : new DirectoryBus(directory.path);
     const subscriptions = Array.from({ length: 5000 }, () => bus.subscribe("n"));
     await Promise.all(subscriptions.map(({ ready }) => ready));
-    const events = Promise.all(subscriptions.map((subscription) => subscription.next()));
+    const returned = new TurnCounter();
+    const events = Promise.all(
+      subscriptions.map((subscription) => subscription.next().finally(() => returned.count())),
+    );
     const { id } = await bus.publish("n", "x");
-    const turns = await turnsDuring(events);
-    assert(turns >= 4, `it took ${turns} turns`);
     assert((await events).every(({ value }) => value?.id === id));
+    await returned.ending;
+    assert(Math.max(...returned.turns) < subscriptions.length / 2, `in each turn: ${returned.turns}`);
   });
 }
 
@@ -136,7 +138,7 @@ Deno.test("if many clients list the same day at once, the server answers in seve
     return bus.catalog.eventsOf(time.slice(0, "2026-12-07".length))[Symbol.asyncIterator]();
   });
   const turns = await turnsDuring(Promise.all(listings.map((listing) => listing.next())));
-  assert(turns >= 8, `it took ${turns} turns`);
+  assert(turns >= 40, `it took ${turns} turns`);
 });
 
 Deno.test("a copy is compared with others of the same time in several turns", async () => {
@@ -145,5 +147,5 @@ Deno.test("a copy is compared with others of the same time in several turns", as
   const time = "2026-05-03T03:09:37.000000009Z";
   for (let i = 0; i < 25; i++) await bus.publish("n", `${i}`, { time });
   const turns = await turnsDuring(bus.publish("n", "25", { time }));
-  assert(turns >= 5, `it took ${turns} turns`);
+  assert(turns >= 10, `it took ${turns} turns`);
 });

@@ -5,23 +5,20 @@ import { RedisServer } from "../../lib/redis/redis_server.ts";
 import { type JournalCopy, RedisJournal } from "../../lib/redis/work/journal.ts";
 import type { GroupRecord } from "../../lib/work/group_state.ts";
 import { until, within } from "../deadline.ts";
+import { steppedClock, TurnCounter } from "../turns.ts";
 import { ignore, TestRedis } from "./redis_server.ts";
 
-/** Number of jobs. To read them takes far longer than a turn. */
+/** Number of jobs in a large state. */
 const JOBS = 100_000;
 
 /** A copy that counts the turns in which it changes. */
 class Copy implements JournalCopy {
   readonly records: GroupRecord[] = [];
-  turns = 0;
-  #isChanging = false;
+  readonly changes = new TurnCounter();
 
   apply(record: GroupRecord): void {
     this.records.push(record);
-    if (this.#isChanging) return;
-    this.#isChanging = true;
-    this.turns++;
-    setTimeout(() => this.#isChanging = false);
+    this.changes.count();
   }
 
   snapshot(): Iterable<GroupRecord> {
@@ -43,10 +40,12 @@ Deno.test("a process reads a large state in many turns, and uses it only when it
   for (let i = 0; i < 1000; i++) await add([["done", i]]);
   assert.equal(await redis.run("XLEN", "g"), "1");
 
+  using _clock = steppedClock(0.1);
   const reader = new RedisJournal(server, "g", () => new Copy());
   await reader.load();
   assert.deepEqual(reader.copy.records, writer.copy.records);
-  assert(reader.copy.turns > 3, `${reader.copy.turns} turns`);
+  const { turns } = reader.copy.changes;
+  assert(turns.length > 3, `${turns.length} turns`);
 
   let isLoading = true;
   const loading = reader.load().finally(() => isLoading = false);
