@@ -282,17 +282,16 @@ export class Spoke extends EventTarget {
    * @returns `true`
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {BusError} If the queue is full, or the `Spoke` is closed.
-   * @throws {TypeError} If the detail is not a JSON value.
+   * @throws {TypeError} If the detail is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
    */
   override dispatchEvent(event: Event): boolean {
     const topic = event.type;
     checkTopic(topic);
     const detail: unknown = "detail" in event ? event.detail : null;
-    // `JSON.stringify` does not keep bytes: it writes an `ArrayBuffer` as {}.
-    const isBytes = detail instanceof ArrayBuffer || ArrayBuffer.isView(detail);
-    const payload = isBytes ? undefined : JSON.stringify(detail ?? null);
-    if (payload === undefined) {
-      const kind = isBytes ? "bytes" : typeof detail;
+    const kind = {}.toString.call(detail).slice("[object ".length, -1);
+    // `JSON.stringify` writes bytes as an object, and a `Blob`, a `Map` or a `Promise` as {}.
+    const payload = !ArrayBuffer.isView(detail) && JSON.stringify(detail ?? null);
+    if (!payload || (payload === "{}" && kind !== "Object" && !Object(detail).toJSON)) {
       throw new TypeError(`the detail of ${JSON.stringify(topic)} is not a JSON value: ${kind}`);
     }
     const envelope = `${JSON.stringify(partsOf(topic)).slice(0, -1)},"payload":${payload}}`;

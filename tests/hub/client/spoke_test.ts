@@ -145,10 +145,12 @@ Deno.test("a Spoke rejects invalid topics, filters and details with a reason", a
   const publish = (topic: string, detail?: unknown) => spoke.dispatchEvent(new CustomEvent(topic, { detail }));
   assert.throws(() => publish("a..b"), TopicError);
   assert.throws(() => publish("__connected"), TopicError);
-  assert.throws(() => publish("n", () => {}), /^TypeError: the detail of "n" is not a JSON value: function$/);
+  assert.throws(() => publish("n", () => {}), /^TypeError: the detail of "n" is not a JSON value: Function$/);
   assert.throws(() => publish("n", 5n), TypeError);
-  for (const bytes of [new ArrayBuffer(2), Uint8Array.of(1, 2), new DataView(new ArrayBuffer(2))]) {
-    assert.throws(() => publish("n", bytes), /^TypeError: the detail of "n" is not a JSON value: bytes$/);
+  const bytes = [new ArrayBuffer(2), Uint8Array.of(1, 2), new DataView(new ArrayBuffer(2)), new Blob(["x"])];
+  for (const detail of [...bytes, new Map([[1, 2]]), new Set([1]), Promise.resolve(1), new Error("x")]) {
+    const message = `the detail of "n" is not a JSON value: ${detail.constructor.name}`;
+    assert.throws(() => publish("n", detail), { name: "TypeError", message });
   }
   for (const filter of ["*", "a.>", "a.*", "message.sent:*"]) assert.throws(() => publish(filter), TopicError);
   assert.throws(() => publish("n", "x".repeat(2000)), /cannot publish "n" to ws:.*: it has 20\d\d bytes/);
@@ -408,4 +410,12 @@ Deno.test("a Spoke loses no event that it publishes when the hub is killed and r
   // An event may be repeated if the hub was killed between publishing and acknowledging it. Otherwise all are there, in
   // order.
   assert.deepEqual([...new Set(got)], Array.from({ length: published }, (_, i) => i));
+});
+
+Deno.test("a Spoke accepts an empty object, and an empty Map with toJSON", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  for (const detail of [{}, Object.create(null), Object.assign(new Map(), { toJSON: () => ({}) })]) {
+    assert.equal(spoke.dispatchEvent(new CustomEvent("n", { detail })), true);
+  }
 });
