@@ -16,7 +16,8 @@
  * @module
  */
 import { writeAllSync } from "../system/bytes.ts";
-import { followOwnLink, moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../system/locked_file.ts";
+import { moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../system/locked_file.ts";
+import { followOwnLink } from "../system/own_link.ts";
 import { reasonOf } from "../system/os_error.ts";
 import { directoryOf } from "../system/path.ts";
 import { type Cursor, type CursorRecord, CursorState, type Progress } from "./cursor.ts";

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { followOwnLink, moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../system/locked_file.ts";
+import { moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../system/locked_file.ts";
+import { followOwnLink } from "../system/own_link.ts";
 import { directoryOf } from "../system/path.ts";
 import { syncDirectory } from "../system/sync_directory.ts";
 import { base64 } from "../text/base64.ts";

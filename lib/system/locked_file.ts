@@ -7,8 +7,7 @@
 import { waitAtMost } from "../async/timeout.ts";
 import { writeAllSync } from "./bytes.ts";
 import { unlessMissing } from "./missing_file.ts";
-import { directoryOf } from "./path.ts";
-import { isSame, isSharedDirectory, openPlain, TooLargeError } from "./plain_file.ts";
+import { isSame, openPlain, TooLargeError } from "./plain_file.ts";
 
 /** Maximum time to wait for another process to unlock a file, in milliseconds. */
 const LOCK_WAIT_MS = 500;
@@ -128,44 +127,6 @@ export function createReplacement(path: string, text: string, beside: string = p
 export function discard({ path, file }: Replacement): void {
   file.close();
   unlessMissing(() => Deno.removeSync(path));
-}
-
-/**
- * Follows a link to a file that will be replaced. So the file is replaced, not the link.
- *
- * @param path any path; the file may be missing
- * @returns the target of the link; the same path if it is not a link
- * @throws {Error} If it is a link in a directory where other users may have created it, or if such a link leads to its directory.
- */
-export function followOwnLink(path: string): string {
-  checkDirectoryLinks(path);
-  if (unlessMissing(() => Deno.lstatSync(path))?.isSymlink !== true) return path;
-  if (isSharedDirectory(Deno.statSync(directoryOf(path)))) {
-    throw new Error(
-      "it is a symbolic link that another user may have created; name its target",
-    );
-  }
-  return unlessMissing(() => Deno.realPathSync(path)) ?? path;
-}
-
-/** Refuses a link on the way to a file, unless it belongs to root or to the owner of its target. */
-function checkDirectoryLinks(path: string): void {
-  let isShared = false;
-  for (const { index } of path.matchAll(/(?<=[^/])\//g)) {
-    const part = path.slice(0, index);
-    // Without this permission, Deno would ask the user for it.
-    if (Deno.permissions.querySync({ name: "read", path: directoryOf(part) }).state !== "granted") continue;
-    try {
-      // Below a shared directory, another user may have created every directory.
-      isShared ||= isSharedDirectory(Deno.statSync(directoryOf(part)));
-      const { isSymlink, uid } = Deno.lstatSync(part);
-      if (!isShared || !isSymlink || uid === 0 || uid === unlessMissing(() => Deno.statSync(part))?.uid) continue;
-    } catch {
-      // The error comes again when the caller opens the file.
-      continue;
-    }
-    throw new Error(`${part} is a symbolic link that another user may have created; name its target`);
-  }
 }
 
 /**
