@@ -46,9 +46,8 @@ async function main(): Promise<number> {
   });
   const seed = Number(values.seed);
   console.log(`seed ${seed}`);
-  const began = performance.now();
   const log = (text: string) => {
-    if (!values.quiet) console.log(`${((performance.now() - began) / 1000).toFixed(1).padStart(6)} s  ${text}`);
+    if (!values.quiet) console.log(`${seconds(performance.now()).padStart(8)}  ${text}`);
   };
   using directory = temporaryDirectory();
   await using scene = new Scene(directory.path);
@@ -128,7 +127,7 @@ function report(scene: Scene, verdicts: readonly Verdict[]): void {
       verdict.late,
       ...[verdict.untold.length, verdict.unseen, verdict.trueGaps, verdict.repeatedGaps, verdict.falseGaps.length],
     ];
-    const cells = [verdict.name, ...numbers.map(thousands), `${(latest / 1000).toFixed(1)} s`];
+    const cells = [verdict.name, ...numbers.map(thousands), seconds(latest)];
     console.log(`| ${[...cells, process.kills, process.exits].join(" | ")} |`);
   });
   console.log(
@@ -144,11 +143,20 @@ function report(scene: Scene, verdicts: readonly Verdict[]): void {
   verdicts.forEach(({ name, lost, untold, falseGaps }, i) => {
     for (const event of lost.slice(0, MAX_NAMED)) {
       const fate = event.removedAfter === undefined ? "is there" : "was removed after later events had been delivered";
-      console.log(`${name}: lost ${event.name}, which appeared at ${(event.appeared / 1000).toFixed(1)} s and ${fate}`);
+      console.log(`${name}: lost ${event.name}, which appeared at ${seconds(event.appeared)} and ${fate}`);
     }
     for (const { name: event } of untold.slice(0, MAX_NAMED)) console.log(`${name}: got no gap for ${event}`);
-    for (const { after, until } of falseGaps.slice(0, MAX_NAMED)) {
-      console.log(`${name}: reported a gap after ${after ?? "the start"} up to ${until}, where there was none`);
+    for (const { after, until, time } of falseGaps.slice(0, MAX_NAMED)) {
+      console.log(`${name}: reported a false gap at ${seconds(time)}, after ${after ?? "the start"} up to ${until}`);
+      const number = ledger.note(until);
+      const { appeared, removedAfter } = ledger.events[number];
+      const received = subscribers[i].copiesReceived.get(until);
+      console.log(
+        `  that event appeared at ${seconds(appeared)}, ` +
+          `${removedAfter === undefined ? "is there" : `was removed after ${seconds(removedAfter)}`}, ` +
+          `and was delivered ${subscribers[i].timesDelivered(number)} times` +
+          (received === undefined ? "" : `, first at ${seconds(received)}`),
+      );
     }
     // The reported gaps help to explain the missing ones.
     if (untold.length === 0) return;
@@ -162,6 +170,10 @@ function report(scene: Scene, verdicts: readonly Verdict[]): void {
   for (const { name, complaints } of [hub, serve9p, ...subscribers.map(({ process }) => process)]) {
     for (const line of complaints) console.log(`${name} said: ${line}`);
   }
+}
+
+function seconds(milliseconds: number): string {
+  return `${(milliseconds / 1000).toFixed(1)} s`;
 }
 
 if (import.meta.main) await runInterruptibly(main);

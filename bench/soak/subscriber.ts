@@ -63,6 +63,8 @@ export class Subscriber {
   readonly options: SubscriberOptions;
   /** Number of deliveries of each event, by its number in the ledger. */
   delivered = new Uint8Array(1 << 16);
+  /** When it first received each copied event, by its name. This helps to explain a false gap. */
+  readonly copiesReceived = new Map<string, number>();
   /** Number of repeated events: those in flight at a kill, and others. */
   repeatedAtKills = 0;
   doubled = 0;
@@ -158,6 +160,7 @@ export class Subscriber {
       else this.doubled++;
     } else {
       this.lastDelivery = now;
+      if (isOfThePast(this.#ledger.events[number])) this.copiesReceived.set(id, now);
       const { server } = this.options;
       // The subscriber could not have received it before this time.
       const since = Math.max(
