@@ -7,6 +7,7 @@ import { temporaryDirectory } from "../temporary.ts";
 import { steppedClock } from "../turns.ts";
 import { HubProcess } from "./hub_process.ts";
 import { type Heard, RawWebSocket } from "./raw_websocket.ts";
+import { ServedDirectory } from "./served_directory.ts";
 
 /** Creates a hub on a directory with some events, and a client. */
 async function sceneWith(...events: readonly (readonly [topic: string, payload: string])[]) {
@@ -160,10 +161,8 @@ Deno.test("the hub refuses `text` without `until`, and a text that it cannot sea
 });
 
 Deno.test("the hub answers while it searches a long payload", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  await bus.publish("a", `${"x".repeat(10_000_000)}y`);
-  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using hub = await ServedDirectory.start();
+  await hub.bus.publish("a", `${"x".repeat(10_000_000)}y`);
   using peer = await RawWebSocket.connect(Number(new URL(hub.url).port));
   using _clock = steppedClock(0.5);
   // All but the last are at the end of the payload.
