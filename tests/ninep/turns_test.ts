@@ -126,6 +126,7 @@ for (const kind of ["mem:", "a directory"]) {
     const { id } = await bus.publish("n", "x");
     assert((await events).every(({ value }) => value?.id === id));
     await returned.ending;
+    assert(returned.turns.length >= 4, `it took ${returned.turns.length} turns`);
     assert(Math.max(...returned.turns) < subscriptions.length / 2, `in each turn: ${returned.turns}`);
   });
 }
