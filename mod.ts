@@ -31,7 +31,7 @@
  * | `@ollie/ollie/filter` | `FilterTree`, `compileFilter`: matching topics | anywhere |
  * | `@ollie/ollie/cli` | `main`: the command line | Deno |
  *
- * Anywhere is Deno 2.4, Node 22, Bun 1, browsers, and later releases. In Deno, a directory needs the permission to read
+ * Anywhere is Deno 2.9, Node 22, Bun 1, browsers, and later releases. In Deno, a directory needs the permission to read
  * and to write it. TCP and a hub need the network. A socket in the file system needs the permissions to read, to write
  * and to use the network.
  *

@@ -19,10 +19,9 @@ function documentationOf(module: string): string {
   return new TextDecoder().decode(stdout);
 }
 
-/** Returns the exports of a module. Deno before 2.9 prints a list, later releases print them by module and symbol. */
+/** Returns the exports of a module. */
 function exportsIn(documentation: string): Declaration[] {
   const { nodes } = JSON.parse(documentation);
-  if (Array.isArray(nodes)) return nodes;
   const [{ symbols }]: { symbols: { name: string; declarations: Omit<Declaration, "name">[] }[] }[] = Object.values(
     nodes,
   );

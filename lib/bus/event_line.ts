@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { fromBase64 } from "../text/base64.ts";
 import { textOfMember } from "../text/json_member.ts";
 import { parsePlainJson } from "../text/json.ts";
 import { messageOf } from "../text/error_text.ts";
@@ -82,7 +81,7 @@ function payloadIn(line: string, value: unknown): string {
 
 function bytesIn(text: unknown): Uint8Array {
   try {
-    if (typeof text === "string") return fromBase64(text);
+    if (typeof text === "string") return Uint8Array.fromBase64(text);
   } catch {
     // As below.
   }

@@ -8,7 +8,7 @@
 /** Returns the time, in nanoseconds since 1970-01-01T00:00:00Z. Tests replace {@linkcode systemClock} by their own. */
 export type Clock = () => bigint;
 
-/** The result of `setTimeout`: a number or an object, depending on the release of Deno. */
+/** The result of `setTimeout`: a number or an object, depending on the platform. */
 export type Timer = ReturnType<typeof setTimeout>;
 
 /** Maximum delay of a timer of the platform, in milliseconds. */

@@ -5,12 +5,11 @@
  *
  * @module
  */
-import { type BusOptions, findBackend, pathOfBus } from "../backends.ts";
+import { type BusOptions, findBackend } from "../backends.ts";
 import type { BusAccess } from "../bus/backend.ts";
 import type { Timer } from "../bus/time.ts";
 import { raiseFileLimit } from "../system/linux/file_limit.ts";
-import { prepareSystemCalls, systemCalls } from "../system/linux/system_calls.ts";
-import { serveSystemCalls } from "../system/linux/system_calls_port.ts";
+import { serveShutDown } from "../system/linux/shut_down.ts";
 import type { GivenOptions } from "./args.ts";
 import { readBusOptions } from "./backend_options.ts";
 import type { Report, ServedBus } from "./confined_worker.ts";
@@ -51,6 +50,8 @@ export async function readServedBus(
 export interface ServerProcess {
   /** Where the service manager listens, as `notifySocket` has it. */
   readonly manager: string | undefined;
+  /** The port over which its worker closes TLS connections. */
+  readonly shutDown: MessagePort;
   /** Resolves when the server must stop. */
   readonly signal: Promise<Deno.Signal>;
 }
@@ -62,10 +63,10 @@ export interface ServerProcess {
 export function beginServer(): ServerProcess {
   const manager = notifySocket();
   raiseFileLimit();
-  prepareSystemCalls();
+  const shutDown = serveShutDown();
   // If this program was loaded over the network, so is the worker.
   keepPermissions("read", "write", "net", "import");
-  return { manager, signal: firstSignal() };
+  return { manager, shutDown, signal: firstSignal() };
 }
 
 /** Options of a confined worker. */
@@ -124,16 +125,13 @@ export function runConfined<Settings>(
  * @returns the exit status
  */
 export async function runConfinedWorker<Settings>(
-  { who, module, served, access, settings, signal, log }: ConfinedWorker<Settings>,
+  { who, module, served, access, settings, signal, log, shutDown }: ConfinedWorker<Settings> & Partial<ServerProcess>,
   transferred: readonly MessagePort[],
   onListening: (addresses: readonly string[]) => void | Promise<void>,
 ): Promise<number> {
   const backend = findBackend(served.address);
   const others = { hosts: await backend.otherHosts?.(served.address) };
   const worker = workerFor(module, await backend.access(served.address), others, access);
-  const calls = new MessageChannel();
-  const path = pathOfBus(served.address);
-  serveSystemCalls(calls.port1, systemCalls, path && `${path}/events`);
   let overdue: Timer | undefined;
   try {
     const ended = Promise.withResolvers<number>();
@@ -156,7 +154,7 @@ export async function runConfinedWorker<Settings>(
         ended.reject(error);
       }
     };
-    worker.postMessage([served, settings, log], [remote, calls.port2, ...transferred]);
+    worker.postMessage([served, settings, log, shutDown], [remote, ...shutDown ? [shutDown] : [], ...transferred]);
     const first = await Promise.race([signal, ended.promise]);
     if (typeof first === "number") return first;
     starting = false;
@@ -170,7 +168,6 @@ export async function runConfinedWorker<Settings>(
   } finally {
     clearTimeout(overdue);
     worker.terminate();
-    calls.port1.close();
   }
 }
 

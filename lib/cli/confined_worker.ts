@@ -10,8 +10,7 @@ import { DueSchedule } from "../directory/later/due_schedule.ts";
 import { makeBus } from "../directory/presence.ts";
 import { retain } from "../directory/retention.ts";
 import { openBus } from "../open.ts";
-import { useSystemCalls } from "../system/linux/system_calls.ts";
-import { systemCallsOver } from "../system/linux/system_calls_port.ts";
+import { delegateShutDown } from "../system/linux/shut_down.ts";
 import { reasonOf } from "../system/os_error.ts";
 import { CommandError } from "./errors.ts";
 import { logLine, reportFailure } from "./failure.ts";
@@ -61,9 +60,9 @@ export function serveConfined<Settings>(
 ): void {
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
-    const [port, calls] = event.ports;
-    useSystemCalls(systemCallsOver(calls));
-    const [served, settings, log]: [ServedBus, Settings, LogFormat | undefined] = event.data;
+    const [port] = event.ports;
+    const [served, settings, log, shutDown]: [ServedBus, Settings, LogFormat?, MessagePort?] = event.data;
+    if (shutDown !== undefined) delegateShutDown(shutDown);
     useLogFormat(log);
     const report = (report: Report) => port.postMessage(report);
     const fail = (error: unknown) => report({ ended: reportFailure(who, error) });
@@ -102,7 +101,7 @@ async function openServedBus(
   const bus = held.use(
     path === undefined
       ? await openBus(address, options)
-      : (await import("../directory/served_directory.ts")).openServedDirectory(path),
+      : new (await import("../directory/directory_bus.ts")).DirectoryBus(path, { recordsArrivals: true }),
   );
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.

@@ -9,7 +9,6 @@ import type { BusEvent, EventHead } from "../bus/event.ts";
 import { DirectoryBus } from "../directory/directory_bus.ts";
 import { filterList } from "../filter/filter.ts";
 import { inOneLine, printable } from "../text/printable.ts";
-import { prepareSystemCalls } from "../system/linux/system_calls.ts";
 import type { GivenOptions } from "./args.ts";
 import { findBus } from "./bus.ts";
 import { UsageError } from "./errors.ts";
@@ -65,7 +64,6 @@ export async function printEvents(
   // These may load modules or a library, for which the process still has the permissions here.
   const pace = values.speed === undefined ? undefined : await loadPace(values.speed);
   const reportReady = values["ready-fd"] === undefined ? () => {} : await loadReady(values["ready-fd"]);
-  prepareSystemCalls();
   const leaving = readerGone();
   const found = await findBus(address, given);
   const { path } = found;

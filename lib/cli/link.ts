@@ -9,7 +9,6 @@ import { isBus } from "../directory/presence.ts";
 import { filterList } from "../filter/filter.ts";
 import { link } from "../link/link.ts";
 import { openBus } from "../open.ts";
-import { prepareSystemCalls } from "../system/linux/system_calls.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "./args.ts";
 import { UsageError } from "./errors.ts";
 import { backendOptionsOf, checkShared, readLinkOptions } from "./backend_options.ts";
@@ -86,7 +85,6 @@ export async function run(args: readonly string[]): Promise<number> {
     ...path === undefined ? {} : { exists: () => mayExist(path) },
   };
   const target = { bus: await openBus(to, toOptions), name: to };
-  prepareSystemCalls();
   keepPermissions(
     ...permissionsFor(await findBackend(from).access(from)),
     ...permissionsFor(await findBackend(to).access(to)),

@@ -53,7 +53,7 @@ export async function isHub(hostname: string, port: number, waitMs: number, cert
   let isHealthy = false;
   const ask = async () => {
     // The certificate is for the name that clients use, which need not be the address to listen at. So turn off the
-    // check of the name. Deno 2.4 checks the name all the same.
+    // check of the name.
     const trust = { caCerts: [certificate ?? ""], unsafelyDisableHostnameVerification: true };
     stream = certificate === undefined
       ? await Deno.connect({ hostname, port })

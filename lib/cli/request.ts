@@ -6,7 +6,6 @@
 import { RequestError } from "../bus/request.ts";
 import { checkTopic } from "../bus/topic.ts";
 import { DirectoryBus } from "../directory/directory_bus.ts";
-import { prepareSystemCalls } from "../system/linux/system_calls.ts";
 import { checkOperands, HELP_OPTION, printHelp } from "./args.ts";
 import { findBus, parseBusArgs } from "./bus.ts";
 import type { Command } from "./command.ts";
@@ -70,7 +69,6 @@ export async function run(args: readonly string[]): Promise<number> {
   const found = await findBus(address, given);
   if (found.path !== undefined) checkOrder(found.path, topic);
   await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
-  prepareSystemCalls();
   keepPermissions(...found.permissions);
 
   if (values.data === undefined) noteInput("ollie request");

@@ -8,7 +8,6 @@
  */
 import { pathOfBus } from "../backends.ts";
 import { unlessMissing } from "../system/missing_file.ts";
-import { prepareSystemCalls } from "../system/linux/system_calls.ts";
 import { HELP_OPTION, parseArgs, printHelp } from "./args.ts";
 import { BACKEND_OPTIONS, checkShared } from "./backend_options.ts";
 import { defaultBus } from "./bus.ts";
@@ -65,7 +64,6 @@ export async function run(args: readonly string[]): Promise<number> {
   checkShared(address);
   if (handler !== undefined) checkProgram(handler.command[0]);
   const served = await readServedBus(address, given, undefined);
-  prepareSystemCalls();
 
   using signals = stopSignals();
   const { stopped, cancelled } = signals;

@@ -57,7 +57,7 @@ function missingFor({ directories, sockets, hosts }: WorkerAccess): string {
     // A path within a directory may be denied.
     return state !== "granted" || partial;
   });
-  // Otherwise the network permission for the Unix socket is missing. Not every Deno can be asked about that one.
+  // Otherwise the network permission for the Unix socket is missing.
   const [name, what] = missing ?? ["net", sockets.map(unixScope).at(0)];
   return withoutPermission(name, what);
 }
@@ -65,15 +65,8 @@ function missingFor({ directories, sockets, hosts }: WorkerAccess): string {
 function startWorker(module: URL, { directories, sockets, hosts }: WorkerAccess): Worker {
   const paths = [...directories, ...sockets];
   const rest = { import: originOf(module), env: false, ffi: false, run: false, sys: false };
-  const start = (net: string[]) =>
-    new Worker(module, { type: "module", deno: { permissions: { read: paths, write: paths, net, ...rest } } });
-  try {
-    return start([...hosts, ...sockets.map(unixScope)]);
-  } catch (error) {
-    // Older releases of Deno do not take a Unix socket for a part of the network, and refuse its address.
-    if (!(error instanceof URIError)) throw error;
-    return start([...hosts]);
-  }
+  const net = [...hosts, ...sockets.map(unixScope)];
+  return new Worker(module, { type: "module", deno: { permissions: { read: paths, write: paths, net, ...rest } } });
 }
 
 /** Names a socket as a part of the network, where Deno takes no relative path. */

@@ -55,8 +55,6 @@ export class DirectoryCatalog implements EventCatalog {
   /** The listing that is being made, and the one after it, for callers that have come since it began. */
   #present: Promise<NamesByDay> | undefined;
   #next: Promise<NamesByDay> | undefined;
-  /** Number of events at the last listing. */
-  #count = 0;
 
   /**
    * @param bus the directory of the bus
@@ -91,7 +89,7 @@ export class DirectoryCatalog implements EventCatalog {
    */
   async *events(isWanted: (name: EventName) => boolean): AsyncIterable<readonly CatalogEntry[]> {
     try {
-      for await (const names of namesIn(`${this.#bus}/events`, this.#count)) {
+      for await (const names of namesIn(`${this.#bus}/events`)) {
         yield names.map((name) => this.#entry(name, isWanted)).filter((entry) => entry !== undefined);
       }
     } catch (error) {
@@ -155,9 +153,7 @@ export class DirectoryCatalog implements EventCatalog {
   async #list(): Promise<NamesByDay> {
     const packs = new Map<string, string[]>();
     const begun = new Map<string, string[]>();
-    let count = 0;
-    for await (const names of namesIn(`${this.#bus}/events`, this.#count)) {
-      count += names.length;
+    for await (const names of namesIn(`${this.#bus}/events`)) {
       for (const name of names) {
         if (parseName(name) === undefined) continue;
         const day = name.slice(0, DAY_LENGTH);
@@ -167,7 +163,6 @@ export class DirectoryCatalog implements EventCatalog {
       }
     }
     for (const [day, names] of begun) addPack(packs, day, names);
-    this.#count = count;
     return packs;
   }
 

@@ -72,8 +72,7 @@ export class FollowedDirectory {
    * @throws {Error} If it cannot be read, or is not a directory.
    */
   find(): boolean {
-    // A timer may still fire if it is cleared in the turn in which it is due. A watch that began then would never be
-    // closed.
+    // A watch that began now would never be closed.
     if (this.#isClosed) return false;
     const info = this.#stat();
     if (info === undefined) {
@@ -85,7 +84,7 @@ export class FollowedDirectory {
     if (isKnown && !this.#lacksFiles) return true;
     if (this.#watcher !== undefined) {
       this.#unwatch();
-      // In some releases, a watch receives nothing if it begins in the turn in which the previous one was closed.
+      // A watch receives nothing if it begins in the turn in which the previous one was closed.
       this.#listener.changed();
       return false;
     }

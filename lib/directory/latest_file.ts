@@ -9,7 +9,6 @@
  */
 import { isTurnOver, nextTurn } from "../async/event_loop.ts";
 import { millisecondsOf } from "../bus/time.ts";
-import { base64 } from "../text/base64.ts";
 import { parseShortJson } from "../text/json.ts";
 import { createReplacement, discard } from "../system/locked_file.ts";
 import { unlessMissing } from "../system/missing_file.ts";
@@ -117,5 +116,5 @@ function versionOf(bus: string): { readonly text: string; readonly time: number 
 }
 
 async function digestOf(bytes: BufferSource): Promise<string> {
-  return base64(new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)));
+  return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).toBase64();
 }

@@ -85,7 +85,6 @@ export class RecentNamesPoll {
 
   #poll(): void {
     this.#timer = undefined;
-    // A timer that is cleared in the turn in which it is due may still fire.
     if (this.#isClosed) return;
     if (!this.read()) this.#emptyReads++;
     else if (this.isMatched) this.#listener.matched();

@@ -46,7 +46,7 @@ export async function scanEvents(path: string, options: ScanOptions): Promise<Sc
   const names: string[] = [];
   const found: string[] = [];
   try {
-    for await (const piece of namesIn(path, expected)) {
+    for await (const piece of namesIn(path)) {
       if (isCancelled()) break;
       for (const name of piece) {
         // Nearly all names of a large directory are known, so they have been parsed before.

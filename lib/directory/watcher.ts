@@ -1,36 +1,23 @@
 /**
  * Watches a directory with `Deno.watchFs`, and knows whether that may have dropped watch events.
  *
- * Old Deno releases queue 16 watch events and drop the others without notice. New releases queue more, and set a flag when they drop
- * some. The kernel's queue of 16,384 overflows without notice in all of them. So a queue may have dropped some once it
- * has received as many watch events as it holds, unless it was empty in between.
- *
- * On old releases, the command line reads the kernel's queue itself, and so avoids the short one.
+ * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. So it may have
+ * dropped some once it has received as many watch events as it holds, unless it was empty in between.
  *
  * @module
  */
-import { isDenoBefore } from "../system/deno_version.ts";
 import type { Timer } from "../bus/time.ts";
-import { inotifyWatch } from "../system/linux/inotify.ts";
-import { systemCalls } from "../system/linux/system_calls.ts";
 import { watchDirectory } from "../system/watch_directory.ts";
-import type { Watch } from "../system/watch_path.ts";
 import { ownText } from "../text/own_text.ts";
 
-/** Number of watch events that the queue of an old Deno release holds. It drops the others without notice. */
-const DENO_QUEUE = 16;
-
 /**
- * Number of watch events after which the kernel's queue may have overflowed, where Deno reports what its own queue drops. The kernel's
- * queue also holds notifications that Deno filters out, so this is only a part of its length.
+ * Number of watch events after which the kernel's queue may have overflowed. That queue also holds notifications that Deno
+ * filters out, so this is only a part of its length.
  */
 const KERNEL_QUEUE = 4096;
 
-/**
- * Number of turns of the event loop without a watch event after which the queue counts as empty. On a busy machine, an old Deno release
- * may take several turns to deliver a watch event that it has queued.
- */
-export const IDLE_TURNS: number = isDenoBefore(2, 9) ? 10 : 2;
+/** Number of turns of the event loop without a watch event after which the queue counts as empty. */
+export const IDLE_TURNS = 2;
 
 /** Callbacks of a {@linkcode DirectoryWatcher}. */
 export interface WatchListener {
@@ -49,9 +36,8 @@ export interface WatchListener {
 /** Watches one directory until it is closed. */
 export class DirectoryWatcher {
   readonly #directory: string;
-  readonly #watcher: Watch;
+  readonly #watcher: Deno.FsWatcher;
   readonly #listener: WatchListener;
-  readonly #queue: number;
   /** Number of watch events since the queue was last known to be empty, or since the last complete listing began. */
   #count = 0;
   /** Number of watch events since the current listing began. It replaces `#count` when the listing ends. */
@@ -70,19 +56,15 @@ export class DirectoryWatcher {
    * @throws {Error} If the system provides no watch. It limits their number for each user.
    */
   constructor(directory: string, listener: WatchListener, mayLack = false) {
-    const inotify = isDenoBefore(2, 9) ? systemCalls.openInotify(directory) : undefined;
-    ({ watcher: this.#watcher, path: this.#directory } = inotify === undefined
-      ? watchDirectory(directory)
-      : { watcher: inotifyWatch(inotify), path: directory });
-    this.#queue = isDenoBefore(2, 9) && inotify === undefined ? DENO_QUEUE : KERNEL_QUEUE;
-    if (mayLack) this.#count = this.#queue;
+    ({ watcher: this.#watcher, path: this.#directory } = watchDirectory(directory));
+    if (mayLack) this.#count = KERNEL_QUEUE;
     this.#listener = listener;
     this.#follow();
   }
 
   /** Whether no watch event can have been dropped since the last listing began. */
   get isComplete(): boolean {
-    return this.#count < this.#queue;
+    return this.#count < KERNEL_QUEUE;
   }
 
   /** Records that a listing begins. */
@@ -130,8 +112,8 @@ export class DirectoryWatcher {
     if (this.#closed) return;
     this.#total++;
     const hasDropped = flag === "rescan";
-    this.#count = hasDropped ? this.#queue : this.#count + 1;
-    this.#listingCount = hasDropped ? this.#queue : this.#listingCount + 1;
+    this.#count = hasDropped ? KERNEL_QUEUE : this.#count + 1;
+    this.#listingCount = hasDropped ? KERNEL_QUEUE : this.#listingCount + 1;
     this.awaitIdle();
     // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
     if (kind === "rename" || kind === "access") {
@@ -148,11 +130,9 @@ export class DirectoryWatcher {
 
   /** Calls back once the event loop has had enough turns without a watch event. */
   #countIdleTurns(turns: number): void {
-    // A timer that is cleared in the turn in which it is due may still fire.
-    if (this.#closed) return;
     if (turns === IDLE_TURNS) {
       this.#idleTimer = undefined;
-      if (this.#listingCount < this.#queue) this.#listingCount = 0;
+      if (this.#listingCount < KERNEL_QUEUE) this.#listingCount = 0;
       if (!this.isComplete && !this.#listener.knowsDropped()) return;
       this.#count = 0;
       this.#listingCount = 0;

@@ -5,13 +5,21 @@
  * @module
  */
 import { waitAtMost } from "../async/timeout.ts";
-import { base64 } from "../text/base64.ts";
-import { messageOf } from "../text/error_text.ts";
 import { concatenated } from "../system/bytes.ts";
 import { closeStream, type DuplexStream, Input } from "../system/input.ts";
+import { messageOf } from "../text/error_text.ts";
 import { request, writeAll } from "./client_request.ts";
-import { CloseCode, type Closing, closingPayload, decodeText, encodeFrame, FrameError } from "./frame.ts";
-import { Opcode, parseClosing, parseFrameHead } from "./frame.ts";
+import {
+  CloseCode,
+  type Closing,
+  closingPayload,
+  decodeText,
+  encodeFrame,
+  FrameError,
+  Opcode,
+  parseClosing,
+  parseFrameHead,
+} from "./frame.ts";
 
 /** Options of a {@linkcode ClientWebSocket}. */
 export interface ClientWebSocketOptions {
@@ -129,7 +137,7 @@ export class ClientWebSocket extends EventTarget {
         "Connection: Upgrade",
         "Upgrade: websocket",
         "Sec-WebSocket-Version: 13",
-        `Sec-WebSocket-Key: ${base64(crypto.getRandomValues(new Uint8Array(16)))}`,
+        `Sec-WebSocket-Key: ${crypto.getRandomValues(new Uint8Array(16)).toBase64()}`,
         `Sec-WebSocket-Protocol: ${protocol}`,
         ...token === undefined ? [] : [`Authorization: Bearer ${token}`],
       ],

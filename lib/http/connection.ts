@@ -142,7 +142,7 @@ export class HttpConnection {
 
   /** Answers requests until the connection closes. Never rejects. */
   async run(): Promise<void> {
-    // Before Deno 2.9, closing a connection does not cancel a write that its peer does not read, so an answer may never end.
+    // A handler may still wait for its bus.
     await Promise.race([this.#answerAll(), this.#closed.promise]);
     this.#host.waiting(this, false);
     this.close();
@@ -356,8 +356,7 @@ export class HttpConnection {
   async #send(part: Uint8Array, inChunks: boolean): Promise<void> {
     const { unread } = this.#host;
     try {
-      // Before Deno 2.9, a write may still succeed after the connection has been closed.
-      for (let at = 0; at < part.length && !this.#isClosed; at += LARGE_BYTES) {
+      for (let at = 0; at < part.length; at += LARGE_BYTES) {
         // If this memory is full, the client that has read nothing for longest is disconnected. So take the memory anew
         // for each piece.
         unread.give(this.#unread);

@@ -128,7 +128,6 @@ export class ServerWebSocket {
   /** About how many of the queued bytes answer pings. */
   #pongBytes = 0;
   #isWriting = false;
-  #isTerminated = false;
   /** The frames of the current write. They may lie in a buffer that is reused. */
   #leaving = NONE;
   #buffer: Uint8Array | undefined;
@@ -219,9 +218,6 @@ export class ServerWebSocket {
     this.#queue = [];
     this.#queuedBytes = 0;
     closeStream(this.#stream);
-    // Do not wait for the current write: before Deno 2.9, closing a connection does not cancel it.
-    this.#isTerminated = true;
-    this.#idle?.resolve();
   }
 
   /**
@@ -471,7 +467,7 @@ export class ServerWebSocket {
 
   /** Resolves when nothing is queued, or the connection is terminated. */
   async #allWritten(): Promise<void> {
-    if (!this.#isWriting || this.#isTerminated) return;
+    if (!this.#isWriting) return;
     this.#idle ??= Promise.withResolvers();
     await this.#idle.promise;
   }

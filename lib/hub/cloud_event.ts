@@ -11,7 +11,6 @@ import { MAX_HEADER_CHARACTERS } from "../bus/event_headers.ts";
 import { jsonOnOneLine, safeJson } from "../bus/event_json.ts";
 import { readPayload } from "../bus/readable_payload.ts";
 import { wordOfTopic } from "../bus/topic.ts";
-import { base64, fromBase64 } from "../text/base64.ts";
 import { messageOf } from "../text/error_text.ts";
 import { ExactJson, writeJson } from "../text/json.ts";
 import { contentTypeOf } from "./http_headers.ts";
@@ -117,7 +116,7 @@ function textOfData(data: unknown, type = "application/json"): string {
 
 function bytesOfData(data: unknown): Uint8Array {
   try {
-    if (typeof data === "string") return fromBase64(data);
+    if (typeof data === "string") return Uint8Array.fromBase64(data);
   } catch {
     // As below.
   }
@@ -165,7 +164,7 @@ function dataMembers(payload: Uint8Array, declared: string | undefined): string 
       if (read.json !== undefined) return `${typed(type)},"data":${jsonOnOneLine(read.text)}`;
     } else if (!OTHER_CHARSET.test(type)) return `${typed(type)},"data":${JSON.stringify(read.text)}`;
   }
-  return `${typed(declared)},"data_base64":"${base64(payload)}"`;
+  return `${typed(declared)},"data_base64":"${payload.toBase64()}"`;
 }
 
 /** Encodes an attribute for a header: a space, `"`, `%`, and all that is not printable ASCII. */

@@ -5,8 +5,7 @@
  * @module
  */
 import type { Subscription } from "../bus/bus.ts";
-import type { Position } from "../bus/position.ts";
-import { BEFORE_ALL, resumeAfter } from "../bus/position.ts";
+import { BEFORE_ALL, type Position, resumeAfter } from "../bus/position.ts";
 
 /** The id of the position before the first event, for an `EventSource` that has received none. */
 const START = "__start";

@@ -8,7 +8,6 @@ import { moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../syste
 import { followOwnLink } from "../system/own_link.ts";
 import { directoryOf } from "../system/path.ts";
 import { syncDirectory } from "../system/sync_directory.ts";
-import { base64 } from "../text/base64.ts";
 import { hashOf, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./token_line.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */
@@ -43,7 +42,10 @@ export async function listTokens(text: string): Promise<TokenLine[]> {
  * @throws {TokensError} If the name or a permission is wrong, or the file has an error.
  */
 export async function addToken(path: string, name: string, words: readonly string[]): Promise<string> {
-  const token = base64(crypto.getRandomValues(new Uint8Array(TOKEN_BYTES))).replaceAll("+", "-").replaceAll("/", "_");
+  const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toBase64().replaceAll("+", "-").replaceAll(
+    "/",
+    "_",
+  );
   const split = [name, ...words].find((word) => !/^\S+$/.test(word));
   // The text after a space would become another permission.
   if (split !== undefined) throw new TokensError(`${JSON.stringify(split)} is not one word; write it without spaces`);

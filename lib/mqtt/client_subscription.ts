@@ -202,7 +202,7 @@ export class ClientSubscription {
     await Promise.all(Array.from(this.#open, (subscription) => subscription.return()));
     this.#open.clear();
     this.#sent.clear();
-    // Before Deno 2.9, `sendLatest` may wait for a write that never ends, and would never reset this.
+    // `sendLatest` may still wait for its turn when the client is back.
     this.#isSendingLatest = false;
   }
 

@@ -117,7 +117,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
 
   /** Serves the client until the connection closes. Never rejects. */
   async run(): Promise<void> {
-    // Before Deno 2.9, closing a connection does not cancel a write that its peer does not read.
+    // A packet may still wait for the bus.
     await Promise.race([this.#serve(), this.#closed.promise]);
     this.close();
     await this.#end();

@@ -5,7 +5,6 @@
  */
 import type { BusEvent, EventHeaders } from "../bus/event.ts";
 import { REPLY_TO } from "../bus/request.ts";
-import { base64, fromBase64 } from "../text/base64.ts";
 import type { Message } from "./packet.ts";
 import type { Properties } from "./properties.ts";
 import { nameOfTopic, topicOfName } from "./topic.ts";
@@ -28,7 +27,7 @@ export function headersOf(properties: Properties): EventHeaders | undefined {
     ...Object.fromEntries(userProperties),
     ...contentType === undefined ? {} : { [CONTENT_TYPE]: contentType },
     ...responseTopic === undefined ? {} : { [REPLY_TO]: topicOfName(responseTopic) },
-    ...correlationData === undefined ? {} : { [CORRELATION_DATA]: base64(correlationData) },
+    ...correlationData === undefined ? {} : { [CORRELATION_DATA]: correlationData.toBase64() },
   };
   return Object.keys(headers).length === 0 ? undefined : headers;
 }
@@ -62,7 +61,7 @@ function propertiesOf(headers: EventHeaders | undefined): Properties {
 /** Decodes correlation data. Returns `undefined` if another program has written a header that is not base64. */
 function bytesOf(text: string): Uint8Array | undefined {
   try {
-    return fromBase64(text);
+    return Uint8Array.fromBase64(text);
   } catch {
     return undefined;
   }

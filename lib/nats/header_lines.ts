@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { fromBase64 } from "../text/base64.ts";
 import { type Msg, MsgImpl, type StoredMsg } from "./library.ts";
 
 /** A header. A message can have several with the same name. */
@@ -31,7 +30,7 @@ export function headersOf(message: Msg): HeaderLine[] {
 export function headersOfStored(message: StoredMsg): HeaderLine[] {
   // The client's type lacks the server's answer, which has the headers in base64.
   const { smr } = message as StoredMsg & { readonly smr: { readonly message: { readonly hdrs?: string } } };
-  return parseHeaders(fromBase64(smr.message.hdrs ?? ""));
+  return parseHeaders(Uint8Array.fromBase64(smr.message.hdrs ?? ""));
 }
 
 /**

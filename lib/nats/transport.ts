@@ -1,9 +1,8 @@
 /**
  * Connects the NATS client to a server over TCP, and TLS if the server or the address requires it.
  *
- * The client's own transport for Node uses Node's sockets. In the oldest supported Deno, these cannot start TLS on a
- * connection that has been read from, as NATS requires. That transport also looks up host names itself, and Deno's
- * permissions do not allow the resulting addresses.
+ * The client's own transport for Node checks the certificate of a server with an IP address against the name `localhost`.
+ * So it refuses the right certificate, and accepts a wrong one. A cluster announces its servers by such addresses.
  *
  * @module
  */

@@ -6,7 +6,6 @@
  */
 import type { BusEvent, EventHeaders, EventParts } from "../bus/event.ts";
 import { millisecondsOf } from "../bus/time.ts";
-import { base64 } from "../text/base64.ts";
 
 /** Maximum bytes of a text that clients of ntfy display. */
 const MAX_TEXT_BYTES = 4096;
@@ -60,7 +59,7 @@ function contentOf(payload: Uint8Array): { readonly message: string; readonly en
   try {
     if (payload.length <= MAX_TEXT_BYTES) strictUtf8.decode(payload);
   } catch {
-    return { message: base64(payload), encoding: "base64" };
+    return { message: payload.toBase64(), encoding: "base64" };
   }
   return { message: textOf(payload) };
 }

@@ -7,7 +7,6 @@
  */
 import { MAX_PAYLOAD_BYTES } from "../bus/event.ts";
 import { payloadOfJson, readPayload } from "../bus/readable_payload.ts";
-import { base64 } from "../text/base64.ts";
 
 /**
  * Returns a payload as JSON: itself if it is JSON, other text as a string, and other bytes as a string in base64.
@@ -17,7 +16,7 @@ import { base64 } from "../text/base64.ts";
 export function channelText(payload: Uint8Array): string {
   const read = readPayload(payload);
   if (read?.json !== undefined || payload.length === 0) return read?.text ?? "";
-  return JSON.stringify(read?.text ?? base64(payload));
+  return JSON.stringify(read?.text ?? payload.toBase64());
 }
 
 const QUOTE = 34;

@@ -4,13 +4,15 @@
  *
  * @module
  */
-import { waitAtMost } from "../async/timeout.ts";
 import { writeAllSync } from "./bytes.ts";
 import { unlessMissing } from "./missing_file.ts";
 import { isSame, openPlain, TooLargeError } from "./plain_file.ts";
 
 /** Maximum time to wait for another process to unlock a file, in milliseconds. */
 const LOCK_WAIT_MS = 500;
+
+/** Maximum time between two tries to lock a file, in milliseconds. */
+const MAX_RETRY_MS = 100;
 
 /**
  * Opens and locks a file.
@@ -149,56 +151,20 @@ function inUse(): Error {
 }
 
 /**
- * Files that a thread still waits to lock after the caller has given up. Each has a promise that resolves when the wait
- * ends. Such a thread cannot be stopped, so there is only one for each file. Otherwise there could be thousands, since
- * another process may keep the file locked for days, and this process tries again every second.
- */
-const abandoned = new Map<string, Promise<void>>();
-
-/** The method of the same name. Deno 2.4 does not have it, and its types do not, either. */
-const tryLockSync: ((this: Deno.FsFile, exclusive: boolean) => boolean) | undefined = Reflect.get(
-  Deno.FsFile.prototype,
-  "tryLockSync",
-);
-
-/** Whether this release of Deno can try to lock a file without waiting. */
-export const canTryLock: boolean = tryLockSync !== undefined;
-
-/**
- * Locks a file if no other process has locked it, without waiting. Call it only where {@linkcode canTryLock} is true.
+ * Locks a file, and retries while another process has locked it.
  *
- * @param file the file, open for writing
+ * A wait in the system's queue cannot be cancelled. It also takes longer: the lock would go to a process that has yet to be
+ * woken, while others that run could use it.
+ *
+ * @param file the file
+ * @param waitMs maximum time to wait, in milliseconds
  * @returns whether it is locked now
  */
-export function lockAtOnce(file: Deno.FsFile): boolean {
-  return tryLockSync?.call(file, true) ?? false;
-}
-
-/**
- * Locks a file if no other process has locked it. If {@linkcode canTryLock} is false, a failure takes half a second.
- *
- * @param file the file, open for writing
- * @returns whether it is locked now
- */
-export async function tryLock(file: Deno.FsFile): Promise<boolean> {
-  return canTryLock ? lockAtOnce(file) : await lockSoon(file);
-}
-
-/** Locks a file unless another process has. Not every supported release can lock a file without waiting. */
-async function lockSoon(file: Deno.FsFile): Promise<boolean> {
-  const { dev, ino } = file.statSync();
-  const name = `${dev} ${ino}`;
-  const earlier = abandoned.get(name);
-  if (earlier !== undefined && !await endsSoon(earlier)) return false;
-  const locking = file.lock(true);
-  if (await endsSoon(locking)) return true;
-  abandoned.set(name, locking.catch(() => {}).finally(() => abandoned.delete(name)));
-  return false;
-}
-
-/** Whether a promise resolves within {@linkcode LOCK_WAIT_MS}. */
-async function endsSoon(promise: Promise<void>): Promise<boolean> {
-  let hasEnded = false;
-  await waitAtMost(LOCK_WAIT_MS, promise.then(() => hasEnded = true));
-  return hasEnded;
+export async function lockSoon(file: Deno.FsFile, waitMs = LOCK_WAIT_MS): Promise<boolean> {
+  const end = performance.now() + waitMs;
+  for (let tries = 0; !file.tryLockSync(true); tries++) {
+    if (performance.now() >= end) return false;
+    await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_MS, 2 ** tries)));
+  }
+  return true;
 }

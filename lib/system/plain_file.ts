@@ -8,7 +8,6 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
-import { isDenoBefore } from "./deno_version.ts";
 
 /** Maximum number of tries if a file is replaced while it is being opened. More replacements are an attack. */
 const MAX_TRIES = 100;
@@ -63,14 +62,14 @@ function retried<Result>(attempt: () => Result | undefined): Result {
  *
  * @param path the file
  * @param isShared whether other users may replace it at any moment, see {@linkcode isSharedDirectory}. Then a pipe that
- * replaces the file after the check does not block. This needs Deno 2.9 or later, and takes 13 µs in place of 9
+ * replaces the file after the check does not block. This needs Linux, and takes 13 µs in place of 9
  * @param maxBytes maximum size in bytes
  * @throws {Deno.errors.NotFound} If it is missing.
  * @throws {NotPlainError} If it is a link, a directory, a pipe, a socket or a device.
  * @throws {TooLargeError} If it is larger.
  */
 export function readPlain(path: string, isShared = false, maxBytes = Infinity): Uint8Array<ArrayBuffer> {
-  const read = isShared && canOpenWithoutWaiting() ? readWithoutWaiting : readOpened;
+  const read = isShared && Deno.build.os === "linux" ? readWithoutWaiting : readOpened;
   return retried(() => {
     const looked = look(path);
     if (looked.size > maxBytes) throw new TooLargeError(looked.size);
@@ -154,12 +153,7 @@ function readWhole(size: number, read: (bytes: Uint8Array) => number | null): Ui
   return bytes;
 }
 
-/** Whether files can be opened with the system's flags. Before 2.9, Deno's `node:fs` ignores them. */
-export function canOpenWithoutWaiting(): boolean {
-  return Deno.build.os === "linux" && !isDenoBefore(2, 9);
-}
-
-/** Deno's `node:fs`. It takes 20 ms to load in some releases, so it is loaded when it is needed. */
+/** Deno's `node:fs`. It takes 20 ms to load, so it is loaded when it is needed. */
 let nodeFs: typeof NodeFs | undefined;
 
 function readWithoutWaiting(path: string, looked: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
@@ -200,7 +194,7 @@ export function setMode(path: string, looked: Deno.FileInfo, mode: number): void
   const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
   // Where the flags have no effect, opening a pipe only for reading would block. Opening it for writing as well does
   // not.
-  const flags = canOpenWithoutWaiting() ? O_RDONLY | O_NOFOLLOW | O_NONBLOCK : looked.isFile ? "r+" : "r";
+  const flags = Deno.build.os === "linux" ? O_RDONLY | O_NOFOLLOW | O_NONBLOCK : looked.isFile ? "r+" : "r";
   const file = fs.openSync(path, flags);
   try {
     const { ino, dev } = fs.fstatSync(file);

@@ -5,14 +5,13 @@
  * no time limit to either (https://github.com/denoland/rustls-tokio-stream). So clients that send nothing, or read nothing,
  * could take all file descriptors for ever. This module shuts such connections down with a system call, where it can.
  *
- * `node:tls` needs no such call, but it works only in new releases of Deno, and each write takes three times as long.
+ * `node:tls` needs no such call, but each write takes three times as long.
  *
  * @module
  */
 import { MAX_CLOSING } from "./accept.ts";
 import { closeStream, type DuplexStream } from "./input.ts";
-import type { Endpoints } from "./linux/shut_down.ts";
-import { systemCalls } from "./linux/system_calls.ts";
+import { type Endpoints, shutDown } from "./linux/shut_down.ts";
 
 /** Time for a client to read the last bytes of a closed connection, in milliseconds. It may get up to twice as long. */
 const LINGER_MS = 5000;
@@ -94,7 +93,7 @@ export class TlsConnections {
   #shutDown(closed: readonly Endpoints[]): void {
     const newest = closed.filter((endpoints) => this.#newest.get(keyOf(endpoints)) === endpoints);
     for (const endpoints of newest) this.#newest.delete(keyOf(endpoints));
-    if (newest.length > 0) systemCalls.shutDown(newest);
+    if (newest.length > 0) shutDown(newest);
   }
 }
 

@@ -5,7 +5,6 @@
  */
 import { unlessMissing } from "./missing_file.ts";
 import { isSharedDirectory } from "./plain_file.ts";
-import { type Watch, watchPath } from "./watch_path.ts";
 
 /** Maximum bytes of a path on Linux. */
 const MAX_PATH_BYTES = 4095;
@@ -24,10 +23,10 @@ const MAX_PATH_BYTES = 4095;
  * @throws {Deno.errors.NotFound} If the directory does not exist.
  * @throws {Error} If the system provides no watch.
  */
-export function watchDirectory(path: string): { readonly watcher: Watch; readonly path: string } {
+export function watchDirectory(path: string): { readonly watcher: Deno.FsWatcher; readonly path: string } {
   const info = Deno.build.os === "linux" ? unlessMissing(() => Deno.statSync(path)) : undefined;
   const watched = info !== undefined && isSharedDirectory(info) ? longestPath(path) : path;
-  return { watcher: watchPath(watched), path: watched };
+  return { watcher: Deno.watchFs(watched, { recursive: false }), path: watched };
 }
 
 function longestPath(path: string): string {

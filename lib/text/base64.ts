@@ -1,10 +1,10 @@
 /**
- * Base64, as fast as the platform allows.
+ * Base64 for modules that also run in Node 22 and in browsers. The others call the methods of `Uint8Array`.
  *
  * @module
  */
 
-/** These are ten times as fast as `btoa` and `atob`. Older releases lack them, and their types do, too. */
+/** These are ten times as fast as `btoa` and `atob`. Node 22 lacks them, and its types do, too. */
 const native: { toBase64?(this: Uint8Array): string } = Uint8Array.prototype as object;
 const { fromBase64: nativeFromBase64 }: { fromBase64?(text: string): Uint8Array } = Uint8Array as object;
 

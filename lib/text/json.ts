@@ -26,7 +26,7 @@ const MAX_ALL_MARKS = MAX_VALUE_MARKS + 16 * 1024;
 const OUTSIDE = new Uint8Array(128);
 for (const character of "\t\n\r +-.0123456789,:[]{}Eaeflnrstu") OUTSIDE[character.charCodeAt(0)] = 1;
 
-/** `JSON.rawJSON` is newer than the types of some supported releases. */
+/** `JSON.rawJSON` is newer than TypeScript's types. */
 declare global {
   interface JSON {
     /** Returns a value that `JSON.stringify` writes as this text. Some browsers lack it. */

@@ -88,8 +88,6 @@ export class WorkerJobs implements Jobs {
     if (reader !== undefined) return reader.resolve({ done: false, value: job });
     if (this.#ahead !== undefined) return this.#release(job);
     const timer = setTimeout(() => {
-      // Deno 2.4 may call back after the timer was cleared.
-      if (this.#ahead?.job !== job) return;
       this.#ahead = undefined;
       this.#isSteady = false;
       this.#release(job);

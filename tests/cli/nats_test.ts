@@ -292,25 +292,27 @@ Deno.test({
     const made = await shell(
       `cd ${path} &&
       openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -days 2 -subj /CN=ca -addext basicConstraints=critical,CA:TRUE &&
-      for name in localhost elsewhere.example; do
+      for subject in DNS:localhost IP:127.0.0.1; do
+        name=\${subject#*:}
         openssl req -newkey rsa:2048 -nodes -keyout $name.key -out $name.csr -subj /CN=$name &&
         openssl x509 -req -in $name.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days 2 -out $name.pem \\
-          -extfile <(echo "subjectAltName=DNS:$name")
+          -extfile <(echo "subjectAltName=$subject")
       done`,
     );
     assert.equal(made.code, 0, made.stderr);
     const env = { DENO_CERT: `${path}/ca.pem` };
-    for (
-      const [name, expected] of [["localhost", ""], ["elsewhere.example", /invalid peer certificate/]] as const
-    ) {
+    const hosts = ["localhost", "127.0.0.1"];
+    for (const name of hosts) {
       await using server = await NatsServer.start({
         config: `tls { cert_file: "${path}/${name}.pem", key_file: "${path}/${name}.key" }`,
       });
-      const bus = server.url().replace("nats://127.0.0.1", "tls://localhost");
-      const { code, stderr } = await ollie(["pub", "-d", "red", bus], { env });
-      if (expected === "") assert.deepEqual([code, stderr], [0, ""]);
-      else assert.match(stderr, expected);
-      assert.match((await ollie(["pub", "-d", "red", bus])).stderr, /invalid peer certificate/);
+      for (const host of hosts) {
+        const bus = server.url().replace("nats://127.0.0.1", `tls://${host}`);
+        const { code, stderr } = await ollie(["pub", "-d", "red", bus], { env });
+        if (host === name) assert.deepEqual([code, stderr], [0, ""]);
+        else assert.match(stderr, /invalid peer certificate/);
+        assert.match((await ollie(["pub", "-d", "red", bus])).stderr, /invalid peer certificate/);
+      }
     }
     await using plain = await NatsServer.start();
     const { stderr } = await ollie(["pub", "-d", "red", plain.url().replace("nats:", "tls:")]);

@@ -89,9 +89,7 @@ Deno.test({
     const socket = `@ollie-${crypto.randomUUID()}`;
     await using manager = await startManager(socket);
     await using hub = underManager(socket, "hub", "--listen", "0");
-    // Deno 2.4 does not support abstract names.
     const said = await hub.stderr.next() ?? "";
-    if (said.startsWith(`ollie hub: cannot notify the service manager at ${socket}: `)) return;
     assert.match(said, / listening on /);
     assert.match(await manager.stdout.next() ?? "", /^\d+ READY=1$/);
   },

@@ -218,7 +218,7 @@ for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", 130]] as const) {
 /** Leaves a socket behind, as a killed server does. */
 function leaveBehind(path: string): void {
   using _listener = Deno.listen({ transport: "unix", path: `${path}~` });
-  // New Deno releases remove the socket when its listener closes, if they find it.
+  // Deno removes the socket when its listener closes, if it finds it.
   Deno.renameSync(`${path}~`, path);
 }
 

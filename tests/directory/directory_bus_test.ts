@@ -18,8 +18,6 @@ function moveIn(bus: string, name: string, payload = name): void {
   Deno.renameSync(`${bus}/moving`, `${bus}/events/${name}`);
 }
 
-// The tests with many events come first. On Deno 2.4, each watcher that was closed makes all later watch events slower.
-
 Deno.test("subscriptions that begin during a burst receive each event once", async () => {
   using directory = temporaryDirectory();
   await using writer = new DirectoryBus(directory.path);

@@ -1,41 +1,30 @@
 import assert from "node:assert/strict";
 import { DirectoryFollower } from "../../lib/directory/follower.ts";
 import { RecentNamesWriter } from "../../lib/directory/recent_names.ts";
-import { isDenoBefore } from "../../lib/system/deno_version.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { nameAt } from "./bus_files.ts";
 import { blockListings, FollowerScene, replace, turn } from "./scripted_watch.ts";
 
-// Old Deno releases queue 16 watch events and drop the others without notice. In this test, ten of the 16 come before
-// the listing, and six while it runs. New releases report that they have dropped some, and drop those in their queue,
-// too.
-for (const [releases, before, isReported, during] of [["old", 10, false, 6], ["new", 1, true, 0]] as const) {
-  Deno.test({
-    name: `after watch events were dropped, the next event waits for the listing, with ${releases} releases of Deno`,
-    // A new release that reports nothing has dropped nothing.
-    ignore: releases === "old" && !isDenoBefore(2, 9),
-    fn: async () => {
-      await using scene = new FollowerScene();
-      const { follower, arrived, watch } = scene;
-      const names = Array.from({ length: 40 }, (_, i) => `2001-01-01T00:00:00,0000000${10 + i}+00:00_n`);
-      await follower.start();
-      scene.write(...names);
-      const readDir = Deno.readDir;
-      using _readDir = replace("readDir", async function* (path) {
-        watch.appeared(...names.slice(before, before + during), ...names.slice(-2));
-        await turn();
-        yield* readDir(path);
-      });
-      watch.appeared(...names.slice(0, before));
-      if (isReported) watch.dropped();
-      await turn();
-      assert.deepEqual(arrived, names.slice(0, before));
-      await within(follower.list(), "the listing");
-      assert.deepEqual(arrived, names);
-    },
+Deno.test("after watch events were dropped, the next event waits for the listing", async () => {
+  await using scene = new FollowerScene();
+  const { follower, arrived, watch } = scene;
+  const names = Array.from({ length: 40 }, (_, i) => `2001-01-01T00:00:00,0000000${10 + i}+00:00_n`);
+  await follower.start();
+  scene.write(...names);
+  const readDir = Deno.readDir;
+  using _readDir = replace("readDir", async function* (path) {
+    watch.appeared(...names.slice(-2));
+    await turn();
+    yield* readDir(path);
   });
-}
+  watch.appeared(names[0]);
+  watch.dropped();
+  await turn();
+  assert.deepEqual(arrived, [names[0]]);
+  await within(follower.list(), "the listing");
+  assert.deepEqual(arrived, names);
+});
 
 Deno.test("an event that the first listing shows is old, also if a watch event reports it", async () => {
   await using scene = new FollowerScene();

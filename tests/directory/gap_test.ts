@@ -62,8 +62,6 @@ function busIn(path: string): DirectoryBus {
 const names = Array.from({ length: 10 }, (_, i) => nameAt(i));
 const [a, b, c, d, e] = names;
 
-// The tests with many events come first. On Deno 2.4, each watcher that was closed makes all later watch events slower.
-
 Deno.test("a client that is far behind gets one gap for 2000 removed events, without a look at each of their files", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

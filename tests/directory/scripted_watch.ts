@@ -39,7 +39,7 @@ export class ScriptedWatch implements Disposable {
     for (const name of names) this.emit({ kind: "rename", paths: [`${this.#directory}/${name}`] });
   }
 
-  /** Queues what new Deno releases send in place of dropped watch events. */
+  /** Queues what Deno sends in place of dropped watch events. */
   dropped(): void {
     this.emit({ kind: "any", paths: [this.#directory], flag: "rescan" });
   }

@@ -7,7 +7,6 @@ import { fewFilesIn } from "../../lib/directory/parts.ts";
 import { prune, type PruneProgress } from "../../lib/directory/prune.ts";
 import { CursorFile } from "../../lib/bus/cursor_file.ts";
 import { unlessMissing } from "../../lib/system/missing_file.ts";
-import { canOpenWithoutWaiting } from "../../lib/system/plain_file.ts";
 import { BusError, UnreadableEventError } from "../../mod.ts";
 import { DirectoryBus } from "../../directory.ts";
 import { until, within } from "../deadline.ts";
@@ -206,7 +205,6 @@ Deno.test("a file that replaces an event between the check and the opening is no
 
 Deno.test({
   name: "a pipe that replaces an event between the check and the opening does not block",
-  ignore: !canOpenWithoutWaiting(),
   fn: () => {
     using directory = temporaryDirectory();
     const { path } = directory;

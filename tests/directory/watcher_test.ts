@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { DirectoryWatcher } from "../../lib/directory/watcher.ts";
-import { isDenoBefore } from "../../lib/system/deno_version.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ScriptedWatch, turn } from "./scripted_watch.ts";
@@ -8,7 +7,7 @@ import { ScriptedWatch, turn } from "./scripted_watch.ts";
 const DIRECTORY = "/bus/events";
 
 /** As many watch events as the queue of this release may hold. */
-const QUEUE = isDenoBefore(2, 9) ? 16 : 4096;
+const QUEUE = 4096;
 
 /** A watcher, and the names of its callbacks in order. */
 class WatcherScene implements Disposable {

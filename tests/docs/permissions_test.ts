@@ -11,13 +11,6 @@ import { exists, temporaryDirectory } from "../temporary.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 
-/** Older Deno releases do not count a socket file as network, so its address is not a value of a flag. */
-const socketsAreNetwork = new Deno.Command(Deno.execPath(), {
-  args: ["run", "--allow-net=unix:/s", "-"],
-  stdin: "null",
-  stderr: "null",
-}).outputSync().success;
-
 /** Files and servers that a command line needs, and the values of the table's placeholders. */
 interface Stage extends AsyncDisposable {
   /** Replaces the placeholders of the table. */
@@ -136,13 +129,11 @@ for (const use of USES) {
     const args = words.map(there.set);
     const flags = Object.fromEntries(
       Object.entries(use.flags)
-        .filter(([, value]) => socketsAreNetwork || !value.startsWith("unix:"))
         .map(([name, value]) => [name, there.set(value)]),
     );
     const address = there.set("unix:/run/ollie");
     assert.equal(await attempt(flags, args, address), true);
     for (const fewer of less(flags)) {
-      if (!socketsAreNetwork && fewer.net === undefined && flags.net === "") continue;
       const said = await attempt(fewer, args, address);
       assert.match(String(said), /^ollie[^\n]* --allow-\w+[^\n]*\n$/, flagsOf(fewer).join(" "));
     }

@@ -252,14 +252,3 @@ Deno.test("a socket closes when its peer reads nothing, answers no ping, or does
   assert.equal(await check(unfinished, 9000), false);
   assert.equal(await check(unfinished, 12_000), true);
 });
-
-Deno.test("a terminated socket closes even if its last write never ends, as can happen before Deno 2.9", async () => {
-  const { wire, socket, ended } = open();
-  wire.room = 0;
-  socket.send("x");
-  await new Promise((resolve) => setTimeout(resolve));
-  wire.stopWriting = () => {};
-  socket.terminate();
-  await ended;
-  assert.equal(socket.readyState, 3);
-});

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DirectoryBus } from "../../directory.ts";
-import { base64 } from "../../lib/text/base64.ts";
 import { parseEnvelope, payloadOf } from "../../lib/hub/envelope.ts";
 import { OLLIE, Running, shell, startServer } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
@@ -67,7 +66,7 @@ class Faces implements AsyncDisposable {
   /** Publishes on each interface. Each function returns once the event is on the bus. */
   readonly ins: Readonly<Record<string, (payload: Uint8Array) => Promise<void>>> = {
     "WebSocket, as base64": async (payload) => {
-      await this.say({ payload_base64: base64(payload) });
+      await this.say({ payload_base64: payload.toBase64() });
     },
     "POST": async (payload) => {
       const response = await fetch(`${this.#hub.url}/pub/p`, { method: "POST", body: payload.slice() });

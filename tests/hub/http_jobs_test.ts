@@ -26,8 +26,6 @@ class Served extends AsyncDisposableStack {
   static async start(options: ServeHubOptions = {}, bus = new MemoryBus()): Promise<Served> {
     const hub = await serveHub(bus, { port: 0, dashboard: false, ...options });
     const served = new Served(bus, hub.url);
-    // Until the next turn, Deno 2.4 counts a timer that was cleared as one that the test has left behind.
-    served.defer(() => new Promise((resolve) => setTimeout(resolve)));
     served.use(bus);
     served.use(hub);
     return served;

@@ -33,8 +33,6 @@ class Served extends AsyncDisposableStack {
     };
     const hub = await serveHub(bus, options);
     const served = new Served(bus, Number(new URL(hub.url).port), hub.hub);
-    // Until the next turn, Deno 2.4 counts a timer that was cleared as one that the test has left behind.
-    served.defer(() => new Promise((resolve) => setTimeout(resolve)));
     served.use(bus);
     served.use(hub);
     return served;

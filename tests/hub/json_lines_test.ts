@@ -299,8 +299,6 @@ Deno.test("a client can also read a bus without stored events as lines, with the
   const { id, time } = await bus.publish("n", "1", { headers: { "content-type": "text/plain" } });
   const event = { id, time, topic: "n", payload: 1, headers: { "content-type": "text/plain" }, position: id };
   assert.deepEqual(JSON.parse(await response.text()), event);
-  // The stream has ended, but may still wait for the next turn of the event loop, which Deno 2.4 counts as a timer.
-  await new Promise((resolve) => setTimeout(resolve));
 });
 
 Deno.test("invalid and contradictory parameters are refused with the reason", async () => {

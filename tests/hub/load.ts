@@ -4,8 +4,6 @@
  *
  * As a program, it applies the load that the hub is designed for: 200 of each, 1 MB/s for 20 s.
  */
-import { isDenoBefore } from "../../lib/system/deno_version.ts";
-import { OLLIE } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
 import { HubProcess } from "./hub_process.ts";
 import { RawWebSocket } from "./raw_websocket.ts";
@@ -49,16 +47,8 @@ export interface LoadResult {
   readonly gone: number;
 }
 
-/** Whether the hub runs on a Deno release before 2.9. An executable contains the name of its release. */
-const isOld = OLLIE.length > 1
-  ? isDenoBefore(2, 9)
-  : new Deno.Command("grep", { args: ["-aqE", "Deno/2\\.[0-8]\\.", OLLIE[0]] }).outputSync().success;
-
-/**
- * Maximum bytes by which the memory may have grown in the end. An old Deno release hardly shrinks the heap of an idle
- * process.
- */
-export const LEFT_BYTES = isOld ? 60_000_000 : 30_000_000;
+/** Maximum bytes by which the memory may have grown in the end. */
+export const LEFT_BYTES = 30_000_000;
 
 /** Reads events until one is missing, or all have arrived. */
 class Reader {

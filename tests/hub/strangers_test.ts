@@ -314,7 +314,7 @@ Deno.test("a hub stops reading from a client that does not read its pongs, and c
   }
   assert(written < portions, "the hub has read all pings");
   assert(hub.memory - before < 50_000_000, `${hub.memory - before} bytes more than before`);
-  // Before Deno 2.5, a blocked write outlives its connection. Read the answers, so that the test can end.
+  // Each ping is answered once the client reads.
   for (let i = 0; i < portions * 1000; i++) {
     const { opcode, payload } = await peer.frame() ?? assert.fail(`the connection ended after ${i} answers`);
     assert(opcode === OPCODE.pong && payload.length === 125);

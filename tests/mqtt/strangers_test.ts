@@ -343,8 +343,6 @@ Deno.test("one byte is enough for the server to refuse a first packet that is no
   await assert.rejects(packets.readConnect(), /^Error: the first packet is not a CONNECT$/);
   const connect = new PacketStream(streamOf(Uint8Array.of(0x10, 0x80, 0x80, 0x20)), LIMITS);
   await assert.rejects(connect.readConnect(), /^Error: a packet has 524288 bytes, and this server accepts 393216$/);
-  // Wait for the last turn, which Deno 2.4 would otherwise report as a leak.
-  await nextTurn();
 });
 
 /** A directory that counts how many searches for the last events of topics go on at once. */

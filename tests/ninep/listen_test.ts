@@ -44,8 +44,7 @@ for (const before of ["there is nothing", "a server has left its socket behind"]
       connected.close();
       listening[0][Symbol.dispose]();
       const left = [...Deno.readDirSync(directory.path)].map(({ name }) => name);
-      // Some releases of Deno remove the file that the first listener created, and some do not.
-      assert.deepEqual(left.filter((name) => name !== "s1"), []);
+      assert.deepEqual(left, []);
     }
   });
 }

@@ -3,7 +3,6 @@
  * locked it. It writes a line when it has handled the event. Its arguments are the bus, the group, a directory for the
  * locks, and the longest time that a job takes, in milliseconds.
  */
-import { tryLock } from "../../lib/system/locked_file.ts";
 import { openBus } from "../../mod.ts";
 
 const [address, group, locks, longestMs] = Deno.args;
@@ -11,7 +10,7 @@ const bus = await openBus(address);
 const jobs = bus.work(group, "job.*", { retries: 1000, backoffMs: [1, 20] });
 for await (const job of jobs) {
   const lock = Deno.openSync(`${locks}/${job.text()}`, { create: true, write: true });
-  if (!await tryLock(lock)) console.log(`two workers have ${job.text()}`);
+  if (!lock.tryLockSync(true)) console.log(`two workers have ${job.text()}`);
   const longest = Number(longestMs);
   if (longest > 0) await new Promise((resolve) => setTimeout(resolve, Math.random() * longest));
   console.log(job.text());

@@ -77,7 +77,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
     const names: string[] = [];
     try {
       if (this.look() === undefined) return names;
-      for await (const piece of namesIn(`${this.path}/events`, 0)) {
+      for await (const piece of namesIn(`${this.path}/events`)) {
         for (const name of piece) if (parseName(name) !== undefined) names.push(name);
       }
     } catch (error) {

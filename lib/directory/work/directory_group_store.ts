@@ -174,10 +174,10 @@ export class DirectoryGroupStore implements GroupStore {
     this.#forgotten.add(id);
   }
 
-  async presenceOf(key: string): Promise<Presence> {
+  presenceOf(key: string): Presence {
     if (key === this.key) return this.#process.exists ? "active" : "gone";
     try {
-      return await this.#processes.presenceOf(key);
+      return this.#processes.presenceOf(key);
     } catch (error) {
       // The next look shows more.
       if (isOutOfFiles(error)) return "active";

@@ -9,7 +9,7 @@
  */
 import { isTurnOver, nextTurn } from "../../async/event_loop.ts";
 import { concatenated } from "../../system/bytes.ts";
-import { canTryLock, createReplacement, discard, lockAtOnce } from "../../system/locked_file.ts";
+import { createReplacement, discard, lockSoon } from "../../system/locked_file.ts";
 import { unlessMissing } from "../../system/missing_file.ts";
 import { isOutOfFiles } from "../../system/os_error.ts";
 import { isSame } from "../../system/plain_file.ts";
@@ -29,9 +29,6 @@ const MOVED = "moved";
 /** A journal is replaced when it has at least this size, in bytes, and is this many times as long as the state. */
 const MIN_BYTES = 256 * 1024;
 const GROWTH = 4;
-
-/** Maximum time between two tries to lock the journal, in milliseconds. */
-const MAX_WAIT_MS = 100;
 
 /** Maximum bytes that are read at once. */
 const CHUNK_BYTES = 256 * 1024;
@@ -149,7 +146,7 @@ export class Journal {
     const open = () => openShared(this.#bus, this.#lockPath, () => createLockFile(this.#lockPath));
     for (;;) {
       const lock = this.#lock ??= open();
-      await lockSoon(lock);
+      await lockSoon(lock, Infinity);
       const there = unlessMissing(() => Deno.lstatSync(this.#lockPath));
       if (there !== undefined && isSame(there, lock.statSync())) return lock;
       const other = unlessMissing(open);
@@ -316,18 +313,4 @@ async function formatRecords(records: Iterable<GroupRecord>): Promise<string> {
     if (isTurnOver()) await nextTurn();
   }
   return line.length === 0 ? lines : `${lines}${JSON.stringify(line)}\n`;
-}
-
-/**
- * Locks the journal. Another process usually has the lock for less than a millisecond. It takes longer to read a long
- * journal.
- *
- * To wait in the system's queue would take longer: the lock would go to a process that has yet to be woken, while others that run could use it.
- * With a hundred workers on two processors, that makes each change wait for several turns of the scheduler.
- */
-async function lockSoon(lock: Deno.FsFile): Promise<void> {
-  if (!canTryLock) return await lock.lock(true);
-  for (let tries = 0; !lockAtOnce(lock); tries++) {
-    await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(MAX_WAIT_MS, 2 ** tries)));
-  }
 }

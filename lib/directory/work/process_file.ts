@@ -9,7 +9,6 @@
  * @module
  */
 import type { Timer } from "../../bus/time.ts";
-import { canTryLock, tryLock } from "../../system/locked_file.ts";
 import { unlessMissing } from "../../system/missing_file.ts";
 import { openPlain } from "../../system/plain_file.ts";
 import type { Presence } from "../../work/group_store.ts";
@@ -107,7 +106,7 @@ export class Processes {
    *
    * @param key name of its file
    */
-  async presenceOf(key: string): Promise<Presence> {
+  presenceOf(key: string): Presence {
     if (!KEY.test(key)) return "gone";
     const path = `${checkedPath(this.#bus, this.#part)}/${key}`;
     const file = unlessMissing(() => openPlain(path, { read: true, write: true }));
@@ -115,9 +114,7 @@ export class Processes {
     try {
       const silent = this.#silence(key, file.statSync().mtime?.getTime() ?? 0);
       const isStalled = silent > STALLED_MS;
-      // Without `tryLock`, a look at a locked file takes half a second.
-      if (!canTryLock && !isStalled) return "active";
-      const isGone = (machineOf(key) === MACHINE || silent > LEASE_MS) && await tryLock(file);
+      const isGone = (machineOf(key) === MACHINE || silent > LEASE_MS) && file.tryLockSync(true);
       if (!isGone) return isStalled ? "stalled" : "active";
       unlessMissing(() => Deno.removeSync(path));
       this.#signs.delete(key);

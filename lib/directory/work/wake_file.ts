@@ -7,7 +7,6 @@ import type { Timer } from "../../bus/time.ts";
 import { directoryOf } from "../../system/path.ts";
 import { isSharedDirectory } from "../../system/plain_file.ts";
 import { watchDirectory } from "../../system/watch_directory.ts";
-import { type Watch, watchPath } from "../../system/watch_path.ts";
 import { openShared } from "./group_files.ts";
 
 /** Time between two looks for new jobs if the system allows no more watches, in milliseconds. */
@@ -18,7 +17,7 @@ export class WakeFile implements Disposable {
   readonly #bus: string;
   readonly #path: string;
   #opened: Deno.FsFile | undefined;
-  #watcher: Watch | undefined;
+  #watcher: Deno.FsWatcher | undefined;
   #timer: Timer | undefined;
 
   /**
@@ -45,7 +44,7 @@ export class WakeFile implements Disposable {
       const directory = directoryOf(this.#path).slice(0, -1);
       this.#watcher = isSharedDirectory(Deno.statSync(directory))
         ? watchDirectory(directory).watcher
-        : watchPath(this.#path);
+        : Deno.watchFs(this.#path);
     } catch {
       this.#timer = setInterval(onChange, LOOK_MS);
       return;
@@ -53,7 +52,7 @@ export class WakeFile implements Disposable {
     this.#follow(this.#watcher, onChange);
   }
 
-  async #follow(watcher: Watch, onChange: () => void): Promise<void> {
+  async #follow(watcher: Deno.FsWatcher, onChange: () => void): Promise<void> {
     for await (const { kind } of watcher) if (kind !== "access") onChange();
   }
 

@@ -5,28 +5,26 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { Position } from "../../bus/position.ts";
-import type { EventKey } from "../../bus/event.ts";
 import { dueTime } from "../../bus/due_time.ts";
 import { BusError, GapError, SlowConsumerError, UnreadableEventError } from "../../bus/errors.ts";
-import { BusEvent } from "../../bus/event.ts";
+import { BusEvent, type EventKey } from "../../bus/event.ts";
 import { checkedHeaders } from "../../bus/event_headers.ts";
+import { checkedPayload, withinLimit } from "../../bus/payload.ts";
+import { BEFORE_ALL, type Position, startPosition } from "../../bus/position.ts";
+import { checkWindow, RemoteSubscription } from "../../bus/remote_subscription.ts";
+import type { Arrival } from "../../bus/subscription.ts";
 import { checkTopic, RESERVED_PREFIX } from "../../bus/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { ExactJson } from "../../text/json.ts";
-import { checkedPayload, withinLimit } from "../../bus/payload.ts";
-import { HubClient } from "./hub_client.ts";
-import { HubGroups } from "./hub_groups.ts";
-import { workAtHub } from "./hub_worker.ts";
+import { envelopeOf, withOptions } from "../envelope.ts";
 import { parseHubAddress } from "./address.ts";
 import type { Ending } from "./client_connection.ts";
 import { connectError, isForbidden } from "./connect_error.ts";
+import { HubClient } from "./hub_client.ts";
+import { HubGroups } from "./hub_groups.ts";
+import { workAtHub } from "./hub_worker.ts";
 import { eventPartsOf, type Received } from "./received.ts";
 import { type Transport, transportTo } from "./transport.ts";
-import { envelopeOf, withOptions } from "../envelope.ts";
-import { checkWindow, RemoteSubscription } from "../../bus/remote_subscription.ts";
-import type { Arrival } from "../../bus/subscription.ts";
-import { BEFORE_ALL, startPosition } from "../../bus/position.ts";
 
 /** Maximum bytes queued for a subscriber. Beyond it, the subscription disconnects until they have been read. */
 const MAX_AHEAD_BYTES = 4 * 1024 * 1024;

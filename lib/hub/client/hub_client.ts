@@ -225,10 +225,7 @@ export class HubClient {
     if (ending.code === TOO_MANY_ERRORS) this.#attempts = Infinity;
     const { retryMs, maxRetryMs } = this.#timing;
     const delayMs = retryDelay(this.#attempts++, retryMs, maxRetryMs);
-    this.#retry = setTimeout(() => {
-      // Deno 2.4 also calls a timer that is cleared at the moment when it is due.
-      if (this.#connection === undefined && !this.#paused && this.#failure === undefined) this.#connect();
-    }, delayMs);
+    this.#retry = setTimeout(() => this.#connect(), delayMs);
     this.#handlers.ended?.(ending, delayMs);
   }
 

@@ -17,7 +17,7 @@ const OPEN_MEMBERS = 200;
 /** Maximum length of a text in the tree. */
 const MAX_CHARACTERS = 10_000;
 
-/** `JSON.isRawJSON` is newer than the types of some supported releases. */
+/** `JSON.isRawJSON` is newer than TypeScript's types. */
 declare global {
   interface JSON {
     /** Whether `JSON.rawJSON` returned the value, which is a number then. Some browsers lack it. */

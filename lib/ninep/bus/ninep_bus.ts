@@ -11,7 +11,6 @@ import { BusError, GapError, RefusedEventError, UnreadableEventError } from "../
 import { checkedHeaders } from "../../bus/event_headers.ts";
 import { checkTopic } from "../../bus/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
-import { base64 } from "../../text/base64.ts";
 import { checkWindow } from "../../bus/remote_subscription.ts";
 import { isIdentity } from "../../bus/identity.ts";
 import { checkedPayload } from "../../bus/payload.ts";
@@ -104,7 +103,7 @@ export class NinepBus extends AbstractBus {
    */
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
     checkTopic(topic);
-    const payload_base64 = base64(checkedPayload(topic, payload));
+    const payload_base64 = checkedPayload(topic, payload).toBase64();
     const { via, time, deduplicationId: deduplication_id } = options;
     const headers = checkedHeaders(topic, options.headers);
     const due = dueTime(topic, options);

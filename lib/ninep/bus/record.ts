@@ -8,7 +8,6 @@ import { BusEvent } from "../../bus/event.ts";
 import { isHeaders } from "../../bus/event_headers.ts";
 import { isVia } from "../../bus/identity.ts";
 import type { Moment } from "../../bus/remote_subscription.ts";
-import { fromBase64 } from "../../text/base64.ts";
 
 /** The members that each event has. */
 const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
@@ -100,7 +99,7 @@ function eventOf(record: ReturnType<typeof recordOf<typeof EVENT_KEYS[number]>>,
 
 function payloadOf(text: string, address: string): Uint8Array {
   try {
-    return fromBase64(text);
+    return Uint8Array.fromBase64(text);
   } catch (error) {
     throw new BusError(`${address} sent a payload that is not base64: it is not a bus of Ollie`, { cause: error });
   }

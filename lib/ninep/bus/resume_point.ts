@@ -3,11 +3,10 @@
  *
  * @module
  */
-import type { Beginning, Position } from "../../bus/position.ts";
 import type { EventHead, EventKey } from "../../bus/event.ts";
+import { BEFORE_ALL, type Beginning, isAfter, type Position, startPosition } from "../../bus/position.ts";
 import type { Moment } from "../../bus/remote_subscription.ts";
 import { ResumePoint, settlingEdge } from "../../bus/resume_point.ts";
-import { BEFORE_ALL, isAfter, startPosition } from "../../bus/position.ts";
 
 /** Records the received events, and returns the options of the request for those that follow. */
 export class NinepResumePoint {

@@ -5,7 +5,7 @@
  * @see https://man7.org/linux/man-pages/man2/shutdown.2.html
  * @module
  */
-import { cString, type Libc, O_CLOEXEC } from "./libc.ts";
+import { cString, type Libc, O_CLOEXEC, openLibc } from "./libc.ts";
 
 /** The two addresses that identify a TCP connection. */
 export type Endpoints = Pick<Deno.TcpConn, "localAddr" | "remoteAddr">;
@@ -20,14 +20,41 @@ const ADDRESS_BYTES = 28;
 /** Maximum number of open files of a process by the default of Linux. Containers may allow a thousand times as many. */
 const NR_OPEN = 1024 * 1024;
 
+let delegate: MessagePort | undefined;
+
 /**
  * Shuts down both directions of some connections. Their reads and writes then end, and Deno closes them. The search takes
- * one system call for each open file of the process.
+ * one system call for each open file of the process. It needs Linux, and the permission to load a library.
  *
- * @param libc the C library
  * @param connections connections of this process; closed ones are ignored
  */
-export function shutDown(libc: Libc, connections: readonly Endpoints[]): void {
+export function shutDown(connections: readonly Endpoints[]): void {
+  if (delegate !== undefined) return delegate.postMessage(connections);
+  const library = openLibc();
+  if (library === undefined) return;
+  shutDownWith(library.symbols, connections);
+  library.close();
+}
+
+/**
+ * Offers {@linkcode shutDown} to a confined worker. With the C library itself, an attacker who controls the worker could do
+ * anything. Call this before the process drops the permission to load a library.
+ *
+ * @returns the port for {@linkcode delegateShutDown}
+ */
+export function serveShutDown(): MessagePort {
+  const libc = openLibc()?.symbols;
+  const { port1, port2 } = new MessageChannel();
+  port1.onmessage = ({ data }: MessageEvent<readonly Endpoints[]>) => libc && shutDownWith(libc, data);
+  return port2;
+}
+
+/** Makes this worker ask its process to shut down connections, over the port of {@linkcode serveShutDown}. */
+export function delegateShutDown(port: MessagePort): void {
+  delegate = port;
+}
+
+function shutDownWith(libc: Libc, connections: readonly Endpoints[]): void {
   const byPort = Map.groupBy(connections, ({ remoteAddr }) => remoteAddr.port);
   const [remote, local] = [new Uint8Array(ADDRESS_BYTES), new Uint8Array(ADDRESS_BYTES)];
   const length = new Uint32Array(1);

@@ -1,11 +1,10 @@
 /** Which events of a hub's bus a subscription returns, and where it ends. */
 import assert from "node:assert/strict";
-import type { PublishOptions, SubscribeOptions } from "../../../mod.ts";
-import { MemoryBus } from "../../../mod.ts";
 import { DirectoryBus } from "../../../directory.ts";
 import { HubBus, serveHub } from "../../../hub.ts";
 import { REJECT } from "../../../lib/bus/subscription.ts";
 import { Extent } from "../../../lib/hub/client/extent.ts";
+import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
 import { textsOf } from "../../bus/reading.ts";
 import { within } from "../../deadline.ts";
 import { temporaryDirectory } from "../../temporary.ts";

@@ -480,33 +480,32 @@ ended:ending=>this.#ended(ending)},this.#timing)}#ended(ending){this.#forgetConn
 canReconnect}=this.#transport;if(!canReconnect||ending.code===UNAUTHORIZED){this.fail(canReconnect?revokedError(name,ending.
 reason):new BusError(`cannot reach the hub over ${name}: ${ending.reason}; open another connection`));this.#handlers.ended?.(
 ending);return}if(ending.code===TOO_MANY_ERRORS)this.#attempts=Infinity;const{retryMs,maxRetryMs}=this.#timing;const delayMs=retryDelay(
-this.#attempts++,retryMs,maxRetryMs);this.#retry=setTimeout(()=>{if(this.#connection===void 0&&!this.#paused&&this.#failure===
-void 0)this.#connect()},delayMs);this.#handlers.ended?.(ending,delayMs)}#leave(){clearTimeout(this.#retry);const closed=this.#connection?.
-close();this.#forgetConnection(false);return closed}#forgetConnection(wasTooLarge){this.#connection=void 0;this.#subscriptions.
-disconnected();this.#identification.disconnected();this.#queue.reset(wasTooLarge)}#send(){const connection3=this.#connection;
-if(connection3?.isOpen&&this.#subscriptions.isAsked)this.#queue.flush(frame=>connection3.send(frame))}#subscriptionsOf(options){
-const isOpen=()=>this.isOpen;return new ClientSubscriptions({hub:this.#transport.name,get isOpen(){return isOpen()},tell:(type,payload2,ref)=>this.
-tell(type,payload2,ref),settled:()=>this.#send(),began:(position,settled)=>this.#handlers.began?.(position,settled),refused:(filters,reason2)=>this.#handlers.
-refused?.(filters,reason2),missed:reason2=>this.#handlers.missed?.(reason2)},new Extent(options),options)}#receive(text){
-const received2=readReceived(text,this.#parse);if(received2===void 0){if(this.#isHub)return this.#handlers.error?.("the \
-hub sent a frame that is not an envelope");return this.#connection?.fail("it sent a frame that is not an envelope, so it\
- is not a hub")}if(received2.type!=="__error")this.#attempts=0;if(isControl(received2))this.#control(received2);else this.#event(
-received2,text)}#control({type,payload:payload2}){this.#isHub=true;const answer=readAnswer(payload2);if(type==="__subscr\
-ibed"){this.#subscriptions.accepted(answer);if(answer.settled!==void 0)this.#handlers.settled?.(answer.settled)}else if(type===
-"__published"){const{id="",time=""}=answer.position??{};this.#queue.answered(answer.ref,{id,time});this.#send()}else if(type===
-"__identity"){this.#identification.answered(answer.identity)}else if(type==="__settled"&&answer.time!==void 0){this.#subscriptions.
-settledBefore(answer.time);this.#handlers.settled?.(answer.time)}else if(type==="__listed"&&answer.time!==void 0){this.#subscriptions.
-listedBefore(answer.time);this.#handlers.listed?.(answer.time)}else if(type==="__ended"){this.#handlers.finished?.()}else if(type===
-"__gap"){this.#gap(answer)}else if(type==="__error"){this.#error(answer)}else{this.#handlers.control?.(type,payload2)}}#gap({
-after,position,reason:reason2}){if(position&&this.#closing===void 0&&this.#subscriptions.isNewGap(position)){this.#handlers.
-gap?.({after,until:position,reason:reason2})}}#error(answer){if(this.#subscriptions.rejected(answer))return;const failure=new(answer.
-refused?RefusedEventError:BusError)(`${this.#transport.name}: ${answer.reason}`);if(this.#queue.answered(answer.ref,failure))
-return this.#send();if(this.#identification.rejected(answer.ref,failure))return;if(this.#subscriptions.concerns(answer))
-this.#connection?.fail(answer.reason);else this.#handlers.error?.(answer.reason,answer.ref,answer.refused)}#event(received2,text){
-let topic;try{topic=topicOf(received2)}catch(error){if(!(error instanceof EnvelopeError))throw error;return this.#connection?.
-fail(`it sent an envelope without a topic: ${error.message}`)}const{at,time=""}=received2;const canRepeat=this.#transport.
-canReconnect&&at!==void 0;if(canRepeat&&!this.#subscriptions.isNew(topic,{id:at,time},text.length))return;if(this.#closing===
-void 0)this.#handlers.event(topic,received2,text)}};var GROUP_NAME=/^[A-Za-z0-9_-]{1,64}$/;function isGroupName(text){return GROUP_NAME.test(text)}function checkGroupName(name){
+this.#attempts++,retryMs,maxRetryMs);this.#retry=setTimeout(()=>this.#connect(),delayMs);this.#handlers.ended?.(ending,delayMs)}#leave(){
+clearTimeout(this.#retry);const closed=this.#connection?.close();this.#forgetConnection(false);return closed}#forgetConnection(wasTooLarge){
+this.#connection=void 0;this.#subscriptions.disconnected();this.#identification.disconnected();this.#queue.reset(wasTooLarge)}#send(){
+const connection3=this.#connection;if(connection3?.isOpen&&this.#subscriptions.isAsked)this.#queue.flush(frame=>connection3.
+send(frame))}#subscriptionsOf(options){const isOpen=()=>this.isOpen;return new ClientSubscriptions({hub:this.#transport.
+name,get isOpen(){return isOpen()},tell:(type,payload2,ref)=>this.tell(type,payload2,ref),settled:()=>this.#send(),began:(position,settled)=>this.#handlers.
+began?.(position,settled),refused:(filters,reason2)=>this.#handlers.refused?.(filters,reason2),missed:reason2=>this.#handlers.
+missed?.(reason2)},new Extent(options),options)}#receive(text){const received2=readReceived(text,this.#parse);if(received2===
+void 0){if(this.#isHub)return this.#handlers.error?.("the hub sent a frame that is not an envelope");return this.#connection?.
+fail("it sent a frame that is not an envelope, so it is not a hub")}if(received2.type!=="__error")this.#attempts=0;if(isControl(
+received2))this.#control(received2);else this.#event(received2,text)}#control({type,payload:payload2}){this.#isHub=true;
+const answer=readAnswer(payload2);if(type==="__subscribed"){this.#subscriptions.accepted(answer);if(answer.settled!==void 0)
+this.#handlers.settled?.(answer.settled)}else if(type==="__published"){const{id="",time=""}=answer.position??{};this.#queue.
+answered(answer.ref,{id,time});this.#send()}else if(type==="__identity"){this.#identification.answered(answer.identity)}else if(type===
+"__settled"&&answer.time!==void 0){this.#subscriptions.settledBefore(answer.time);this.#handlers.settled?.(answer.time)}else if(type===
+"__listed"&&answer.time!==void 0){this.#subscriptions.listedBefore(answer.time);this.#handlers.listed?.(answer.time)}else if(type===
+"__ended"){this.#handlers.finished?.()}else if(type==="__gap"){this.#gap(answer)}else if(type==="__error"){this.#error(answer)}else{
+this.#handlers.control?.(type,payload2)}}#gap({after,position,reason:reason2}){if(position&&this.#closing===void 0&&this.#subscriptions.
+isNewGap(position)){this.#handlers.gap?.({after,until:position,reason:reason2})}}#error(answer){if(this.#subscriptions.rejected(
+answer))return;const failure=new(answer.refused?RefusedEventError:BusError)(`${this.#transport.name}: ${answer.reason}`);
+if(this.#queue.answered(answer.ref,failure))return this.#send();if(this.#identification.rejected(answer.ref,failure))return;
+if(this.#subscriptions.concerns(answer))this.#connection?.fail(answer.reason);else this.#handlers.error?.(answer.reason,
+answer.ref,answer.refused)}#event(received2,text){let topic;try{topic=topicOf(received2)}catch(error){if(!(error instanceof
+EnvelopeError))throw error;return this.#connection?.fail(`it sent an envelope without a topic: ${error.message}`)}const{
+at,time=""}=received2;const canRepeat=this.#transport.canReconnect&&at!==void 0;if(canRepeat&&!this.#subscriptions.isNew(
+topic,{id:at,time},text.length))return;if(this.#closing===void 0)this.#handlers.event(topic,received2,text)}};var GROUP_NAME=/^[A-Za-z0-9_-]{1,64}$/;function isGroupName(text){return GROUP_NAME.test(text)}function checkGroupName(name){
 if(isGroupName(name))return;throw new BusError(`${JSON.stringify(name)} is not the name of a work group: use 1 to 64 let\
 ters, digits, "-" and "_"`)}var IDS_A_REQUEST=1e3;var HubGroups=class{#transport;constructor(transport){this.#transport=transport}async list(){return await this.#ask(
 "GET","work")}async jobs(group,states,limit){if(states?.length===0)return[];const parameters=new URLSearchParams(states?.
