@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Subcommands } from "./lib/cli/command.ts";
+import type { Subcommands } from "./lib/cli/options/command.ts";
 
 /**
  * All subcommands.
@@ -12,34 +12,52 @@ import type { Subcommands } from "./lib/cli/command.ts";
  * starts most often. The other subcommands would delay it by a millisecond, so `beside` hides their names.
  */
 const SUBCOMMANDS: Subcommands = {
-  pub: { summary: "publish an event", load: () => import("./lib/cli/pub.ts") },
-  sub: { summary: "print events", load: () => import(beside("./lib/cli/sub.ts")) },
-  request: { summary: "publish a request, and print the answer", load: () => import(beside("./lib/cli/request.ts")) },
-  later: { summary: "list and cancel delayed events", load: () => import(beside("./lib/cli/later.ts")) },
-  tick: { summary: "publish the delayed events that are due", load: () => import(beside("./lib/cli/tick.ts")) },
-  events: { summary: "print the stored events", load: () => import(beside("./lib/cli/events.ts")) },
-  topics: { summary: "list the topics of the stored events", load: () => import(beside("./lib/cli/topics.ts")) },
-  stat: { summary: "describe a bus", load: () => import(beside("./lib/cli/stat.ts")) },
-  doctor: { summary: "check a bus for problems", load: () => import(beside("./lib/cli/doctor.ts")) },
-  serve9p: { summary: "serve a bus as files, over 9P", load: () => import(beside("./lib/cli/serve9p.ts")) },
+  pub: { summary: "publish an event", load: () => import("./lib/cli/commands/pub/mod.ts") },
+  sub: { summary: "print events", load: () => import(beside("./lib/cli/commands/sub.ts")) },
+  request: {
+    summary: "publish a request, and print the answer",
+    load: () => import(beside("./lib/cli/commands/request.ts")),
+  },
+  later: { summary: "list and cancel delayed events", load: () => import(beside("./lib/cli/commands/later.ts")) },
+  tick: {
+    summary: "publish the delayed events that are due",
+    load: () => import(beside("./lib/cli/commands/tick.ts")),
+  },
+  events: { summary: "print the stored events", load: () => import(beside("./lib/cli/commands/events.ts")) },
+  topics: {
+    summary: "list the topics of the stored events",
+    load: () => import(beside("./lib/cli/commands/topics.ts")),
+  },
+  stat: { summary: "describe a bus", load: () => import(beside("./lib/cli/commands/stat.ts")) },
+  doctor: { summary: "check a bus for problems", load: () => import(beside("./lib/cli/commands/doctor/mod.ts")) },
+  serve9p: {
+    summary: "serve a bus as files, over 9P",
+    load: () => import(beside("./lib/cli/commands/serve9p/mod.ts")),
+  },
   hub: {
     summary: "serve a bus to browsers and services, over WebSocket and HTTP",
-    load: () => import(beside("./lib/cli/hub.ts")),
+    load: () => import(beside("./lib/cli/commands/hub/mod.ts")),
   },
-  token: { summary: "add, list and revoke the tokens of a hub", load: () => import(beside("./lib/cli/token.ts")) },
-  clients: { summary: "list the clients of a hub", load: () => import(beside("./lib/cli/clients.ts")) },
-  mqtt: { summary: "serve a bus to clients of MQTT", load: () => import(beside("./lib/cli/mqtt.ts")) },
-  ntfy: { summary: "serve a bus to clients of ntfy", load: () => import(beside("./lib/cli/ntfy.ts")) },
-  link: { summary: "copy events from one bus to another", load: () => import(beside("./lib/cli/link.ts")) },
-  prune: { summary: "remove old events from a directory", load: () => import(beside("./lib/cli/prune.ts")) },
-  work: { summary: "run a command for each event, as a job", load: () => import(beside("./lib/cli/work.ts")) },
-  jobs: { summary: "list jobs, and retry or drop dead ones", load: () => import(beside("./lib/cli/jobs.ts")) },
-  "9p": { summary: "read and write files of a 9P server", load: () => import(beside("./lib/cli/ninep.ts")) },
+  token: {
+    summary: "add, list and revoke the tokens of a hub",
+    load: () => import(beside("./lib/cli/commands/token.ts")),
+  },
+  clients: { summary: "list the clients of a hub", load: () => import(beside("./lib/cli/commands/clients.ts")) },
+  mqtt: { summary: "serve a bus to MQTT clients", load: () => import(beside("./lib/cli/commands/mqtt/mod.ts")) },
+  ntfy: { summary: "serve a bus to ntfy clients", load: () => import(beside("./lib/cli/commands/ntfy/mod.ts")) },
+  link: { summary: "copy events from one bus to another", load: () => import(beside("./lib/cli/commands/link.ts")) },
+  prune: { summary: "remove old events from a directory", load: () => import(beside("./lib/cli/commands/prune.ts")) },
+  work: {
+    summary: "run a command for each event, as a job",
+    load: () => import(beside("./lib/cli/commands/work/mod.ts")),
+  },
+  jobs: { summary: "list jobs, and retry or drop dead ones", load: () => import(beside("./lib/cli/commands/jobs.ts")) },
+  "9p": { summary: "read and write files of a 9P server", load: () => import(beside("./lib/cli/commands/ninep.ts")) },
   completions: {
     summary: "print what a shell needs to complete ollie's command lines",
-    load: () => import(beside("./lib/cli/completions.ts")),
+    load: () => import(beside("./lib/cli/commands/completions/mod.ts")),
   },
-  manual: { summary: "print the manual page", load: () => import(beside("./lib/cli/manual.ts")) },
+  manual: { summary: "print the manual page", load: () => import(beside("./lib/cli/commands/manual/mod.ts")) },
 };
 
 /** The only subcommands that start programs: `work` runs commands of the user, and `doctor` runs a shell. */
@@ -75,7 +93,7 @@ export async function main(args: readonly string[]): Promise<number> {
     if (known) return await (await SUBCOMMANDS[name].load()).run(rest, SUBCOMMANDS);
     return await general(name, rest);
   } catch (error) {
-    const { reportFailure } = await import("./lib/cli/failure.ts");
+    const { reportFailure } = await import("./lib/cli/output/failure.ts");
     return reportFailure(known ? `ollie ${name}` : "ollie", error);
   }
 }
@@ -85,8 +103,8 @@ async function general(name: string | undefined, rest: readonly string[]): Promi
   switch (name) {
     case undefined: {
       // The subcommand is missing, so the help is an error message here.
-      const { overview } = await import("./lib/cli/help.ts");
-      const { printError } = await import("./lib/cli/failure.ts");
+      const { overview } = await import("./lib/cli/output/help.ts");
+      const { printError } = await import("./lib/cli/output/failure.ts");
       printError(overview(SUBCOMMANDS, Deno.stderr));
       return 2;
     }
@@ -94,12 +112,14 @@ async function general(name: string | undefined, rest: readonly string[]): Promi
     case "--help":
     case "help": {
       const [about] = rest;
-      const { backendHelp, overview } = await import("./lib/cli/help.ts");
+      const { backendHelp, overview } = await import("./lib/cli/output/help.ts");
       if (about === undefined || ["-h", "--help", "help"].includes(about)) {
         return await answer(overview(SUBCOMMANDS, Deno.stdout));
       }
       if (Object.hasOwn(SUBCOMMANDS, about)) return await main([about, "--help"]);
-      const { BACKENDS }: typeof import("./lib/backends.ts") = await import(beside("./lib/backends.ts"));
+      const { BACKENDS }: typeof import("./lib/backends/registry.ts") = await import(
+        beside("./lib/backends/registry.ts")
+      );
       // A subcommand can have the name of a backend, such as 9p. So `help` also takes the start of an address, such as
       // `tcp:`.
       const backend = BACKENDS.find(({ name, addresses }) =>
@@ -113,7 +133,7 @@ async function general(name: string | undefined, rest: readonly string[]): Promi
       return await answer(`ollie ${version}`);
     }
     default: {
-      const { listed, nearest } = await import("./lib/cli/args.ts");
+      const { listed, nearest } = await import("./lib/cli/options/args.ts");
       const { UsageError } = await import("./lib/cli/errors.ts");
       const near = nearest(name, [...Object.keys(SUBCOMMANDS), "help", "--help", "--version"]);
       const what = name.startsWith("-") ? "option" : "subcommand";
@@ -126,7 +146,7 @@ async function general(name: string | undefined, rest: readonly string[]): Promi
 
 /** Prints a text and returns the exit status. */
 async function answer(text: string): Promise<number> {
-  const { printAnswer } = await import("./lib/cli/output.ts");
+  const { printAnswer } = await import("./lib/cli/output/stdout.ts");
   await printAnswer(`${text}\n`);
   return 0;
 }

@@ -22,8 +22,8 @@
  * | `@ollie/ollie/directory` | `DirectoryBus`, `prune` and `retain`: a directory as a bus | Deno |
  * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: a bus over WebSocket and HTTP | Deno; `Hub` and `HubBus` anywhere |
  * | `@ollie/ollie/ninep` | `serveNinep` and `NinepBus`: a bus as files, over 9P | Deno |
- * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for clients of MQTT | Deno |
- * | `@ollie/ollie/ntfy` | `serveNtfy`: a bus for clients of ntfy | Deno |
+ * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for MQTT clients | Deno |
+ * | `@ollie/ollie/ntfy` | `serveNtfy`: a bus for ntfy clients | Deno |
  * | `@ollie/ollie/iroh` | `serveIroh` and `irohTransport`: a hub for clients that cannot reach its address | Deno |
  * | `@ollie/ollie/nats` | `NatsBus`: a bus on NATS | Deno |
  * | `@ollie/ollie/redis` | `RedisBus`: a bus on Redis or Valkey | Deno |
@@ -37,11 +37,11 @@
  *
  * @module
  */
-export * from "./filter.ts";
-export { openBus } from "./lib/open.ts";
-export type { BusOptions } from "./lib/backends.ts";
+export * from "./lib/filter/mod.ts";
+export { openBus } from "./lib/backends/open.ts";
+export type { BusOptions } from "./lib/backends/registry.ts";
 export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/link/link.ts";
-export { MemoryBus, type MemoryBusOptions } from "./lib/memory/memory_bus.ts";
+export { MemoryBus, type MemoryBusOptions } from "./lib/backends/memory/memory_bus.ts";
 export type {
   Bus,
   Published,
@@ -52,10 +52,10 @@ export type {
   SubscribeOptions,
   Subscription,
 } from "./lib/bus/bus.ts";
-export type { DelayedEvents } from "./lib/bus/delayed_events.ts";
+export type { DelayedEvents } from "./lib/bus/delayed.ts";
 export { AbstractBus } from "./lib/bus/abstract_bus.ts";
-export type { CatalogEntry, EventCatalog } from "./lib/bus/event_catalog.ts";
-export type { CursorStore } from "./lib/bus/cursor_store.ts";
+export type { CatalogEntry, EventCatalog } from "./lib/bus/catalog.ts";
+export type { CursorStore } from "./lib/bus/position/cursor_store.ts";
 export {
   BusEvent,
   type EventHead,
@@ -63,11 +63,18 @@ export {
   type EventKey,
   type EventParts,
   MAX_PAYLOAD_BYTES,
-} from "./lib/bus/event.ts";
-export * from "./lib/bus/errors.ts";
+} from "./lib/bus/event/event.ts";
+export {
+  BusError,
+  GapError,
+  OversizedEventError,
+  RefusedEventError,
+  SlowConsumerError,
+  UnreadableEventError,
+} from "./lib/bus/errors.ts";
 export { reply, REPLY_ERROR, REPLY_TO, RequestError } from "./lib/bus/request.ts";
 export { Job, type JobAnswer, type JobOwner } from "./lib/bus/job.ts";
 export type { GroupStatus, Jobs, JobState, JobStatus, WorkGroups, WorkOptions, WorkOrder } from "./lib/bus/work.ts";
-export type { Beginning, Position, Settled } from "./lib/bus/position.ts";
-export { type Clock, formatTime, systemClock } from "./lib/bus/time.ts";
-export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX, TopicError } from "./lib/bus/topic.ts";
+export type { Position, Settled, StartPosition } from "./lib/bus/position/position.ts";
+export { type Clock, formatTime, systemClock } from "./lib/bus/event/time.ts";
+export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX, TopicError } from "./lib/bus/event/topic.ts";

@@ -31,8 +31,8 @@ function folderOf(path: string): string {
   return /^lib\/([^/]+)\//.exec(path)?.[1] ?? "";
 }
 
-/** The folders of the backends in `lib/backends.ts`. */
-const BACKENDS = IMPORTS.get("lib/backends.ts")?.filter((path) => path.endsWith("/backend.ts")).map(folderOf)
+/** The folders of the backends in `lib/backends/registry.ts`. */
+const BACKENDS = IMPORTS.get("lib/backends/registry.ts")?.filter((path) => path.endsWith("/backend.ts")).map(folderOf)
   .filter((folder) => folder !== "bus") ?? [];
 
 /** Lists the imports that a rule forbids. */
@@ -66,8 +66,8 @@ Deno.test("the imports are found", () => {
     Deno.readDirSync(new URL("lib/", ROOT)).map(({ name }) => name)
       .filter((name) => name !== "bus" && IMPORTS.has(`lib/${name}/backend.ts`)).toArray().sort(),
   );
-  assert(IMPORTS.get("lib/open.ts")?.includes("lib/backends.ts"));
-  assert(IMPORTS.get("lib/nats/backend.ts")?.includes("lib/nats/nats_bus.ts"));
+  assert(IMPORTS.get("lib/backends/open.ts")?.includes("lib/backends/registry.ts"));
+  assert(IMPORTS.get("lib/backends/nats/backend.ts")?.includes("lib/backends/nats/nats_bus.ts"));
   for (const [from, imports] of IMPORTS) for (const to of imports) assert(IMPORTS.has(to), `${from} imports ${to}`);
 });
 
@@ -75,7 +75,7 @@ Deno.test("no modules import each other", () => {
   assert.deepEqual(cycles(), []);
 });
 
-Deno.test("lib/async, lib/system and lib/text import nothing of the other folders", () => {
+Deno.test("lib/internal/async, lib/system and lib/internal/text import nothing of the other folders", () => {
   assert.deepEqual(forbidden((from, to) => FOUNDATIONS.includes(from) && !FOUNDATIONS.includes(to)), []);
 });
 
@@ -99,7 +99,7 @@ Deno.test("only cli.ts imports lib/cli", () => {
 });
 
 Deno.test("the worker of a server imports all modules that its backend loads late, since it may read no file later", () => {
-  const worker = Deno.readTextFileSync(new URL("lib/cli/confined_worker.ts", ROOT));
+  const worker = Deno.readTextFileSync(new URL("lib/cli/sandbox/worker.ts", ROOT));
   // A worker cannot load the native library of Iroh.
   for (const backend of BACKENDS.filter((backend) => backend !== "iroh")) {
     const description = Deno.readTextFileSync(new URL(`lib/${backend}/backend.ts`, ROOT));

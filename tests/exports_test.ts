@@ -1,6 +1,6 @@
 /** Each module that the package exports loads only the modules that it needs. */
 import assert from "node:assert/strict";
-import { VERSION } from "../lib/system/version.ts";
+import { VERSION } from "../lib/internal/version.ts";
 
 const ROOT = new URL("../", import.meta.url);
 
@@ -74,7 +74,7 @@ Deno.test("only the exports ./nats and ./iroh load a package", () => {
 });
 
 Deno.test("the export ./spoke loads no server", () => {
-  const loaded = loadedWith("spoke.ts", importsOf("spoke.ts"));
+  const loaded = loadedWith("lib/hub/spoke/mod.ts", importsOf("lib/hub/spoke/mod.ts"));
   assert.deepEqual([...loaded].filter((path) => /^lib\/(http|hub\/(hub|serve|server)\.ts)/.test(path)), []);
 });
 

@@ -1,10 +1,10 @@
 /** One event of 600 MB in a directory: each interface reports it, with its name and size, and delivers the next. */
-import { REJECT } from "../lib/bus/subscription.ts";
+import { REJECT } from "../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
 import { connectAsync } from "mqtt";
-import { formatName } from "../lib/directory/name.ts";
-import { NinepClient } from "../lib/ninep/client.ts";
-import { NinepError } from "../lib/ninep/error.ts";
+import { formatName } from "../lib/backends/directory/names/name.ts";
+import { NinepClient } from "../lib/ninep/client/client.ts";
+import { NinepError } from "../lib/ninep/protocol/error.ts";
 import {
   type Bus,
   link,
@@ -14,10 +14,10 @@ import {
   type Subscription,
   UnreadableEventError,
 } from "../mod.ts";
-import { DirectoryBus } from "../directory.ts";
-import { HubBus } from "../hub.ts";
-import { NinepBus } from "../ninep.ts";
-import { Spoke } from "../spoke.ts";
+import { DirectoryBus } from "../lib/backends/directory/mod.ts";
+import { HubBus } from "../lib/hub/mod.ts";
+import { NinepBus } from "../lib/ninep/mod.ts";
+import { Spoke } from "../lib/hub/spoke/mod.ts";
 import { take, textsOf } from "./bus/reading.ts";
 import { OLLIE, ollie, shell, startListening } from "./cli/ollie.ts";
 import { within } from "./deadline.ts";

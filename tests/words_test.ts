@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 const ROOT = new URL("..", import.meta.url);
 
 /** Folders with code and documents. */
-const FOLDERS = ["lib/", "tests/", "bench/", "demo/", "release/", "docs/"];
+const FOLDERS = ["lib/", "tests/", "tools/bench/", "tools/demo/", "tools/release/", "docs/"];
 
 /**
  * Words that hide the subject of a sentence. Name it: a subscriber, a publisher, a client, a server, a user. The

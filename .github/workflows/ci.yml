@@ -38,4 +38,4 @@ jobs:
         with:
           deno-version: 2.9.6
       - run: deno task compile
-      - run: deno run --allow-all release/smoke.ts dist/ollie
+      - run: deno run --allow-all tools/release/smoke.ts dist/ollie

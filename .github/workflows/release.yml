@@ -74,7 +74,7 @@ jobs:
         run: tar -xzf "dist/release/ollie-$TARGET.tar.gz"
       - if: runner.os == 'Windows'
         run: unzip -q "dist/release/ollie-$TARGET.zip"
-      - run: deno run --allow-all release/smoke.ts "ollie-$TARGET/ollie"
+      - run: deno run --allow-all tools/release/smoke.ts "ollie-$TARGET/ollie"
 
   # Packages have the executables that were tried.
   packages:
@@ -94,8 +94,8 @@ jobs:
         with:
           name: release
           path: dist/release
-      - run: deno run --allow-all release/npm.ts "$REPOSITORY"
-      - run: deno run --allow-all release/linux_packages.ts "$REPOSITORY"
+      - run: deno run --allow-all tools/release/npm.ts "$REPOSITORY"
+      - run: deno run --allow-all tools/release/linux_packages.ts "$REPOSITORY"
       - uses: actions/upload-artifact@v7
         with:
           name: npm
@@ -132,7 +132,7 @@ jobs:
       # Podman creates files that belong to other users, so it has to run as root.
       - run: |
           sudo apt-get install -y podman
-          sudo "$(command -v deno)" run --allow-all release/image.ts
+          sudo "$(command -v deno)" run --allow-all tools/release/image.ts
       - uses: actions/upload-artifact@v7
         with:
           name: download-image-${{ matrix.os }}
@@ -167,7 +167,7 @@ jobs:
       - run: |
           sudo apt-get install -y minisign
           printf '%s\n' "$MINISIGN_KEY" > "$RUNNER_TEMP/minisign.key"
-          deno run --allow-all release/installers.ts "$REPOSITORY" "$RUNNER_TEMP/minisign.key"
+          deno run --allow-all tools/release/installers.ts "$REPOSITORY" "$RUNNER_TEMP/minisign.key"
         env:
           MINISIGN_KEY: ${{ secrets.MINISIGN_KEY }}
       - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes dist/release/*

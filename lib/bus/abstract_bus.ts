@@ -5,10 +5,10 @@
  */
 import { filterList } from "../filter/filter.ts";
 import type { Bus, Published, PublishOptions, RequestOptions, SubscribeOptions, Subscription } from "./bus.ts";
-import { DurableSubscription } from "./durable_subscription.ts";
+import { DurableSubscription } from "./subscription/durable.ts";
 import { BusError } from "./errors.ts";
-import type { BusEvent } from "./event.ts";
-import { canonicalTime } from "./parse_time.ts";
+import type { BusEvent } from "./event/event.ts";
+import { canonicalTime } from "./event/parse_time.ts";
 import { request } from "./request.ts";
 import { checkGroupName, type Jobs, type WorkOptions } from "./work.ts";
 

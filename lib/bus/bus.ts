@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { DelayedEvents } from "./delayed_events.ts";
-import type { CursorStore } from "./cursor_store.ts";
-import type { EventCatalog } from "./event_catalog.ts";
+import type { DelayedEvents } from "./delayed.ts";
+import type { CursorStore } from "./position/cursor_store.ts";
+import type { EventCatalog } from "./catalog.ts";
 import type { GapError, UnreadableEventError } from "./errors.ts";
-import type { BusEvent, EventHeaders, EventKey } from "./event.ts";
-import type { Beginning, Position } from "./position.ts";
+import type { BusEvent, EventHeaders, EventKey } from "./event/event.ts";
+import type { Position, StartPosition } from "./position/position.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "./work.ts";
 
 /** Where events are published. */
@@ -179,7 +179,7 @@ export interface SubscribeOptions {
    *
    * @default {"now"}
    */
-  readonly from?: Beginning;
+  readonly from?: StartPosition;
   /**
    * Where the subscription ends, if it does:
    *

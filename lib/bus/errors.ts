@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type EventHead, type EventKey, MAX_PAYLOAD_BYTES } from "./event.ts";
+import { type EventHead, type EventKey, MAX_PAYLOAD_BYTES } from "./event/event.ts";
 
 /** A bus failed, or does not support a request. The message is a sentence for a person; `cause` has the details. */
 export class BusError extends Error {
@@ -95,4 +95,39 @@ export class GapError extends BusError {
 export class SlowConsumerError extends BusError {
   /** `"SlowConsumerError"`. */
   override name = "SlowConsumerError";
+}
+
+/**
+ * Checks that a worker names the same filters as its group.
+ *
+ * @param group name of the group
+ * @param named filters that the worker names; `undefined` stands for those of the group
+ * @param known filters of the group
+ * @throws {BusError} If they differ. The order does not matter.
+ */
+export function checkGroupFilters(
+  group: string,
+  named: readonly string[] | undefined,
+  known: readonly string[],
+): void {
+  if (named === undefined || named.toSorted().join(" ") === known.toSorted().join(" ")) return;
+  throw new BusError(
+    `cannot work on the group ${group} with the filter ${named.join(" ")}: the group has ${known.join(" ")}; ` +
+      "leave the filter out, or use another group",
+  );
+}
+
+/** Returns the error for a group that a bus does not have. */
+export function missingGroup(group: string): BusError {
+  return new BusError(`there is no work group ${JSON.stringify(group)} on this bus; a worker creates it`);
+}
+
+/**
+ * Returns the error for a group that cannot be deleted.
+ *
+ * @param group name of the group
+ * @param workers number of its workers
+ */
+export function groupInUse(group: string, workers: number): BusError {
+  return new BusError(`cannot delete the work group ${group}: it has ${workers} workers; stop them first`);
 }

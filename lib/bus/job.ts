@@ -4,8 +4,8 @@
  * @module
  */
 import { BusError } from "./errors.ts";
-import { ownText } from "../text/own_text.ts";
-import { BusEvent, type EventParts } from "./event.ts";
+import { ownText } from "../internal/text/own_text.ts";
+import { BusEvent, type EventParts } from "./event/event.ts";
 
 /** A worker's answer to a job. Each interface and each backend carries these four. */
 export type JobAnswer =

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { waitAtMost } from "../async/timeout.ts";
+import { waitAtMost } from "../internal/async/timers.ts";
 import type { Bus, RequestOptions } from "./bus.ts";
 import { BusError } from "./errors.ts";
-import type { BusEvent, EventParts } from "./event.ts";
-import { MAX_TIMER_MS } from "./time.ts";
+import type { BusEvent, EventParts } from "./event/event.ts";
+import { MAX_TIMER_MS } from "./event/time.ts";
 
 /** Header of a request: the topic where its answer is published. It begins with `reply.`. */
 export const REPLY_TO = "reply-to";

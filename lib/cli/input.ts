@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { concatenated } from "../system/bytes.ts";
-import { reasonOf } from "../system/os_error.ts";
+import { concatenated } from "../internal/bytes.ts";
+import { reasonOf } from "../internal/errors.ts";
 import { CommandError } from "./errors.ts";
 
 const NEWLINE = 10;

@@ -8,7 +8,71 @@
  *
  * @module
  */
-import { FilterBits, WORD_BITS } from "./bits.ts";
+
+/** Number of filters in a word. V8 stores a number of up to 30 bits without an object. */
+const WORD_BITS = 30;
+
+/**
+ * A set of filters, as the bits of words. Words without a bit are not stored. Most sets have only a few filters.
+ */
+class FilterBits {
+  /** The places of the stored words, in ascending order, and the words. */
+  readonly #places: number[] = [];
+  readonly #words: number[] = [];
+
+  /** Whether it has no filter. */
+  get isEmpty(): boolean {
+    return this.#places.length === 0;
+  }
+
+  /** Adds a filter. */
+  add(filter: number): void {
+    const place = Math.floor(filter / WORD_BITS);
+    const at = this.#find(place);
+    if (this.#places[at] !== place) {
+      this.#places.splice(at, 0, place);
+      this.#words.splice(at, 0, 0);
+    }
+    this.#words[at] |= 1 << filter % WORD_BITS;
+  }
+
+  /** Removes a filter, which it must have. */
+  delete(filter: number): void {
+    const at = this.#find(Math.floor(filter / WORD_BITS));
+    this.#words[at] &= ~(1 << filter % WORD_BITS);
+    if (this.#words[at] !== 0) return;
+    this.#places.splice(at, 1);
+    this.#words.splice(at, 1);
+  }
+
+  /** Adds all its filters to a list of words, which has a word for each place. */
+  addTo(words: Int32Array): void {
+    const [places, own] = [this.#places, this.#words];
+    for (let at = 0; at < places.length; at++) words[places[at]] |= own[at];
+  }
+
+  /** Calls back with the filters that are also in a list of words, one word at a time. */
+  common(words: Int32Array, found: (place: number, bits: number) => void): void {
+    const [places, own] = [this.#places, this.#words];
+    for (let at = 0; at < places.length; at++) {
+      const bits = own[at] & words[places[at]];
+      if (bits !== 0) found(places[at], bits);
+    }
+  }
+
+  /** Returns the index of the first stored word whose place is not before this one. */
+  #find(place: number): number {
+    const places = this.#places;
+    // New filters have the highest numbers, so their place is often after the last word.
+    let low = (places.at(-1) ?? -1) < place ? places.length : 0;
+    for (let high = places.length; low < high;) {
+      const middle = (low + high) >> 1;
+      if (places[middle] < place) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
 
 /** A filter and its values. */
 interface Held<Value> {
@@ -177,4 +241,87 @@ function namesFor(segment: string): string[] {
     if (colon > 0) names.push(`${segment.slice(0, colon + 1)}*`);
   }
   return names;
+}
+
+/** A node in the trie of shapes. */
+interface Shape {
+  /** Number of filters that share it. */
+  filters: number;
+  /** By the kind of the next segment. */
+  next?: Map<number, Shape>;
+}
+
+/** The kinds of segments. The kind of `name:*` is `ANY` plus the number of its colons. */
+const BY_NAME = 0;
+const ANY = 1;
+
+/**
+ * Counts the shapes of filters. Filters that differ only in names have the same shape. The number of shapes limits the
+ * time to find the filters that match a topic.
+ *
+ * For one topic, a search in a trie of filters visits at most one node for each way to accept the topic's segments: by
+ * name, by `name:*` at one of the colons, or by `*`. So it visits no more nodes than a trie of shapes has.
+ */
+export class FilterShapes {
+  readonly #root: Shape = { filters: 0 };
+  readonly #most: number;
+  #size = 0;
+
+  /** @param most maximum number of nodes in the trie of shapes */
+  constructor(most: number) {
+    this.#most = most;
+  }
+
+  /**
+   * Counts a filter, if there is room for its shape.
+   *
+   * @param segments its segments, without a `>` at the end
+   * @returns whether there is room
+   */
+  add(segments: readonly string[]): boolean {
+    let known: Shape | undefined = this.#root;
+    let depth = 0;
+    while (depth < segments.length && (known = known.next?.get(wayBy(segments[depth]))) !== undefined) depth++;
+    const news = segments.length - depth;
+    if (this.#size + news > this.#most) return false;
+    this.#size += news;
+    let shape = this.#root;
+    for (const segment of segments) {
+      const way = wayBy(segment);
+      shape.next ??= new Map();
+      let next = shape.next.get(way);
+      if (next === undefined) shape.next.set(way, next = { filters: 0 });
+      next.filters++;
+      shape = next;
+    }
+    return true;
+  }
+
+  /**
+   * Removes a counted filter.
+   *
+   * @param segments its segments, without a `>` at the end
+   */
+  delete(segments: readonly string[]): void {
+    let shape = this.#root;
+    for (const [depth, segment] of segments.entries()) {
+      const way = wayBy(segment);
+      const next = shape.next?.get(way);
+      if (next === undefined) throw new Error(`the filter ${segments.join(".")} cannot be removed: it was not added`);
+      if (--next.filters === 0) {
+        shape.next?.delete(way);
+        this.#size -= segments.length - depth;
+        return;
+      }
+      shape = next;
+    }
+  }
+}
+
+function wayBy(segment: string): number {
+  if (segment === "*") return ANY;
+  if (segment.length <= 2 || !segment.endsWith(":*")) return BY_NAME;
+  let colons = 0;
+  for (let at = segment.indexOf(":"); at >= 0; at = segment.indexOf(":", at + 1)) colons++;
+  return ANY + colons;
 }

@@ -13,9 +13,8 @@
  *
  * @module
  */
-import { FilterBlocks } from "./blocks.ts";
+import { FilterBlocks, FilterShapes } from "./blocks.ts";
 import { FilterError } from "./filter_error.ts";
-import { FilterShapes } from "./shapes.ts";
 
 export { FilterError };
 

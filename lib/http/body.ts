@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { isTurnOver, nextTurn } from "../async/event_loop.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { HttpError } from "./head.ts";
-import type { Input } from "../system/input.ts";
+import type { Input } from "../internal/network/input.ts";
 
 /** Maximum length of the line with a chunk's size, and of the trailer, in bytes. */
 const MAX_LINE_BYTES = 4096;
@@ -65,7 +65,7 @@ export class RequestBody {
   }
 
   async #next(): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    if (isTurnOver()) await nextTurn();
+    if (isTurnOver()) await yieldToEventLoop();
     if (this.#inChunks && this.#left === 0 && !this.#ended) {
       while (!this.#isLast && !this.#beginChunk()) await this.#more();
       if (this.#isLast) await this.#skipTrailer();

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { bytesOfCharacters } from "../system/bytes.ts";
-import type { DuplexStream, Input } from "../system/input.ts";
+import { bytesOfCharacters } from "../internal/bytes.ts";
+import type { DuplexStream, Input } from "../internal/network/input.ts";
 import { headLength } from "./head.ts";
 
 /** A request. */
@@ -20,7 +20,7 @@ export interface ClientRequest {
 }
 
 /** The head of an answer. */
-export interface AnswerHead {
+export interface ResponseHead {
   /** The HTTP status. */
   readonly status: number;
   /** Length of the body, if the server says it. */
@@ -41,7 +41,7 @@ const latin1 = new TextDecoder("latin1");
  * @param request the request
  * @throws {Error} If there is no answer, or it is not HTTP/1.1.
  */
-export async function request(stream: DuplexStream, input: Input, request: ClientRequest): Promise<AnswerHead> {
+export async function request(stream: DuplexStream, input: Input, request: ClientRequest): Promise<ResponseHead> {
   const { method, path, fields = [], body } = request;
   const content = utf8.encode(body);
   const sized = body === undefined ? [] : [`Content-Length: ${content.length}`];

@@ -4,10 +4,10 @@
  * @see https://www.rfc-editor.org/rfc/rfc6455
  * @module
  */
-import { waitAtMost } from "../async/timeout.ts";
-import { concatenated } from "../system/bytes.ts";
-import { closeStream, type DuplexStream, Input } from "../system/input.ts";
-import { messageOf } from "../text/error_text.ts";
+import { waitAtMost } from "../internal/async/timers.ts";
+import { concatenated } from "../internal/bytes.ts";
+import { closeStream, type DuplexStream, Input } from "../internal/network/input.ts";
+import { messageOf } from "../internal/errors.ts";
 import { request, writeAll } from "./client_request.ts";
 import {
   CloseCode,

@@ -4,15 +4,15 @@
  * @see https://www.rfc-editor.org/rfc/rfc9112
  * @module
  */
-import { isTurnOver, nextLongTurn, nextTurn } from "../async/event_loop.ts";
-import { concatenated } from "../system/bytes.ts";
-import { stackOf } from "../text/error_text.ts";
+import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { concatenated } from "../internal/bytes.ts";
+import { stackOf } from "../internal/errors.ts";
 import { RequestBody } from "./body.ts";
 import { acceptKey } from "./frame.ts";
 import { wantsWebSocket } from "./handshake.ts";
 import { headLength, HttpError, parseHead, type RequestHead, urlOf } from "./head.ts";
-import type { IncompleteMemory, MemoryOwner } from "../system/incomplete.ts";
-import { closeStream, type DuplexStream, Input } from "../system/input.ts";
+import type { MemoryBudget, MemoryOwner } from "../internal/memory.ts";
+import { closeStream, type DuplexStream, Input } from "../internal/network/input.ts";
 import { encodeChunk, encodeHead, LARGE_BYTES, LAST_CHUNK, textResponse } from "./response.ts";
 
 /** The server's end of a WebSocket, as its connection uses it. */
@@ -62,7 +62,7 @@ export interface ConnectionHost {
   /** Receives errors of the handler, as text. */
   readonly log: (message: string) => void;
   /** The memory for large answers that clients have yet to read. */
-  readonly unread: IncompleteMemory;
+  readonly unread: MemoryBudget;
   /** Is called when the server begins and stops waiting for a client: to send a request or its body, or to read an answer. */
   readonly waiting: (connection: HttpConnection, waits: boolean) => void;
 }
@@ -190,8 +190,8 @@ export class HttpConnection {
       const length = await this.#awaitHead(isFirst);
       if (length === undefined) return false;
       // Thousands of requests can arrive at once, and a client can send hundreds in a row.
-      if (length > PROMPT_BYTES) await nextLongTurn();
-      else if (isTurnOver()) await nextTurn();
+      if (length > PROMPT_BYTES) await yieldForLongStep();
+      else if (isTurnOver()) await yieldToEventLoop();
       head = parseHead(this.#input.bytes.subarray(0, length));
       this.#input.consume(length);
       if (IMPOSSIBLE.includes(head.method)) throw new HttpError(405, `this server does not support ${head.method}`);
@@ -416,7 +416,7 @@ export class HttpConnection {
     await this.#stream.closeWrite();
     do {
       this.#input.consume(this.#input.size);
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
     } while (await this.#fill());
   }
 }

@@ -4,7 +4,7 @@
  * @see https://www.rfc-editor.org/rfc/rfc6455#section-5
  * @module
  */
-import { concatenated } from "../system/bytes.ts";
+import { concatenated } from "../internal/bytes.ts";
 
 /** The types of frames. */
 export const Opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;

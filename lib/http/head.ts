@@ -4,7 +4,7 @@
  * @see https://www.rfc-editor.org/rfc/rfc9112
  * @module
  */
-import { bytesOfCharacters, charactersOfBytes } from "../system/bytes.ts";
+import { bytesOfCharacters, charactersOfBytes } from "../internal/bytes.ts";
 
 /** A request is refused with a status. */
 export class HttpError extends Error {

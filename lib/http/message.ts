@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { IncompleteBytes, type IncompleteMemory } from "../system/incomplete.ts";
+import { IncompleteBytes, type MemoryBudget } from "../internal/memory.ts";
 import { CloseCode, decodeText, FrameError, Opcode } from "./frame.ts";
 
 /**
@@ -34,7 +34,7 @@ export class MessageBuffer {
    * @param memory the memory that it shares with other messages
    * @param onDrop is called when a message is dropped because others need the memory
    */
-  constructor(maxBytes: number, memory: IncompleteMemory, onDrop?: () => void) {
+  constructor(maxBytes: number, memory: MemoryBudget, onDrop?: () => void) {
     this.#maxBytes = maxBytes;
     this.#kept = new IncompleteBytes(maxBytes + 1, memory, onDrop);
   }

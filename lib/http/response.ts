@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { bytesOfCharacters } from "../system/bytes.ts";
+import { bytesOfCharacters } from "../internal/bytes.ts";
 
 /** Minimum bytes of a large body. It is sent without making copies of it. */
 export const LARGE_BYTES = 256 * 1024;

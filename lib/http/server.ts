@@ -7,12 +7,12 @@
  *
  * @module
  */
-import { acceptAll, closeLongest } from "../system/accept.ts";
-import { hostAndPort } from "../system/host_and_port.ts";
+import { acceptAll, closeLongest } from "../internal/network/accept.ts";
+import { hostAndPort } from "../internal/network/address.ts";
 import { type Handler, HttpConnection } from "./connection.ts";
-import { IncompleteMemory } from "../system/incomplete.ts";
-import { closeStream, type DuplexStream } from "../system/input.ts";
-import { type Certificate, ServerListener } from "../system/server_listener.ts";
+import { MemoryBudget } from "../internal/memory.ts";
+import { closeStream, type DuplexStream } from "../internal/network/input.ts";
+import { type Certificate, ServerListener } from "../internal/network/listener.ts";
 import { encodeHead } from "./response.ts";
 
 /** Options of {@linkcode serveHttp}. */
@@ -97,7 +97,7 @@ export function serveHttp(options: HttpServerOptions): HttpServer {
   const host = {
     handle,
     log,
-    unread: new IncompleteMemory(maxUnreadBytes),
+    unread: new MemoryBudget(maxUnreadBytes),
     scheme: tls === undefined ? "http" : "https",
     address: hostAndPort(addr.hostname, addr.port),
     waiting: (connection: HttpConnection, waits: boolean) => {

@@ -8,6 +8,9 @@
  * @see https://www.rfc-editor.org/rfc/rfc6455
  * @module
  */
+import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import type { MemoryBudget, MemoryOwner, SendBufferBudget } from "../internal/memory.ts";
+import { closeStream, type DuplexStream, type Input } from "../internal/network/input.ts";
 import {
   CloseCode,
   type Closing,
@@ -22,10 +25,6 @@ import {
   type TextMessage,
   unmasked,
 } from "./frame.ts";
-import { closeStream, type DuplexStream, type Input } from "../system/input.ts";
-import { isTurnOver, nextLongTurn, nextTurn } from "../async/event_loop.ts";
-import type { IncompleteMemory, MemoryOwner } from "../system/incomplete.ts";
-import type { SharedMemory } from "../system/shared_memory.ts";
 import { MessageBuffer, TOO_MUCH } from "./message.ts";
 
 /** Options of a {@linkcode ServerWebSocket}. */
@@ -33,9 +32,9 @@ export interface ServerWebSocketOptions {
   /** Maximum bytes of a message. Of a longer one, the listener gets only the beginning and the last bytes. */
   readonly maxMessageBytes: number;
   /** The memory that the incomplete messages of all sockets share. */
-  readonly memory: IncompleteMemory;
+  readonly memory: MemoryBudget;
   /** The memory that the long frames of all sockets share until their clients have read them. */
-  readonly unread: SharedMemory;
+  readonly unread: SendBufferBudget;
   /** How long the client may send nothing, in milliseconds, before the connection closes. It is pinged after half of that. */
   readonly idleMs: number;
 }
@@ -299,10 +298,10 @@ export class ServerWebSocket {
   async #receiveAll(input: Input): Promise<void> {
     for (;;) {
       do {
-        if (isTurnOver()) await nextTurn();
+        if (isTurnOver()) await yieldToEventLoop();
         const busy = this.busy();
         if (busy !== undefined) await this.#hold(busy);
-        if (this.#endsLongMessage(input)) await this.#hold(nextLongTurn());
+        if (this.#endsLongMessage(input)) await this.#hold(yieldForLongStep());
       } while (!this.#hasEnded && this.#takeSome(input));
       if (this.#hasEnded) return;
       // A client that sends pings must read the answers.

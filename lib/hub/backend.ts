@@ -1,12 +1,12 @@
 /**
- * Describes the hub backend, for `lib/backends.ts`.
+ * Describes the hub backend, for `lib/backends/registry.ts`.
  *
  * @module
  */
 import { withoutLogin } from "../bus/address.ts";
 import type { Backend } from "../bus/backend.ts";
 import { BusError } from "../bus/errors.ts";
-import { hostOfUrl } from "../system/host_and_port.ts";
+import { hostOfUrl } from "../internal/network/address.ts";
 
 /** A hub as a bus, over WebSocket. */
 export const hub: Backend = {

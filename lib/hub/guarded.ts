@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { stackOf } from "../text/error_text.ts";
-import type { HubOptions } from "./hub_options.ts";
+import { stackOf } from "../internal/errors.ts";
+import type { HubOptions } from "./options.ts";
 
 /**
  * Runs an action that may call the caller's code. Logs its errors; other connections are unaffected.

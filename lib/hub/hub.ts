@@ -13,41 +13,37 @@
  * 4. `scheduler.ts` decides when the queues are flushed to the sockets, and pauses the hub for clients that are behind.
  * 5. `replay.ts` reads the stored events that a client asks for. It ends once the client has the same events as the hub.
  *
- * What a client sends is handled by `client_requests.ts`. `client_publisher.ts` publishes its events. `session_subscriptions.ts` adds and
- * cancels its filters, and `session_replays.ts` runs its replays. `session_jobs.ts` gives it the jobs of the work groups that it joins.
+ * What a client sends is handled by `requests.ts`. `publisher.ts` publishes its events. `subscriptions.ts` adds and
+ * cancels its filters, and `replays.ts` runs its replays. `jobs.ts` gives it the jobs of the work groups that it joins.
  *
  * @module
  */
-import { retryDelay } from "../async/backoff.ts";
-import { waitAtMost } from "../async/timeout.ts";
+import type { Access } from "../auth/access.ts";
 import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
 import { BusError, type GapError, type UnreadableEventError } from "../bus/errors.ts";
-import type { EventKey } from "../bus/event.ts";
+import type { EventKey } from "../bus/event/event.ts";
+import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
 import type { Jobs, WorkOptions } from "../bus/work.ts";
-import { messageOf } from "../text/error_text.ts";
-import type { Access } from "./access.ts";
-import { BatchCache } from "./batch_cache.ts";
-import { ClientRequests } from "./client_requests.ts";
-import { ClientTotal } from "../system/client_total.ts";
-import type { ConnectionStatus, PresenceChange } from "./connection_status.ts";
-import { FanOut } from "./fan_out.ts";
-import { FilterTotal, MAX_FILTERS } from "../filter/filter_total.ts";
-import { bytesOf, controlFrame, type Frame } from "./frame.ts";
-import { FrameCache } from "./frame_cache.ts";
+import { LongWork } from "../internal/async/event_loop.ts";
+import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
+import { messageOf } from "../internal/errors.ts";
+import { Quota, WriteBudget } from "../internal/memory.ts";
+import type { ConnectionStatus, PresenceChange } from "../serving/connection_status.ts";
+import { FilterQuota, MAX_FILTERS } from "../serving/filter_quota.ts";
+import { LatencyHistogram } from "../serving/latency_histogram.ts";
+import type { HubContext } from "./context.ts";
+import { FanOut } from "./delivery/fan_out.ts";
+import { BatchCache, bytesOf, controlFrame, type Frame, FrameCache } from "./delivery/frames.ts";
+import { Scheduler } from "./delivery/scheduler.ts";
+import { UnreadFrames } from "./delivery/send_queue.ts";
 import { guarded } from "./guarded.ts";
-import type { AddConnectionOptions, HubConnection, HubOptions } from "./hub_options.ts";
-import { Lateness } from "./lateness.ts";
-import { LongWork } from "./long_work.ts";
-import { OpenGroups } from "./open_groups.ts";
-import { BATCH_PROTOCOL, PRESENCE_TOPIC, UNAUTHORIZED } from "./protocol.ts";
-import { Scheduler } from "./scheduler.ts";
-import { ClientSession } from "./session.ts";
-import type { SharedParts } from "./shared_parts.ts";
-import type { HubSocket } from "./socket.ts";
-import { SocketAdapter } from "./socket_adapter.ts";
-import { SocketAllowance } from "./socket_allowance.ts";
+import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
+import { BATCH_PROTOCOL, UNAUTHORIZED } from "./protocol/subprotocols.ts";
+import { OpenGroups } from "./session/open_groups.ts";
+import { ClientRequests } from "./session/requests.ts";
+import { ClientSession } from "./session/session.ts";
 import { HubCounters, type HubStats } from "./stats.ts";
-import { UnreadFrames } from "./unread_frames.ts";
+import { type HubSocket, SocketAdapter } from "./transports/socket.ts";
 
 /** Maximum bytes of the messages of all clients that wait for the hub or the bus. */
 const MAX_MESSAGE_BYTES = 256 * 1024 * 1024;
@@ -84,7 +80,7 @@ export class Hub {
   /** Resolves once the hub cannot miss an event published from then on. Rejects if it cannot subscribe to the bus. */
   readonly ready: Promise<void>;
   readonly #options: HubOptions;
-  readonly #shared: SharedParts;
+  readonly #shared: HubContext;
   readonly #fanOut: FanOut;
   readonly #batches = new BatchCache();
   readonly #clients = new Map<HubSocket, ClientRequests>();
@@ -115,7 +111,7 @@ export class Hub {
       options,
       limits: { maxQueueBytes, maxMessageBytes, maxSubscriptions },
       counters: new HubCounters(),
-      lateness: new Lateness(),
+      lateness: new LatencyHistogram(),
       scheduler: new Scheduler({
         distribute: () => this.#fanOut.distribute(),
         stallMs: options.stallTimeoutMs ?? 60_000,
@@ -123,8 +119,8 @@ export class Hub {
         unread,
       }),
       work: new LongWork(),
-      filters: new FilterTotal(Math.max(MAX_FILTERS, 100 * maxSubscriptions), () => this.#clients.values()),
-      messages: new ClientTotal({
+      filters: new FilterQuota(Math.max(MAX_FILTERS, 100 * maxSubscriptions), () => this.#clients.values()),
+      messages: new Quota({
         max: MAX_MESSAGE_BYTES,
         clients: () => [...this.#clients.values(), ...this.#leaving],
         heldBy: ({ waitingBytes }) => waitingBytes,
@@ -132,7 +128,7 @@ export class Hub {
       }),
       frames: new FrameCache(),
       groups: new OpenGroups(bus),
-      allowance: new SocketAllowance(),
+      writeBudget: new WriteBudget(),
       unread,
     };
     this.#fanOut = new FanOut(this.#shared);
@@ -169,7 +165,7 @@ export class Hub {
     const begun = this.#isReady ? undefined : this.#begun;
     const client = new ClientRequests(session, this.#fanOut, this.#shared, { link, begun });
     this.#clients.set(socket, client);
-    this.#shared.allowance.share(this.#clients.size);
+    this.#shared.writeBudget.share(this.#clients.size);
     adapter.listen((data) => this.receive(socket, data), () => this.removeConnection(socket), () => client.busy);
     guarded(this.#options, () => this.#options.onConnect?.(session));
     this.announce("joined", client.status);
@@ -181,7 +177,7 @@ export class Hub {
   #forget(session: ClientSession): void {
     const client = this.#clients.get(session.socket);
     this.#clients.delete(session.socket);
-    this.#shared.allowance.share(this.#clients.size);
+    this.#shared.writeBudget.share(this.#clients.size);
     if (client !== undefined && !this.#closed) this.announce("left", client.status);
     client?.close();
     if (client !== undefined && client.waitingBytes > 0) {

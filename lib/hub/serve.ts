@@ -3,22 +3,20 @@
  *
  * @module
  */
-import { waitAtMost } from "../async/timeout.ts";
+import type { TokenVerifier } from "../auth/access.ts";
+import { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../bus/errors.ts";
 import { type HttpServer, serveHttp } from "../http/server.ts";
-import { AddressRange } from "../system/address_range.ts";
-import { hostAndPort } from "../system/host_and_port.ts";
-import type { DuplexStream } from "../system/input.ts";
-import { isLoopback } from "../system/loopback.ts";
-import type { Certificate } from "../system/server_listener.ts";
-import { changeCertificate, startListening } from "./listening.ts";
+import { waitAtMost } from "../internal/async/timers.ts";
+import { AddressRange, hostAndPort, isLoopback } from "../internal/network/address.ts";
+import type { DuplexStream } from "../internal/network/input.ts";
+import type { Certificate } from "../internal/network/listener.ts";
+import { changeCertificate, startListening } from "../serving/listening.ts";
 import { Hub } from "./hub.ts";
-import type { HubOptions } from "./hub_options.ts";
-import { OriginPolicy } from "./origin_policy.ts";
-import { Page, readPage } from "./page.ts";
-import { HubServer } from "./server.ts";
-import type { TokenVerifier } from "./token_verifier.ts";
+import type { HubOptions } from "./options.ts";
+import { Page, readPage } from "./routes/dashboard.ts";
+import { HubServer } from "./routes/server.ts";
 
 /** Options of {@linkcode serveHub}. */
 export interface ServeHubOptions extends HubOptions {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { Lateness, type LatenessStats } from "./lateness.ts";
+import type { LatencyStats } from "../serving/latency_histogram.ts";
 
 /** Counters of a {@linkcode Hub}, from its start unless they say "now". */
 export interface HubStats {
@@ -29,33 +29,7 @@ export interface HubStats {
   /** Bytes queued now for the connection that has most. */
   readonly maxQueuedBytes: number;
   /** How late events were sent. */
-  readonly lateness: LatenessStats;
-}
-
-/** What a hub counts of clients that read events by HTTP. */
-export class AnswerCounters {
-  /** Events sent, counted once for each client. */
-  delivered = 0;
-  /** Bytes of these events. */
-  deliveredBytes = 0;
-  /** Clients whose stream the hub ended because they did not read. */
-  slowConsumers = 0;
-  /** How late events were sent. */
-  readonly lateness: Lateness = new Lateness();
-
-  /**
-   * Counts events that a client has been sent together.
-   *
-   * @param events number of events
-   * @param bytes their length
-   * @param time when the oldest was published, if that is known
-   * @param since when the client connected
-   */
-  count(events: number, bytes: number, time: string | undefined, since: string): void {
-    this.delivered += events;
-    this.deliveredBytes += bytes;
-    if (time !== undefined) this.lateness.record(time, since);
-  }
+  readonly lateness: LatencyStats;
 }
 
 /** The counters that only grow. The parts of a hub share them. */

@@ -1,5 +1,5 @@
 /**
- * Describes the backend for a hub over Iroh, for `lib/backends.ts`.
+ * Describes the backend for a hub over Iroh, for `lib/backends/registry.ts`.
  *
  * @module
  */
@@ -15,7 +15,7 @@ export const iroh: Backend = {
     `ollie hub --iroh prints the address. It names no host: Iroh connects the two machines by QUIC, also where the hub has no
 public address. Where the hub asks for a token, write it after the secret, as in iroh://SECRET:TOKEN@ENDPOINT.
 
-The executable has no library for Iroh: docs/iroh.md shows where to put it.`,
+The executable has no library for Iroh: docs/reference/iroh.md shows where to put it.`,
   needsDeno: true,
   isShared: true,
   options: {},

@@ -3,18 +3,16 @@
  *
  * @module
  */
-import { refusalReason } from "../hub/client/connect_error.ts";
-import type { HubAnswer } from "../hub/client/http_request.ts";
-import type { Transport } from "../hub/client/transport.ts";
-import { BATCH_PROTOCOL } from "../hub/protocol.ts";
 import { request } from "../http/client_request.ts";
 import { ClientWebSocket } from "../http/client_websocket.ts";
-import { closeStream, type DuplexStream, Input } from "../system/input.ts";
+import { refusalReason } from "../hub/client/connect_error.ts";
+import type { HubResponse } from "../hub/client/http_request.ts";
+import type { Transport } from "../hub/client/transport.ts";
+import { BATCH_PROTOCOL } from "../hub/protocol/subprotocols.ts";
+import { closeStream, type DuplexStream, Input } from "../internal/network/input.ts";
 import { type IrohAddress, parseIrohAddress } from "./address.ts";
-import { bindEndpoint, irohReason, isLocal, PROTOCOL } from "./endpoint.ts";
-import { loadIroh } from "./library.ts";
-import type { Endpoint, IrohLibrary } from "./native.ts";
-import { IrohStream } from "./stream.ts";
+import { bindEndpoint, irohReason, IrohStream, isLocal, PROTOCOL } from "./endpoint.ts";
+import { type Endpoint, type IrohLibrary, loadIroh } from "./library.ts";
 
 /** Time without a frame from the hub before the client asks whether it is there, in milliseconds. */
 const IDLE_MS = 5000;
@@ -76,7 +74,7 @@ export function irohTransport(address: string): Transport {
 }
 
 /** Sends a request to the hub's HTTP server, over a connection of its own. */
-async function ask(address: IrohAddress, method: string, path: string, body: string | undefined): Promise<HubAnswer> {
+async function ask(address: IrohAddress, method: string, path: string, body: string | undefined): Promise<HubResponse> {
   const { token } = address;
   const stream = await openStream(address);
   try {

@@ -3,19 +3,18 @@
  *
  * Links may form a circle. An event carries the identities of the buses that it has been on, its `via`. Each link adds
  * the identity of its source. A link copies no event to a bus that the event has been on. If two links bring the same
- * event to a bus, `original_id.ts` lets the bus recognize it.
+ * event to a bus, its original id lets the bus recognize it.
  *
  * @module
  */
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import { BusError, RefusedEventError } from "../bus/errors.ts";
-import type { BusEvent } from "../bus/event.ts";
-import { wordOfTopic } from "../bus/topic.ts";
+import type { BusEvent } from "../bus/event/event.ts";
+import { wordOfTopic } from "../bus/event/topic.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
-import { originalId } from "./original_id.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
 import { Transfers } from "./transfers.ts";
-import { retryDelay } from "../async/backoff.ts";
-import { waitAtMost } from "../async/timeout.ts";
 
 /** A bus, and its name in the messages of {@linkcode link}. */
 export interface LinkEnd {
@@ -68,9 +67,6 @@ export interface Link extends AsyncDisposable {
 
 /** How long events in flight may take to arrive when a link closes, in milliseconds. */
 const END_MS = 5000;
-
-/** How long a link copies before it yields, in milliseconds. */
-const TURN_MS = 20;
 
 /**
  * Copies events from one bus to another until it is closed, as `ollie link` does. Each event arrives at least once, in
@@ -216,16 +212,13 @@ async function follow(source: LinkEnd, transfers: Transfers, options: CopyOption
 
 /** Transfers the events of a subscription until it ends. */
 async function readAll(subscription: Subscription, transfers: Transfers): Promise<void> {
-  for (let began = performance.now();;) {
+  for (;;) {
     await transfers.room();
     const { value, done } = await subscription.next();
     if (done) return;
     transfers.add(value);
-    if (performance.now() - began < TURN_MS) continue;
-    // Let other code run. While the link copies stored events to a directory, each `await` above continues in the same
-    // turn of the event loop.
-    await new Promise((resolve) => setTimeout(resolve));
-    began = performance.now();
+    // While the link copies stored events to a directory, each `await` above continues in the same turn.
+    if (isTurnOver()) await yieldToEventLoop();
   }
 }
 
@@ -248,4 +241,31 @@ async function copy(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrde
     time: originalTime,
     deduplicationId: originalId(event, from),
   });
+}
+
+/**
+ * Returns the id for the next copy of an event. It is the same in each run of a link.
+ *
+ * If each of five buses is linked with all others, there are 16 ways for an
+ * event to reach a bus. With ten buses, there are a hundred thousand. By this id, the bus recognizes the second copy.
+ *
+ * @param event the event, which may be a copy itself
+ * @param source the identity of the bus that it was read from
+ */
+function originalId({ topic, time, originalTime = time, payload, via }: BusEvent, source: string): string {
+  const [origin = source] = via ?? [];
+  return `${origin}/${originalTime}/${topic}/${hashOf(payload)}`;
+}
+
+/**
+ * Returns a hash of bytes, as 16 hexadecimal digits. It distinguishes events of one time and topic. The digests of the
+ * platform are asynchronous, and a link must publish events in order.
+ */
+function hashOf(bytes: Uint8Array): string {
+  let [a, b] = [0x811c9dc5, bytes.length];
+  for (let at = 0; at < bytes.length; at++) {
+    a = Math.imul(a ^ bytes[at], 0x01000193);
+    b = Math.imul(b ^ bytes[at], 0x85ebca6b) ^ (b >>> 13);
+  }
+  return [a, b].map((half) => (half >>> 0).toString(16).padStart(8, "0")).join("");
 }

@@ -5,11 +5,11 @@
  * @module
  */
 import { BusError, RefusedEventError } from "../bus/errors.ts";
-import type { BusEvent } from "../bus/event.ts";
-import { retryDelay } from "../async/backoff.ts";
-import { TopicError } from "../bus/topic.ts";
-import { queuedBytes } from "../bus/subscription.ts";
-import type { Timer } from "../bus/time.ts";
+import type { BusEvent } from "../bus/event/event.ts";
+import { retryDelay } from "../internal/async/timers.ts";
+import { TopicError } from "../bus/event/topic.ts";
+import { queuedBytes } from "../bus/subscription/subscription.ts";
+import type { Timer } from "../bus/event/time.ts";
 
 /** Maximum number of events in flight, and maximum bytes, of which each event takes its payload and some more. */
 const MAX_EVENTS = 1000;

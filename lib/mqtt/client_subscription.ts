@@ -4,15 +4,15 @@
  *
  * @module
  */
-import { isTurnOver, nextTurn } from "../async/event_loop.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import type { Bus, Subscription } from "../bus/bus.ts";
-import type { CursorStore } from "../bus/cursor_store.ts";
+import type { CursorStore } from "../bus/position/cursor_store.ts";
 import type { BusError } from "../bus/errors.ts";
-import type { BusEvent, EventKey } from "../bus/event.ts";
-import { CLOCK_TOLERANCE_MS } from "../bus/position.ts";
-import { millisecondsOf } from "../bus/time.ts";
-import type { Abilities } from "./abilities.ts";
-import type { BusFilters } from "./topic.ts";
+import type { BusEvent, EventKey } from "../bus/event/event.ts";
+import { CLOCK_TOLERANCE_MS } from "../bus/position/position.ts";
+import { millisecondsOf } from "../bus/event/time.ts";
+import type { Capabilities } from "./capabilities.ts";
+import type { BusFilters } from "./protocol/topic.ts";
 
 /**
  * Sends an event to the client.
@@ -45,7 +45,7 @@ export interface ClientSubscriptionOptions {
   /** The bus that has the events. */
   readonly bus: Bus;
   /** What the bus can do. */
-  readonly abilities: Abilities;
+  readonly capabilities: Capabilities;
   /** The filter of the client. */
   readonly filters: BusFilters;
   /** Maximum quality of service: 0 or 1. */
@@ -106,7 +106,7 @@ export class ClientSubscription {
     this.#options = options;
     this.filters = options.filters;
     this.qos = options.qos;
-    this.#cursor = options.isDurable && options.abilities.canResume ? new MemoryCursor() : undefined;
+    this.#cursor = options.isDurable && options.capabilities.canResume ? new MemoryCursor() : undefined;
   }
 
   /**
@@ -121,7 +121,7 @@ export class ClientSubscription {
    * Makes {@linkcode run} or {@linkcode sendLatest} send the last event of each topic first, if the bus can find them.
    */
   oweLatest(): void {
-    this.#owesLatest = this.#options.abilities.hasLatest;
+    this.#owesLatest = this.#options.capabilities.hasLatest;
   }
 
   /**
@@ -148,7 +148,7 @@ export class ClientSubscription {
   async run(live: Subscription, deliver: Deliver, inTurn: InTurn): Promise<void> {
     await this.sendLatest(deliver, inTurn);
     for await (const event of live) {
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
       const delivery = this.#matches(event)
         ? this.#sent.get(event.id) ?? await deliver(event, this.qos, false)
         : SKIPPED;
@@ -180,7 +180,7 @@ export class ClientSubscription {
       const recent = Date.now() - CLOCK_TOLERANCE_MS;
       let last: Delivery | undefined;
       for await (const event of latest) {
-        if (isTurnOver()) await nextTurn();
+        if (isTurnOver()) await yieldToEventLoop();
         // An empty message removes the last value of a topic.
         if (event.payload.length === 0 || !this.#matches(event)) continue;
         last = await deliver(event, this.qos, true);

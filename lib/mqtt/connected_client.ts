@@ -4,10 +4,10 @@
  * @module
  */
 import type { Bus } from "../bus/bus.ts";
-import type { Access } from "../hub/access.ts";
-import type { FilterTotal } from "../filter/filter_total.ts";
-import type { Abilities } from "./abilities.ts";
-import type { PacketStream } from "./packet_stream.ts";
+import type { FilterQuota } from "../serving/filter_quota.ts";
+import type { Access } from "../auth/access.ts";
+import type { Capabilities } from "./capabilities.ts";
+import type { PacketStream } from "./protocol/packet_stream.ts";
 import type { Session } from "./sessions.ts";
 
 /** The parts of the server that all clients share. */
@@ -15,11 +15,11 @@ export interface ClientHost {
   /** The bus that has the events. */
   readonly bus: Bus;
   /** What the bus can do. */
-  readonly abilities: Abilities;
+  readonly capabilities: Capabilities;
   /** Maximum number of topic filters of a client. */
   readonly maxSubscriptions: number;
   /** The topic filters of all connected clients. */
-  readonly filters: FilterTotal;
+  readonly filters: FilterQuota;
   /** Receives what a client did wrong, as a sentence. */
   readonly report: (message: string) => void;
   /** Receives a kind of error, and a sentence about events that a client has missed. MQTT cannot report them to the client. */

@@ -1,15 +1,15 @@
 /**
- * One connection of a client of MQTT, from its CONNECT to its end.
+ * One connection of an MQTT client, from its CONNECT to its end.
  *
  * @module
  */
-import { waitAtMost } from "../async/timeout.ts";
-import { Access } from "../hub/access.ts";
-import type { AccessListener } from "../hub/client_access.ts";
-import type { FilterOwner } from "../filter/filter_total.ts";
-import type { IncompleteMemory } from "../system/incomplete.ts";
-import type { ByteStream } from "../system/input.ts";
-import { messageOf } from "../text/error_text.ts";
+import { Access } from "../auth/access.ts";
+import type { AccessListener } from "../auth/client_access.ts";
+import { waitAtMost } from "../internal/async/timers.ts";
+import { messageOf } from "../internal/errors.ts";
+import type { MemoryBudget } from "../internal/memory.ts";
+import type { ByteStream } from "../internal/network/input.ts";
+import type { FilterOwner } from "../serving/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import {
   type ClientPacket,
@@ -18,18 +18,17 @@ import {
   encodeDisconnect,
   encodePingresp,
   type Message,
-} from "./packet.ts";
-import { PacketStream, type PacketStreamOptions } from "./packet_stream.ts";
+} from "./protocol/packet.ts";
+import { PacketStream, type PacketStreamOptions } from "./protocol/packet_stream.ts";
+import { MqttError, Reason, toMqttError } from "./protocol/reason.ts";
 import { checkedTopic, ClientPublisher, MAX_RECEIVED } from "./publisher.ts";
-import { MqttError, Reason } from "./reason.ts";
-import { toMqttError } from "./bus_error.ts";
 import type { Session, SessionOwner, Sessions } from "./sessions.ts";
 import { ClientSubscriber } from "./subscriber.ts";
 
 /** The server, as its connections use it. */
 export interface ConnectionHost extends ClientHost, PacketStreamOptions {
   /** The memory that the incomplete packets of clients share once these have logged in. */
-  readonly memory: IncompleteMemory;
+  readonly memory: MemoryBudget;
   /** The sessions of all clients. */
   readonly sessions: Sessions;
   /**
@@ -244,7 +243,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     this.#host.connected();
     // Clients with other tokens cannot take over the session. The name in a token has no space.
     this.#name = `${access?.name ?? ""} ${id}`;
-    const lifetimeMs = this.#host.abilities.canResume ? lifetimeOf(packet) : 0;
+    const lifetimeMs = this.#host.capabilities.canResume ? lifetimeOf(packet) : 0;
     const options = { isClean: cleanStart, lifetimeMs };
     const { session, isPresent } = await this.#host.sessions.open(this.#name, this, options);
     // The connection may have closed while it waited for another one to end.

@@ -3,16 +3,15 @@
  *
  * @module
  */
+import type { Access } from "../auth/access.ts";
 import type { Published } from "../bus/bus.ts";
-import { EVENT_BYTES } from "../bus/subscription.ts";
-import { checkTopic } from "../bus/topic.ts";
-import type { Access } from "../hub/access.ts";
+import { checkTopic } from "../bus/event/topic.ts";
+import { EVENT_BYTES } from "../bus/subscription/subscription.ts";
 import type { ConnectedClient } from "./connected_client.ts";
-import { headersOf } from "./message.ts";
-import { encodeAcknowledgement, type Message, PacketType, type PublishPacket } from "./packet.ts";
-import { MqttError, Reason } from "./reason.ts";
-import { toMqttError } from "./bus_error.ts";
-import { topicOfName } from "./topic.ts";
+import { headersOf } from "./protocol/message.ts";
+import { encodeAcknowledgement, type Message, PacketType, type PublishPacket } from "./protocol/packet.ts";
+import { MqttError, Reason, toMqttError } from "./protocol/reason.ts";
+import { topicOfName } from "./protocol/topic.ts";
 
 /**
  * Maximum bytes of a client's messages that the bus has not answered. Beyond that, the server does not read from the

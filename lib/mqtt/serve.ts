@@ -1,26 +1,25 @@
 /**
- * A bus for clients of MQTT: where the server listens, which clients it lets in, and how many.
+ * A bus for MQTT clients: where the server listens, which clients it lets in, and how many.
  *
  * @module
  */
+import type { TokenVerifier } from "../auth/access.ts";
+import { ClientAccess } from "../auth/client_access.ts";
+import { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../bus/errors.ts";
 import { HttpError } from "../http/head.ts";
-import { changeCertificate, startListening } from "../hub/listening.ts";
-import { ClientAccess } from "../hub/client_access.ts";
-import { FilterTotal } from "../filter/filter_total.ts";
-import { OriginPolicy } from "../hub/origin_policy.ts";
-import type { TokenVerifier } from "../hub/token_verifier.ts";
-import { acceptAll, closeLongest, oncePerMinute } from "../system/accept.ts";
-import { hostAndPort } from "../system/host_and_port.ts";
-import { IncompleteMemory } from "../system/incomplete.ts";
-import { closeStream, type DuplexStream } from "../system/input.ts";
-import { isLoopback } from "../system/loopback.ts";
-import { type Certificate, ServerListener } from "../system/server_listener.ts";
-import { abilitiesOf } from "./abilities.ts";
+import { MemoryBudget } from "../internal/memory.ts";
+import { acceptAll, closeLongest, oncePerMinute } from "../internal/network/accept.ts";
+import { hostAndPort, isLoopback } from "../internal/network/address.ts";
+import { closeStream, type DuplexStream } from "../internal/network/input.ts";
+import { type Certificate, ServerListener } from "../internal/network/listener.ts";
+import { FilterQuota } from "../serving/filter_quota.ts";
+import { changeCertificate, startListening } from "../serving/listening.ts";
+import { capabilitiesOf } from "./capabilities.ts";
 import { MqttClient, type ProtocolHosts } from "./client.ts";
 import type { Login } from "./connection.ts";
-import { MqttError, Reason } from "./reason.ts";
+import { MqttError, Reason } from "./protocol/reason.ts";
 import { Sessions } from "./sessions.ts";
 
 /** Options of {@linkcode serveMqtt}. */
@@ -155,7 +154,7 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
       `cannot serve MQTT on ${address}: other machines can reach it; pass tokens, or anonymous: true`,
     );
   }
-  const abilities = await abilitiesOf(bus);
+  const capabilities = await capabilitiesOf(bus);
   const listener = startListening({ hostname, port, tls }, (options) => new ServerListener(options));
   const scheme = tls === undefined ? "http" : "https";
   const own = hostAndPort(hostname, listener.addr.port);
@@ -165,19 +164,19 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
   const waiting = new Set<MqttClient>();
   const sessions = new Sessions(MAX_KEPT);
   const [memory, strangersMemory] = [INCOMPLETE_BYTES, INCOMPLETE_BYTES / 4].map((bytes) => {
-    return new IncompleteMemory(Math.max(bytes, INCOMPLETE_PACKETS * maxMessageBytes));
+    return new MemoryBudget(Math.max(bytes, INCOMPLETE_PACKETS * maxMessageBytes));
   });
   const access = new ClientAccess(tokens, anonymous);
   const host = {
     bus,
-    abilities,
+    capabilities,
     sessions,
     memory,
     strangersMemory,
-    unread: new IncompleteMemory(UNREAD_BYTES),
+    unread: new MemoryBudget(UNREAD_BYTES),
     maxPacketBytes: maxMessageBytes,
     maxSubscriptions,
-    filters: new FilterTotal(Math.max(MAX_FILTERS, FILTERING_CLIENTS * maxSubscriptions), () => clients),
+    filters: new FilterQuota(Math.max(MAX_FILTERS, FILTERING_CLIENTS * maxSubscriptions), () => clients),
     logIn: (password: string | undefined) => logIn(access, password),
     warn: oncePerMinute(log),
     report: options.onReport ?? (() => {}),

@@ -3,17 +3,16 @@
  *
  * @module
  */
-import { isTurnOver, nextTurn } from "../async/event_loop.ts";
-import type { BusEvent } from "../bus/event.ts";
+import type { BusEvent } from "../bus/event/event.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { Queue } from "../internal/async/queue.ts";
 import { ClientSubscription, type Delivery, type InTurn } from "./client_subscription.ts";
 import type { ConnectedClient } from "./connected_client.ts";
-import { InFlight } from "./in_flight.ts";
-import { messageOfEvent } from "./message.ts";
-import { encodePublish, encodeReasons, PacketType, type SubscribeFilter } from "./packet.ts";
-import type { Properties } from "./properties.ts";
-import { MqttError, Reason } from "./reason.ts";
-import { toMqttError } from "./bus_error.ts";
-import { type BusFilters, busFiltersOf } from "./topic.ts";
+import { messageOfEvent } from "./protocol/message.ts";
+import { encodePublish, encodeReasons, PacketType, type SubscribeFilter } from "./protocol/packet.ts";
+import type { Properties } from "./protocol/properties.ts";
+import { MqttError, Reason, toMqttError } from "./protocol/reason.ts";
+import { type BusFilters, busFiltersOf } from "./protocol/topic.ts";
 
 /** Maximum number of messages that a client has yet to acknowledge. */
 const MAX_IN_FLIGHT = 100;
@@ -51,7 +50,7 @@ export class ClientSubscriber {
     const { subscriptions } = this.#client.session;
     // An earlier connection may have had a token with the same name and more permissions.
     for (const [filter, subscription] of subscriptions) {
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
       if (this.#hasEnded) return () => {};
       if (!this.#mayRead(subscription)) subscriptions.delete(filter);
     }
@@ -65,7 +64,7 @@ export class ClientSubscriber {
     const known = new Set<ClientSubscription>();
     const reasons: number[] = [];
     for (const asked of filters) {
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
       if (this.#hasEnded) return;
       try {
         const old = session.subscriptions.get(asked.filter);
@@ -104,7 +103,7 @@ export class ClientSubscriber {
   /** Returns whether the present permissions of the client allow all its subscriptions. */
   async isPermitted(): Promise<boolean> {
     for (const subscription of this.#client.session.subscriptions.values()) {
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
       if (!this.#mayRead(subscription)) return false;
     }
     return true;
@@ -126,7 +125,7 @@ export class ClientSubscriber {
   }
 
   #add({ filter, noLocal }: SubscribeFilter): ClientSubscription {
-    const { id, session, host: { bus, abilities, maxSubscriptions, warn } } = this.#client;
+    const { id, session, host: { bus, capabilities, maxSubscriptions, warn } } = this.#client;
     if (session.subscriptions.size >= maxSubscriptions) {
       throw new MqttError(Reason.quotaExceeded, `a client may have ${maxSubscriptions} subscriptions`);
     }
@@ -135,7 +134,7 @@ export class ClientSubscriber {
     }
     const subscription = new ClientSubscription({
       bus,
-      abilities,
+      capabilities,
       filters: this.#permitted(filter),
       qos: 0,
       isDurable: session.lifetimeMs > 0,
@@ -201,11 +200,53 @@ export class ClientSubscriber {
 async function inTurns<Item, Result>(items: Iterable<Item>, call: (item: Item) => Promise<Result>): Promise<Result[]> {
   const results: Promise<Result>[] = [];
   for (const item of items) {
-    if (isTurnOver()) await nextTurn();
+    if (isTurnOver()) await yieldToEventLoop();
     const result = call(item);
     // The last line throws its error. Until then, the unhandled rejection would end the process.
     result.catch(() => {});
     results.push(result);
   }
   return await Promise.all(results);
+}
+
+/** Maximum identifier of a packet. */
+const MAX_ID = 65_535;
+
+/** A message that is being sent. */
+export interface SentMessage {
+  /** Identifier of its packet. */
+  readonly id: number;
+  /** Resolves when the client has acknowledged it. */
+  readonly acknowledged: Promise<void>;
+}
+
+/**
+ * The messages that a client has yet to acknowledge. Their number is limited, so a client that does not acknowledge
+ * gets no more.
+ */
+class InFlight {
+  readonly #max: number;
+  readonly #sent = new Map<number, () => void>();
+  readonly #waiting = new Queue<() => void>();
+  #last = 0;
+
+  /** @param max maximum number of messages in flight, at most 65,534 */
+  constructor(max: number) {
+    this.#max = max;
+  }
+
+  /** Waits until another message may be sent, and returns its identifier. */
+  async add(): Promise<SentMessage> {
+    while (this.#sent.size >= this.#max) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    do this.#last = this.#last % MAX_ID + 1; while (this.#sent.has(this.#last));
+    const { promise: acknowledged, resolve } = Promise.withResolvers<void>();
+    this.#sent.set(this.#last, resolve);
+    return { id: this.#last, acknowledged };
+  }
+
+  /** Records that the client has acknowledged a message. Does nothing if there is no such message. */
+  acknowledge(id: number): void {
+    this.#sent.get(id)?.();
+    if (this.#sent.delete(id)) this.#waiting.shift()?.();
+  }
 }

@@ -4,9 +4,8 @@
  * @module
  */
 import { BusError } from "../bus/errors.ts";
-import { hostAndPort } from "../system/host_and_port.ts";
-import { reasonOf } from "../system/os_error.ts";
-import { ConnectionLostError } from "./connection_lost.ts";
+import { reasonOf } from "../internal/errors.ts";
+import { hostAndPort } from "../internal/network/address.ts";
 
 /** A parsed address. */
 export type NinepAddress =
@@ -73,3 +72,9 @@ export async function connectTo(address: NinepAddress): Promise<Deno.Conn> {
     throw new failure(`cannot connect to ${formatNinepAddress(address)}: ${reasonOf(error)}`, { cause: error });
   }
 }
+
+/**
+ * A connection to a server was lost, or no server answered, as happens while a server restarts. Where the peer does not speak 9P, or this
+ * process may not connect, the error is a plain {@linkcode BusError}.
+ */
+export class ConnectionLostError extends BusError {}

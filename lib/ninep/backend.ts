@@ -1,10 +1,10 @@
 /**
- * Describes the 9P backend, for `lib/backends.ts`.
+ * Describes the 9P backend, for `lib/backends/registry.ts`.
  *
  * @module
  */
 import type { Backend } from "../bus/backend.ts";
-import { hostAndPort } from "../system/host_and_port.ts";
+import { hostAndPort } from "../internal/network/address.ts";
 
 /** The files of a 9P server as a bus. */
 export const ninep: Backend = {
@@ -29,5 +29,5 @@ authentication here: every client that can connect can read and publish.`,
       ? { sockets: [server.path] }
       : { hosts: [hostAndPort(server.hostname, server.port)] };
   },
-  open: async (address) => new (await import("./bus/ninep_bus.ts")).NinepBus(address),
+  open: async (address) => new (await import("./client/ninep_bus.ts")).NinepBus(address),
 };

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { acceptAll } from "../system/accept.ts";
+import { acceptAll } from "../internal/network/accept.ts";
 import type { Bus } from "../bus/bus.ts";
 import { formatNinepAddress, parseNinepAddress } from "./address.ts";
-import { listenAt, type Listening } from "./listen.ts";
-import { NinepServer, type NinepServerOptions } from "./server.ts";
+import { listenAt, type Listening } from "./server/listen.ts";
+import { NinepServer, type NinepServerOptions } from "./server/server.ts";
 import { EventTree } from "./tree/event_tree.ts";
 
 /** Options of {@linkcode serveNinep}. */

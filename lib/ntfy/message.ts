@@ -4,13 +4,13 @@
  * @see https://docs.ntfy.sh/subscribe/api/#json-message-format
  * @module
  */
-import type { BusEvent, EventHeaders, EventParts } from "../bus/event.ts";
-import { millisecondsOf } from "../bus/time.ts";
+import type { BusEvent, EventHeaders, EventParts } from "../bus/event/event.ts";
+import { millisecondsOf } from "../bus/event/time.ts";
 
-/** Maximum bytes of a text that clients of ntfy display. */
+/** Maximum bytes of a text that ntfy clients display. */
 const MAX_TEXT_BYTES = 4096;
 
-/** The content type of Markdown. Clients of ntfy know no other besides plain text. */
+/** The content type of Markdown. ntfy clients know no other besides plain text. */
 export const MARKDOWN = "text/markdown";
 
 const utf8 = new TextDecoder();

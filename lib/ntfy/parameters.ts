@@ -4,7 +4,7 @@
  * @see https://docs.ntfy.sh/publish/#list-of-all-parameters
  * @module
  */
-import { decodeHeader } from "../hub/http_headers.ts";
+import { decodeHeader } from "../serving/http_event.ts";
 
 /** The names of each parameter, in lower case. A client may also write `x-` before any of them. */
 const NAMES = {

@@ -1,18 +1,18 @@
 /**
- * Reads the message that a client of ntfy publishes: with `POST /TOPIC`, with `GET /TOPIC/publish`, or as JSON with
+ * Reads the message that an ntfy client publishes: with `POST /TOPIC`, with `GET /TOPIC/publish`, or as JSON with
  * `POST /`.
  *
  * @see https://docs.ntfy.sh/publish/
  * @module
  */
 import type { PublishOptions } from "../bus/bus.ts";
-import { parseDue } from "../bus/due_time.ts";
-import type { EventHeaders } from "../bus/event.ts";
-import { MAX_HEADER_CHARACTERS } from "../bus/event_headers.ts";
-import { timeAt } from "../bus/time.ts";
+import { parseDue } from "../bus/event/parse_time.ts";
+import type { EventHeaders } from "../bus/event/event.ts";
+import { MAX_HEADER_CHARACTERS } from "../bus/event/headers.ts";
+import { timeAt } from "../bus/event/time.ts";
 import { HttpError } from "../http/head.ts";
-import { eventHeadersOf } from "../hub/http_headers.ts";
-import { parsePlainJson } from "../text/json.ts";
+import { eventHeadersOf } from "../serving/http_event.ts";
+import { parsePlainJson } from "../internal/text/json.ts";
 import { MARKDOWN } from "./message.ts";
 import { type ParameterName, Parameters } from "./parameters.ts";
 

@@ -1,18 +1,17 @@
 /**
- * A bus for clients of ntfy: where the server listens, and which clients it lets in.
+ * A bus for ntfy clients: where the server listens, and which clients it lets in.
  *
  * @module
  */
+import type { TokenVerifier } from "../auth/access.ts";
+import { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../bus/errors.ts";
 import { serveHttp } from "../http/server.ts";
-import { changeCertificate, startListening } from "../hub/listening.ts";
-import { OriginPolicy } from "../hub/origin_policy.ts";
-import type { TokenVerifier } from "../hub/token_verifier.ts";
-import { hostAndPort } from "../system/host_and_port.ts";
-import { isLoopback } from "../system/loopback.ts";
-import type { Certificate } from "../system/server_listener.ts";
-import { oncePerMinute } from "../system/accept.ts";
+import { oncePerMinute } from "../internal/network/accept.ts";
+import { hostAndPort, isLoopback } from "../internal/network/address.ts";
+import type { Certificate } from "../internal/network/listener.ts";
+import { changeCertificate, startListening } from "../serving/listening.ts";
 import { NtfyServer } from "./server.ts";
 
 /** Options of {@linkcode serveNtfy}. */
@@ -85,7 +84,7 @@ export interface ServedNtfy extends AsyncDisposable {
 }
 
 /**
- * Serves a bus to clients of ntfy, as `ollie ntfy` does: they publish and subscribe to its topics over HTTP.
+ * Serves a bus to ntfy clients, as `ollie ntfy` does: they publish and subscribe to its topics over HTTP.
  *
  * @param bus the bus to serve; it stays the caller's
  * @param options where to listen, which clients to let in, and limits

@@ -1,22 +1,21 @@
 /**
- * Answers the HTTP requests of ntfy's clients: publishes their messages, and opens streams of events.
+ * Responds to the HTTP requests of ntfy's clients: publishes their messages, and opens streams of events.
  *
  * @module
  */
+import type { Access, TokenVerifier } from "../auth/access.ts";
+import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../auth/client_access.ts";
+import type { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError, RefusedEventError } from "../bus/errors.ts";
-import { checkTopic, TopicError } from "../bus/topic.ts";
+import { checkTopic, TopicError } from "../bus/event/topic.ts";
 import { FilterError, filterList } from "../filter/filter.ts";
 import { HttpError } from "../http/head.ts";
 import { sizedResponse } from "../http/response.ts";
-import type { Access } from "../hub/access.ts";
-import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../hub/client_access.ts";
-import { OpenAnswers, type Reader } from "../hub/open_answers.ts";
-import type { OriginPolicy } from "../hub/origin_policy.ts";
-import { readBody } from "../hub/publish_request.ts";
-import { EventStream } from "../hub/stream.ts";
-import type { TokenVerifier } from "../hub/token_verifier.ts";
-import { IncompleteMemory } from "../system/incomplete.ts";
+import { MemoryBudget } from "../internal/memory.ts";
+import { ActiveResponses, type Reader } from "../serving/active_responses.ts";
+import { EventStream } from "../serving/event_stream.ts";
+import { readBody } from "../serving/http_event.ts";
 import { formatMessage } from "./message.ts";
 import { type NtfyMessage, readJsonMessage, readMessage } from "./publish.ts";
 import { formatNamed, readSubscription } from "./stream.ts";
@@ -48,11 +47,11 @@ const PUBLISHES = ["publish", "send", "trigger"];
 
 const utf8 = new TextEncoder();
 
-/** Answers the requests of ntfy's clients. */
+/** Responds to the requests of ntfy's clients. */
 export class NtfyServer {
   readonly #options: NtfyServerOptions;
-  readonly #answers: OpenAnswers;
-  readonly #memory: IncompleteMemory;
+  readonly #responses: ActiveResponses;
+  readonly #memory: MemoryBudget;
   readonly #access: ClientAccess;
 
   /** @param options the bus, and which clients may use it */
@@ -60,13 +59,13 @@ export class NtfyServer {
     this.#options = options;
     this.#access = new ClientAccess(options.tokens, options.anonymous);
     // The HTTP server limits the connections, and ntfy does not report which clients join and leave.
-    this.#answers = new OpenAnswers(this.#access, () => {}, () => {});
-    this.#memory = new IncompleteMemory(
+    this.#responses = new ActiveResponses(this.#access, () => {}, () => {});
+    this.#memory = new MemoryBudget(
       Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * options.maxMessageBytes),
     );
   }
 
-  /** Answers a request. */
+  /** Responds to a request. */
   async handle(request: Request): Promise<Response> {
     const { originPolicy, onReport } = this.#options;
     try {
@@ -89,7 +88,7 @@ export class NtfyServer {
 
   /** Ends all streams. */
   close(): void {
-    this.#answers.endAll();
+    this.#responses.endAll();
   }
 
   async #route(request: Request): Promise<Response> {
@@ -151,7 +150,7 @@ export class NtfyServer {
     for (const filter of filters) checkMaySubscribe(access, filter);
     const mayRead = (changed: Access) => filters.every((filter) => changed.maySubscribe(filter));
     const kind = isPoll ? "poll" : "stream";
-    const stream: EventStream = this.#answers.add({ ...client, kind, filters, mayRead }, () =>
+    const stream: EventStream = this.#responses.add({ ...client, kind, filters, mayRead }, () =>
       new EventStream({
         bus: this.#options.bus,
         filters,
@@ -164,8 +163,8 @@ export class NtfyServer {
         isPrivate: access !== undefined,
         position: undefined,
         warning: undefined,
-        counters: this.#answers.counters[kind],
-        onEnd: () => this.#answers.delete(stream),
+        counters: this.#responses.counters[kind],
+        onEnd: () => this.#responses.delete(stream),
       }));
     return new Response(stream.body, {
       headers: { "content-type": streamFormat.contentType, "cache-control": "no-store", "x-accel-buffering": "no" },

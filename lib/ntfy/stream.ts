@@ -4,19 +4,19 @@
  * @see https://docs.ntfy.sh/subscribe/api/
  * @module
  */
-import type { Beginning } from "../bus/position.ts";
-import { parseSince } from "../bus/period.ts";
-import { timeAt } from "../bus/time.ts";
+import { parseSince } from "../bus/subscription/period.ts";
+import type { StartPosition } from "../bus/position/position.ts";
+import { timeAt } from "../bus/event/time.ts";
 import { HttpError } from "../http/head.ts";
-import type { StreamFormat } from "../hub/stream_format.ts";
-import { withPlus } from "../hub/stream_request.ts";
+import type { StreamFormat } from "../serving/event_stream.ts";
+import { withPlus } from "../serving/http_event.ts";
 import { formatControl, formatMessage, textOf } from "./message.ts";
 import { type ParameterName, Parameters } from "./parameters.ts";
 
 /** What a client asks for. */
 export interface NtfyRequest {
   /** Where the stream begins. */
-  readonly from: Beginning;
+  readonly from: StartPosition;
   /** Whether it ends after the stored messages. */
   readonly isPoll: boolean;
 }
@@ -37,10 +37,10 @@ export function readSubscription(request: Request): NtfyRequest {
     throw new HttpError(400, `this server does not pick messages by ${unsupported}; subscribe without it`);
   }
   const isPoll = parameters.isOn("poll");
-  return { isPoll, from: beginningOf(withPlus(parameters.get("since") ?? (isPoll ? "all" : "none"))) };
+  return { isPoll, from: startPositionOf(withPlus(parameters.get("since") ?? (isPoll ? "all" : "none"))) };
 }
 
-function beginningOf(since: string): Beginning {
+function startPositionOf(since: string): StartPosition {
   if (since === "all") return "start";
   if (since === "none") return "now";
   if (since === "latest") return "latest";
@@ -71,7 +71,7 @@ const utf8 = new TextEncoder();
  * @param name the last part of the path
  * @param topics as the client has asked for them
  * @param isPoll whether the stream ends after the stored messages, and has no `open` before them
- * @param warn receives the kind and the text of each gap and error, since clients of ntfy know neither
+ * @param warn receives the kind and the text of each gap and error, since ntfy clients know neither
  * @returns `undefined` if there is no such format
  */
 export function formatNamed(

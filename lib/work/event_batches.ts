@@ -4,8 +4,8 @@
  * @module
  */
 import type { Subscription } from "../bus/bus.ts";
-import type { BusEvent } from "../bus/event.ts";
-import type { Timer } from "../bus/time.ts";
+import type { BusEvent } from "../bus/event/event.ts";
+import type { Timer } from "../bus/event/time.ts";
 
 /** Time between two checks whether the subscription has caught up without another event, in milliseconds. */
 const LOOK_MS = 5;

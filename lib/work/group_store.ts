@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { EventHead, EventParts } from "../bus/event.ts";
+import type { EventHead, EventParts } from "../bus/event/event.ts";
 import type { WorkOptions } from "../bus/work.ts";
 import type { GroupDefinition, GroupState } from "./group_state.ts";
 

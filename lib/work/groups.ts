@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { isTurnOver, nextTurn } from "../async/event_loop.ts";
-import { groupInUse, missingGroup } from "../bus/group_errors.ts";
-import { timeAt } from "../bus/time.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { groupInUse, missingGroup } from "../bus/errors.ts";
+import { timeAt } from "../bus/event/time.ts";
 import { compareJobs, type GroupStatus, type JobState, type JobStatus, type WorkGroups } from "../bus/work.ts";
 import type { GroupRecord, GroupState, JobEntry } from "./group_state.ts";
 import type { GroupStore } from "./group_store.ts";
@@ -46,7 +46,7 @@ export class StoredGroups implements WorkGroups {
     const groups: GroupStatus[] = [];
     for (const name of this.#directory.names()) {
       // A bus can have thousands of groups.
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
       try {
         groups.push(await this.#with(name, (store) => statusOf(name, store)));
       } catch (error) {
@@ -127,7 +127,7 @@ async function changeDead(
   const dead = ids === undefined ? await store.deadIds() : [...ids];
   let count = 0;
   for (let at = 0; at < dead.length; at += MOST_CHANGED) {
-    if (isTurnOver()) await nextTurn();
+    if (isTurnOver()) await yieldToEventLoop();
     // Others may not be dead, or another operator may have retried or dropped them meanwhile.
     count += await store.changeDead(dead.slice(at, at + MOST_CHANGED), (state, still) => {
       for (const id of still) {
@@ -175,7 +175,7 @@ async function statusOf(name: string, store: GroupStore): Promise<GroupStatus> {
     const { time } = store.headOf(entry.id);
     if (oldest === undefined || time < oldest) oldest = time;
     // The next step skips jobs that are done meanwhile.
-    if (isTurnOver()) await nextTurn();
+    if (isTurnOver()) await yieldToEventLoop();
   }
   return {
     name,
@@ -204,19 +204,19 @@ async function jobsOf(store: GroupStore, isWanted: (state: JobState) => boolean)
       ...jobState === "retrying" ? { due: timeAt(Math.max(due, now)) } : {},
       ...reason === "" ? {} : { reason },
     });
-    if (isTurnOver()) await nextTurn();
+    if (isTurnOver()) await yieldToEventLoop();
   }
   // These two take long: one reads the names of all events, the other a file for each job.
   if (isWanted("waiting")) {
     for (const head of await store.waiting()) {
       jobs.push({ ...head, state: "waiting", failures: 0 });
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
     }
   }
   if (isWanted("dead")) {
     for await (const { id, time, topic, failures, reason, since } of store.dead()) {
       jobs.push({ id, time, topic, state: "dead", failures, since: timeAt(since), reason });
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
     }
   }
   return jobs;

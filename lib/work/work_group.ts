@@ -6,17 +6,16 @@
  *
  * @module
  */
-import { waitAtMost } from "../async/timeout.ts";
-import { isTurnOver, nextTurn } from "../async/event_loop.ts";
-import { BusError } from "../bus/errors.ts";
-import type { EventParts } from "../bus/event.ts";
-import { checkGroupFilters } from "../bus/group_errors.ts";
+import { BusError, checkGroupFilters } from "../bus/errors.ts";
+import type { EventParts } from "../bus/event/event.ts";
+import type { Timer } from "../bus/event/time.ts";
 import { Job, type JobAnswer } from "../bus/job.ts";
-import type { Timer } from "../bus/time.ts";
 import { type Jobs, MAX_WORKER_NAME, type WorkOptions } from "../bus/work.ts";
-import { isOutOfFiles } from "../system/os_error.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { waitAtMost } from "../internal/async/timers.ts";
+import { isOutOfFiles } from "../internal/errors.ts";
 import { recordAnswer } from "./answers.ts";
-import { GroupDuties } from "./group_duties.ts";
+import { GroupLeader } from "./group_leader.ts";
 import type { GroupState, JobEntry } from "./group_state.ts";
 import type { GroupStore } from "./group_store.ts";
 import { WorkerJobs } from "./worker_jobs.ts";
@@ -68,7 +67,7 @@ export class WorkGroup {
   readonly #changes: Change[] = [];
   #isChanging = false;
   #isLooking = false;
-  readonly #duties: GroupDuties;
+  readonly #leader: GroupLeader;
   #due: Timer | undefined;
 
   /**
@@ -80,7 +79,7 @@ export class WorkGroup {
     this.#name = name;
     this.#store = store;
     this.#onEmpty = onEmpty;
-    this.#duties = new GroupDuties(store, {
+    this.#leader = new GroupLeader(store, {
       name,
       options: () => [...this.#workers][0]?.options,
       change: (change) => this.#change(change),
@@ -156,7 +155,7 @@ export class WorkGroup {
       return number;
     });
     if (!this.#workers.has(worker)) return;
-    await this.#duties.begin();
+    await this.#leader.begin();
     // Another process may have created the group, and have yet to find out where it begins.
     while (this.#workers.has(worker) && (await this.#store.refresh()).position === "") {
       await new Promise((resolve) => setTimeout(resolve, BEGIN_MS));
@@ -205,7 +204,7 @@ export class WorkGroup {
   async #remove(worker: Worker): Promise<void> {
     // It may still be joining, so wait for that. If that fails, the worker has already received the error.
     if (worker.number === 0) await this.#change(() => {}).catch(() => {});
-    if (this.#workers.size === 0) await this.#duties.end();
+    if (this.#workers.size === 0) await this.#leader.end();
     const { number } = worker;
     if (number === 0) return;
     await this.#change((state) => {
@@ -263,7 +262,7 @@ export class WorkGroup {
         });
         for (const job of taken) {
           // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
-          if (isTurnOver()) await nextTurn();
+          if (isTurnOver()) await yieldToEventLoop();
           this.#deliver(job);
         }
         for (const change of changes) {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Job } from "../bus/job.ts";
-import type { Timer } from "../bus/time.ts";
+import type { Timer } from "../bus/event/time.ts";
 import type { Jobs } from "../bus/work.ts";
 
 /** Maximum time between an answer and the call of `next()` that follows it, in milliseconds, for a worker that takes one job after another. */

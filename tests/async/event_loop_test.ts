@@ -1,7 +1,7 @@
 /** Long work of many clients takes turns. The clock of these tests only moves when work is done. */
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
-import { isTurnOver, nextLongTurn, nextTurn } from "../../lib/async/event_loop.ts";
+import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 
 let now = 1000;
 performance.now = () => now;
@@ -9,7 +9,7 @@ performance.now = () => now;
 /** Does steps of 0.1 ms until it is told to stop. */
 async function work(done: { steps: number }, isWanted: () => boolean): Promise<void> {
   while (isWanted()) {
-    if (isTurnOver()) await nextTurn();
+    if (isTurnOver()) await yieldToEventLoop();
     now += 0.1;
     done.steps++;
   }
@@ -31,7 +31,7 @@ Deno.test("work does not wait for a timer if the event loop was idle before", as
   for (let round = 0; round < 5; round++) {
     now += 100;
     let hasTurn = false;
-    nextTurn().then(() => hasTurn = true);
+    yieldToEventLoop().then(() => hasTurn = true);
     await setImmediate();
     assert(hasTurn);
   }
@@ -54,7 +54,7 @@ Deno.test("a timer soon fires, however many clients have long work, and each cli
 
 Deno.test("short work is soon done while other clients have long work", async () => {
   const { stop } = startWork(50);
-  await nextTurn();
+  await yieldToEventLoop();
   const before = now;
   const short = { steps: 0 };
   await work(short, () => short.steps < 10);
@@ -66,7 +66,7 @@ Deno.test("long steps take half of the time while other work waits", async () =>
   const { stop } = startWork(20);
   const began = now;
   // As in a server, an async function waits for the turn. The step begins only when that function has returned.
-  const turn = async () => await nextLongTurn();
+  const turn = async () => await yieldForLongStep();
   const longSteps = 100;
   await Promise.all(Array.from({ length: longSteps }, async () => {
     await turn();

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { BusError, type Position } from "../../mod.ts";
-import { CursorFile } from "../../lib/bus/cursor_file.ts";
-import type { EventKey } from "../../lib/bus/event.ts";
-import { formatTime } from "../../lib/bus/time.ts";
+import { CursorFile } from "../../lib/bus/position/cursor_file.ts";
+import type { EventKey } from "../../lib/bus/event/event.ts";
+import { formatTime } from "../../lib/bus/event/time.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 /** Returns an event that is dated a number of milliseconds after a fixed time. */
@@ -271,7 +271,9 @@ Deno.test({
       /cannot use the cursor .*: it is a directory, not a file/,
     );
     const wait = `
-    import { CursorFile } from ${JSON.stringify(new URL("../../lib/bus/cursor_file.ts", import.meta.url).href)};
+    import { CursorFile } from ${
+      JSON.stringify(new URL("../../lib/bus/position/cursor_file.ts", import.meta.url).href)
+    };
     const cursor = await CursorFile.open(Deno.args[0], 5000);
     if (cursor.position === undefined) cursor.begin({ after: undefined, seen: [] });
     console.log("open");

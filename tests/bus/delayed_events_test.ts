@@ -1,11 +1,11 @@
 /** Delayed events on each backend, and through each server. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../directory.ts";
-import { HubBus, serveHub } from "../../hub.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
-import { NatsBus } from "../../nats.ts";
-import { RedisBus } from "../../redis.ts";
-import { NinepBus, serveNinep } from "../../ninep.ts";
+import { NatsBus } from "../../lib/backends/nats/mod.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
 import { ignore as noNats, NatsServer } from "../nats/nats_server.ts";
 import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,9 +1,9 @@
 /** Subscriptions with a cursor, and events that a subscription cannot return. */
 import assert from "node:assert/strict";
-import { prune } from "../../lib/directory/prune.ts";
-import { CursorState } from "../../lib/bus/cursor.ts";
-import { DurableSubscription } from "../../lib/bus/durable_subscription.ts";
-import { PulledSubscription } from "../../lib/bus/subscription.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { CursorState } from "../../lib/bus/position/cursor.ts";
+import { DurableSubscription } from "../../lib/bus/subscription/durable.ts";
+import { PulledSubscription } from "../../lib/bus/subscription/subscription.ts";
 import {
   BusError,
   BusEvent,
@@ -12,7 +12,7 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { within } from "../deadline.ts";
 import { make, nameAt } from "../directory/bus_files.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { checkedHeaders, isHeaders } from "../../lib/bus/event_headers.ts";
+import { checkedHeaders, isHeaders } from "../../lib/bus/event/headers.ts";
 
 Deno.test("a header keeps its value under any name", () => {
   const headers = checkedHeaders("n", JSON.parse('{"__proto__": "1", "Constructor": "2"}'));

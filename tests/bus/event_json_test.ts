@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { BusEvent } from "../../lib/bus/event.ts";
-import { jsonOf } from "../../lib/bus/event_json.ts";
-import { parseEventLine } from "../../lib/bus/event_line.ts";
+import { BusEvent } from "../../lib/bus/event/event.ts";
+import { jsonOf } from "../../lib/bus/event/json.ts";
+import { parseEventLine } from "../../lib/bus/event/line.ts";
 
 const utf8 = new TextEncoder();
 

@@ -1,6 +1,13 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { checkTopic, decodeTopic, encodeTopic, MAX_TOPIC_BYTES, TopicError, wordOfTopic } from "../../lib/bus/topic.ts";
+import {
+  checkTopic,
+  decodeTopic,
+  encodeTopic,
+  MAX_TOPIC_BYTES,
+  TopicError,
+  wordOfTopic,
+} from "../../lib/bus/event/topic.ts";
 
 const utf8 = new TextEncoder();
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { BusEvent } from "../../lib/bus/event.ts";
-import { textLineOf, textOf } from "../../lib/bus/event_text.ts";
+import { BusEvent } from "../../lib/bus/event/event.ts";
+import { textLineOf, textOf } from "../../lib/bus/event/text.ts";
 
 const utf8 = new TextEncoder();
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { IdDigest } from "../../lib/bus/id_digest.ts";
-import { formatTime } from "../../lib/bus/time.ts";
+import { IdDigest } from "../../lib/bus/position/id_digest.ts";
+import { formatTime } from "../../lib/bus/event/time.ts";
 
 /** Returns an event that is dated a number of hours after a fixed time. */
 function mark(hours: number, name: string) {

@@ -1,10 +1,10 @@
 /** The identity of a bus, which does not depend on its address, and the buses that an event has been on. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
-import { RedisBus } from "../../redis.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { newIdentity } from "../../lib/bus/identity.ts";
 import { type Bus, BusError, MemoryBus } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { ignore, NatsServer } from "../nats/nats_server.ts";
 import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
@@ -32,7 +32,9 @@ Deno.test("each mem: bus has an identity of its own, and a directory keeps its i
 Deno.test("concurrent callers receive the same new identity", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { DirectoryBus } from ${JSON.stringify(new URL("../../directory.ts", import.meta.url).href)};
+    import { DirectoryBus } from ${
+    JSON.stringify(new URL("../../lib/backends/directory/mod.ts", import.meta.url).href)
+  };
     await Deno.stdin.read(new Uint8Array(1));
     console.log(await new DirectoryBus(Deno.args[0]).identity());`;
   const file = `${directory.path}/program.ts`;

@@ -4,11 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { type Bus, MAX_PAYLOAD_BYTES, MemoryBus, RefusedEventError, TopicError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { Hub, HubBus } from "../../hub.ts";
-import { NinepBus } from "../../ninep.ts";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
-import { RedisBus } from "../../redis.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Hub, HubBus } from "../../lib/hub/mod.ts";
+import { NinepBus } from "../../lib/ninep/mod.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { startHub } from "../hub/running_hub.ts";
 import { ignore as noNats, NatsServer } from "../nats/nats_server.ts";
 import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";

@@ -1,8 +1,8 @@
 /** Thousands of subscriptions to a bus on a server. The servers of this test are real. */
 import assert from "node:assert/strict";
 import type { Bus } from "../../mod.ts";
-import { NatsBus } from "../../nats.ts";
-import { RedisBus } from "../../redis.ts";
+import { NatsBus } from "../../lib/backends/nats/mod.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { within } from "../deadline.ts";
 import { ignore as ignoreNats, NatsServer } from "../nats/nats_server.ts";
 import { ignore as ignoreRedis, TestRedis } from "../redis/redis_server.ts";

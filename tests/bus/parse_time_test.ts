@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { canonicalTime } from "../../lib/bus/parse_time.ts";
+import { canonicalTime } from "../../lib/bus/event/parse_time.ts";
 
 Deno.test("a time may be a date, and keeps its nanoseconds", () => {
   assert.equal(canonicalTime("2026-12-01T08:00:00,123456789+01:00"), "2026-12-01T07:00:00.123456789Z");

@@ -3,12 +3,12 @@
  * its server.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { HubBus, serveHub } from "../../hub.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import type { Bus, Published, SubscribeOptions } from "../../mod.ts";
-import { NatsBus } from "../../nats.ts";
-import { NinepBus, serveNinep } from "../../ninep.ts";
-import { RedisBus } from "../../redis.ts";
+import { NatsBus } from "../../lib/backends/nats/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { ignore as noNats, NatsServer } from "../nats/nats_server.ts";
 import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";
 import { temporaryDirectory } from "../temporary.ts";

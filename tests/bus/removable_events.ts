@@ -1,11 +1,11 @@
 /** Buses on each backend that keeps events, whose first events a test can remove; and the ways to reach them. */
-import { prune } from "../../lib/directory/prune.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { HubBus, serveHub } from "../../hub.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import type { Bus } from "../../mod.ts";
-import { NatsBus } from "../../nats.ts";
-import { NinepBus, serveNinep } from "../../ninep.ts";
-import { RedisBus } from "../../redis.ts";
+import { NatsBus } from "../../lib/backends/nats/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { ignore as noNats, NatsServer } from "../nats/nats_server.ts";
 import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";
 import { temporaryDirectory } from "../temporary.ts";

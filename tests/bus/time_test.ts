@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { formatTime, increasing, systemClock } from "../../lib/bus/time.ts";
+import { formatTime, increasing, systemClock } from "../../lib/bus/event/time.ts";
 
 Deno.test("property: a time is formatted as Date formats it, with nanoseconds", () => {
   const milliseconds = fc.nat({ max: Date.UTC(9999, 11, 31, 23, 59, 59, 999) });

@@ -3,10 +3,10 @@
  * directory meanwhile. The names of these files come before the events that the subscribers have handled.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../directory.ts";
-import { HubBus, serveHub } from "../../hub.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import type { Bus } from "../../mod.ts";
-import { NinepBus, serveNinep } from "../../ninep.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { take } from "./reading.ts";

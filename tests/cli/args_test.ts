@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { listed, nearest, parseArgs } from "../../lib/cli/args.ts";
+import { listed, nearest, parseArgs } from "../../lib/cli/options/args.ts";
 import { UsageError } from "../../lib/cli/errors.ts";
 
 const table = {

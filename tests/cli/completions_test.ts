@@ -1,10 +1,10 @@
 /** The completions of each shell, tested in the shell itself. */
-import { BACKENDS, prefixesOf } from "../../lib/backends.ts";
+import { BACKENDS, prefixesOf } from "../../lib/backends/registry.ts";
 import assert from "node:assert/strict";
-import type { DescribedCommand } from "../../lib/cli/command.ts";
-import { bashCompletions } from "../../lib/cli/completions/bash.ts";
-import { fishCompletions } from "../../lib/cli/completions/fish.ts";
-import { zshCompletions } from "../../lib/cli/completions/zsh.ts";
+import type { DescribedCommand } from "../../lib/cli/options/command.ts";
+import { bashCompletions } from "../../lib/cli/commands/completions/bash.ts";
+import { fishCompletions } from "../../lib/cli/commands/completions/fish.ts";
+import { zshCompletions } from "../../lib/cli/commands/completions/zsh.ts";
 import { exists, type TemporaryDirectory, temporaryDirectory } from "../temporary.ts";
 import { canAsk, offersOf, SHELLS, zshList } from "./completing.ts";
 import { ollie, subcommandNames } from "./ollie.ts";

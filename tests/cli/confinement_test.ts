@@ -3,9 +3,9 @@
  * programs with such a hole, from source and compiled, and let them try everything that must be forbidden.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { Spoke } from "../../spoke.ts";
-import { ENTRY, FLAGS, IMPORT_MAP, PERMISSIONS, ROOT, UNSTABLE } from "../../release/executable.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
+import { ENTRY, FLAGS, IMPORT_MAP, PERMISSIONS, ROOT, UNSTABLE } from "../../tools/release/executable.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ATTEMPT_COUNT } from "./confinement/attack.ts";
 import { ollie, Running, subcommandNames } from "./ollie.ts";

@@ -1,8 +1,8 @@
 /** What `ollie sub --cursor` delivers when watch events are dropped, processes are killed, and files arrive with old names. */
 import assert from "node:assert/strict";
-import { CursorFile } from "../../lib/bus/cursor_file.ts";
-import { formatName } from "../../lib/directory/name.ts";
-import { systemClock } from "../../lib/bus/time.ts";
+import { CursorFile } from "../../lib/bus/position/cursor_file.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
+import { systemClock } from "../../lib/bus/event/time.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ollie, Running } from "./ollie.ts";
 

@@ -10,7 +10,7 @@ const { tasks } = JSON.parse(Deno.readTextFileSync(`${ROOT}deno.json`));
 const [, ...words]: string[] = tasks.demo.command.split(" ");
 
 /** The command of the task. The test starts it directly, so that the process is the demo itself. */
-const DEMO = [Deno.execPath(), ...words.map((word) => word === "demo/main.ts" ? ROOT + word : word)];
+const DEMO = [Deno.execPath(), ...words.map((word) => word === "tools/demo/main.ts" ? ROOT + word : word)];
 /** The command that a user types. */
 const TASK = [Deno.execPath(), "task", "--quiet", "--cwd", ROOT, "demo"];
 

@@ -1,8 +1,8 @@
 /** `ollie doctor`. */
 import assert from "node:assert/strict";
-import { checkDirectory } from "../../lib/cli/doctor/directory_checks.ts";
-import type { Finding } from "../../lib/cli/doctor/finding.ts";
-import { parseSystemFacts, readSystemFacts, type SystemFacts } from "../../lib/cli/doctor/system_facts.ts";
+import { checkDirectory } from "../../lib/cli/commands/doctor/directory_checks.ts";
+import type { Finding } from "../../lib/cli/commands/doctor/finding.ts";
+import { parseSystemFacts, readSystemFacts, type SystemFacts } from "../../lib/cli/commands/doctor/system_facts.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { fillRest, mayMount, smallDisk } from "../small_disk.ts";
 import { exists, type TemporaryDirectory, temporaryDirectory } from "../temporary.ts";

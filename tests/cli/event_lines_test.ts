@@ -1,6 +1,6 @@
 /** `ollie pub --json`, which publishes the output of `ollie events -f json`. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { take } from "../bus/reading.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { ollie, shell, startServer } from "./ollie.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../lib/cli/errors.ts";
-import { parseRange, type RangeOptions } from "../../lib/cli/event_range.ts";
+import { parseRange, type RangeOptions } from "../../lib/cli/options/event_range.ts";
 
 const NONE: RangeOptions = {
   monitor: false,

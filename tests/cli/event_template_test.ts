@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../lib/cli/errors.ts";
-import { parseTemplate } from "../../lib/cli/event_template.ts";
+import { parseTemplate } from "../../lib/cli/output/event_template.ts";
 import { BusEvent } from "../../mod.ts";
 
 const event = new BusEvent({

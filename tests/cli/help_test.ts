@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { BACKENDS } from "../../lib/backends.ts";
-import type { Command } from "../../lib/cli/command.ts";
-import { backendHelp, commandHelp, usageOf } from "../../lib/cli/help.ts";
-import { splitParagraphs, wrapText } from "../../lib/cli/text_wrap.ts";
+import { BACKENDS } from "../../lib/backends/registry.ts";
+import type { Command } from "../../lib/cli/options/command.ts";
+import { backendHelp, commandHelp, splitParagraphs, usageOf, wrapText } from "../../lib/cli/output/help.ts";
 
 const STREAM = { isTerminal: () => false };
 

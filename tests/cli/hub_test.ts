@@ -1,6 +1,6 @@
 /** `ollie hub` as a user runs it: how it starts, which faults it survives, and how it stops. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { until } from "../deadline.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 import { EventStream } from "../hub/event_stream.ts";

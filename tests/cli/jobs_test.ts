@@ -1,6 +1,6 @@
 /** `ollie jobs`: the groups of a bus, their jobs, and the actions of an operator. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { make } from "../directory/bus_files.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { has, OLLIE, ollie, Running } from "./ollie.ts";

@@ -2,8 +2,8 @@
  * Delayed events, from `ollie pub --in` to `ollie sub`, without a running process and with processes that are killed.
  */
 import assert from "node:assert/strict";
-import { DirectoryDelayedEvents } from "../../lib/directory/later/delayed_events.ts";
-import { timeAt } from "../../lib/bus/time.ts";
+import { DirectoryDelayedEvents } from "../../lib/backends/directory/delayed/delayed_events.ts";
+import { timeAt } from "../../lib/bus/event/time.ts";
 import { namesIn } from "../directory/bus_files.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,7 +1,7 @@
 /** `ollie link` from and to NATS: a stream receives each event once, even if processes are killed. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { take } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { ignore, NatsServer, type NatsServerOptions } from "../nats/nats_server.ts";

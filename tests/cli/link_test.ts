@@ -1,7 +1,7 @@
 /** `ollie link`: it copies each event, survives kills, and stops copying an event that comes back in a circle. */
 import assert from "node:assert/strict";
 import { openBus } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { take } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { HubProcess } from "../hub/hub_process.ts";

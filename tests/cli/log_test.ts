@@ -1,7 +1,7 @@
 /** `--log json`: the log of a server as JSON. */
 import assert from "node:assert/strict";
 import { temporaryDirectory } from "../temporary.ts";
-import { Spoke } from "../../spoke.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { OLLIE, ollie, Running } from "./ollie.ts";
 
 /** Reads the next message, which is one line. */

@@ -1,8 +1,8 @@
 /** The manual page, as the programs that check and show manual pages read it. */
 import assert from "node:assert/strict";
-import type { DescribedCommand } from "../../lib/cli/command.ts";
-import { manualPage } from "../../lib/cli/manual/page.ts";
-import { BACKENDS, prefixesOf } from "../../lib/backends.ts";
+import type { DescribedCommand } from "../../lib/cli/options/command.ts";
+import { manualPage } from "../../lib/cli/commands/manual/mod.ts";
+import { BACKENDS, prefixesOf } from "../../lib/backends/registry.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { has, ollie, subcommandNames } from "./ollie.ts";
 

@@ -1,6 +1,6 @@
 /** A bus that does not exist yet: a publisher creates it, and a reader waits for it. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { OLLIE, ollie, Running, startListening } from "./ollie.ts";
 

@@ -1,6 +1,6 @@
 /** NATS as the BUS of each subcommand that takes one, with logins, and with servers and hubs that are killed. */
 import assert from "node:assert/strict";
-import { Spoke } from "../../spoke.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { within } from "../deadline.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";

@@ -16,7 +16,7 @@ function commandsIn(document: string, port: string): string {
     ${code.replaceAll("127.0.0.1:2586", `127.0.0.1:${port}`)}`;
 }
 
-Deno.test("the commands in docs/mqtt.md do what they say", { ignore }, async () => {
+Deno.test("the commands in docs/reference/mqtt.md do what they say", { ignore }, async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/a`;
   const { running, address } = await startListening("mqtt", ["-l", "127.0.0.1:0", bus]);
@@ -102,7 +102,7 @@ Deno.test("ollie mqtt accepts the tokens of a hub as passwords", { ignore }, asy
   assert.equal(await publish("0ther", "away/a"), "");
 });
 
-Deno.test("the commands in docs/ntfy.md do what they say", async () => {
+Deno.test("the commands in docs/reference/ntfy.md do what they say", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/a`;
   const { running, address } = await startListening("ntfy", ["-l", "127.0.0.1:0", bus]);

@@ -1,7 +1,7 @@
 /** A 9P server that is killed and restarted while events are published: no event is lost or repeated. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { listenAt } from "../../lib/ninep/listen.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { listenAt } from "../../lib/ninep/server/listen.ts";
 import { until, within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { OLLIE, Running, startServer } from "./ollie.ts";

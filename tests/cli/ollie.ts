@@ -1,6 +1,6 @@
 /** Runs ollie as a process: from its source, or the executable that the environment variable OLLIE names. */
-import { Queue } from "../../lib/async/queue.ts";
-import { ENTRY, PERMISSIONS, ROOT } from "../../release/executable.ts";
+import { Queue } from "../../lib/internal/async/queue.ts";
+import { ENTRY, PERMISSIONS, ROOT } from "../../tools/release/executable.ts";
 import { within } from "../deadline.ts";
 
 const executable = Deno.env.get("OLLIE");

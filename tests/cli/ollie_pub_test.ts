@@ -1,7 +1,7 @@
 /** The shell function `ollie_pub`, in the shells that it is for. */
 import assert from "node:assert/strict";
-import { encodeTopic } from "../../lib/bus/topic.ts";
-import { DirectoryPublisher } from "../../lib/directory/publisher.ts";
+import { encodeTopic } from "../../lib/bus/event/topic.ts";
+import { DirectoryPublisher } from "../../lib/backends/directory/publish/publisher.ts";
 import { within } from "../deadline.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../temporary.ts";
 import { AS_OTHERS, has, ollie, OLLIE_IN_SHELL } from "./ollie.ts";

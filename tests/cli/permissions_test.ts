@@ -1,6 +1,6 @@
 /** Missing permissions of Deno: ollie reports which one it lacks, and for what. */
 import assert from "node:assert/strict";
-import { missingPermission } from "../../lib/system/missing_permission.ts";
+import { missingPermission } from "../../lib/internal/errors.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 const SOURCE = new URL("../../", import.meta.url).pathname;
@@ -119,9 +119,9 @@ Deno.test("ollie reports a missing permission for a socket, which some Deno rele
 Deno.test("ollie names a file of its own that it may not read, and shows its help without permissions", async () => {
   for (
     const [args, module] of [
-      [["hub"], "lib/cli/hub.ts"],
-      [["completions", "bash"], "lib/cli/completions.ts"],
-      [["pub", "-d", "x", "ws://127.0.0.1:1"], "lib/cli/backend_options.ts"],
+      [["hub"], "lib/cli/commands/hub/mod.ts"],
+      [["completions", "bash"], "lib/cli/commands/completions/mod.ts"],
+      [["pub", "-d", "x", "ws://127.0.0.1:1"], "lib/cli/options/backend.ts"],
     ] as const
   ) {
     assert.equal(

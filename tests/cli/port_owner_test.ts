@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { describePortOwner } from "../../lib/cli/port_owner.ts";
+import { describePortOwner } from "../../lib/cli/sandbox/port_owner.ts";
 import { DEADLINE_MS } from "../deadline.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { ollie, startServer } from "./ollie.ts";

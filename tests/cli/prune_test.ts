@@ -1,9 +1,9 @@
 /** `ollie prune`, `--retain`, and what `ollie sub` reports about removed events. */
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
-import { keyOf } from "../../lib/directory/order.ts";
+import { keyOf } from "../../lib/backends/directory/names/lists.ts";
 import { GapError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { make, nameAt, namesIn } from "../directory/bus_files.ts";
 import { until, within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";

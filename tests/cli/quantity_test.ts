@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { parseAge, parseBytes, parseCount, parseDuration, parseTimeout } from "../../lib/cli/quantity.ts";
+import { parseAge, parseBytes, parseCount, parseDuration, parseTimeout } from "../../lib/cli/options/quantity.ts";
 
 Deno.test("counts", () => {
   assert.equal(parseCount("10", "-c"), 10);

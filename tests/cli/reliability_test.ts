@@ -1,7 +1,7 @@
 /** No event is lost or repeated under load, or when processes are killed or stopped. */
 import assert from "node:assert/strict";
-import { DirectoryPublisher } from "../../lib/directory/publisher.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryPublisher } from "../../lib/backends/directory/publish/publisher.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { OLLIE, Running } from "./ollie.ts";

@@ -1,6 +1,6 @@
 /** `reloadOnChange`: when files are read again, and in which order. */
 import assert from "node:assert/strict";
-import { reloadOnChange } from "../../lib/cli/reload.ts";
+import { reloadOnChange } from "../../lib/cli/sandbox/reload.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 Deno.test("a slow read ends before the next one begins, so that the newest stays in force", async () => {

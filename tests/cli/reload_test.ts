@@ -1,7 +1,7 @@
 /** Servers read their tokens and their certificates again while they serve, and survive SIGHUP. */
 import assert from "node:assert/strict";
 import { openBus } from "../../mod.ts";
-import { Spoke } from "../../spoke.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { until } from "../deadline.ts";
 import { certificate, getOverTls, noOpenssl } from "../hub/certificate.ts";
 import { EventStream } from "../hub/event_stream.ts";

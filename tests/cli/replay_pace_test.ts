@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../lib/cli/errors.ts";
-import { ReplayPace } from "../../lib/cli/replay_pace.ts";
+import { ReplayPace } from "../../lib/cli/output/replay_pace.ts";
 
 const at = (seconds: number) => new Date(Date.UTC(2026, 0, 1) + seconds * 1000).toISOString();
 

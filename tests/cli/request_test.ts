@@ -1,6 +1,6 @@
 /** `ollie request`, with a shell script that answers. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { reply } from "../../mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ollie, OLLIE_IN_SHELL, Running } from "./ollie.ts";

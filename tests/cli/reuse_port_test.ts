@@ -1,6 +1,6 @@
 /** `ollie hub --reuse-port`: a new hub replaces a running one, and every client gets each event once. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { openBus } from "../../mod.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { temporaryDirectory } from "../temporary.ts";

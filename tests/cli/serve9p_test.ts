@@ -1,6 +1,6 @@
 /** `ollie serve9p` and `ollie 9p` as a user runs them, and a 9P server as the BUS of `ollie pub` and `ollie sub`. */
 import assert from "node:assert/strict";
-import { encodeMessage } from "../../lib/ninep/codec.ts";
+import { encodeMessage } from "../../lib/ninep/protocol/codec.ts";
 import { writeAll } from "../hub/bytes_reader.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { until, within } from "../deadline.ts";

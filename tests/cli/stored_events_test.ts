@@ -1,6 +1,6 @@
 /** Commands that print the events of a period, the last of each topic, or all, and how they end. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ollie, OLLIE_IN_SHELL, Running, shell } from "./ollie.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { OLLIE, ollie, Running, shell } from "./ollie.ts";
 

@@ -1,6 +1,6 @@
 /** The units in docs/systemd: systemd accepts them, their exposure is low, and their command lines work. */
 import assert from "node:assert/strict";
-import { freePort } from "../../lib/system/free_port.ts";
+import { freePort } from "../../lib/internal/network/listener.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { has, OLLIE, ollie, Running } from "./ollie.ts";

@@ -1,7 +1,7 @@
 /** `ollie topics` and `ollie stat`. */
 import assert from "node:assert/strict";
-import { DirectoryBus, prune } from "../../directory.ts";
-import { countInDirectory, countOnBus } from "../../lib/cli/event_counts.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { countInDirectory, countOnBus } from "../../lib/cli/output/event_counts.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { ollie } from "./ollie.ts";
 

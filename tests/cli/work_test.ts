@@ -1,6 +1,6 @@
 /** `ollie work`: how an exit status changes the state of a job, and how the commands end when ollie exits. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { JobStatus } from "../../mod.ts";
 import { until } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";

@@ -3,7 +3,7 @@
  * cannot reach this checkout. They run with only the permissions that they need.
  */
 import assert from "node:assert/strict";
-import { linkedFrom } from "../../release/contents.ts";
+import { linkedFrom } from "../../tools/release/contents.ts";
 import { has, Running } from "../cli/ollie.ts";
 import { browserPath, startBrowser } from "../hub/browser.ts";
 import { type RunningHub, startHub } from "../hub/running_hub.ts";

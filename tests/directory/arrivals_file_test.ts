@@ -1,15 +1,15 @@
 /** Clients that resume at a restarted server: they receive each event once, and a gap for each removed one. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { formatName, isNameAfter } from "../../lib/directory/name.ts";
-import { prune } from "../../lib/directory/prune.ts";
-import { arrivalsFilesIn, ArrivalsWriter } from "../../lib/directory/arrivals_file.ts";
-import { PastArrivalsReader } from "../../lib/directory/past_arrivals.ts";
-import { positionAfter, type Settled } from "../../lib/bus/position.ts";
-import { REJECT } from "../../lib/bus/subscription.ts";
-import { formatTime, systemClock } from "../../lib/bus/time.ts";
+import { formatName, isNameAfter } from "../../lib/backends/directory/names/name.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { arrivalsFilesIn, ArrivalsWriter } from "../../lib/backends/directory/arrivals/arrivals_file.ts";
+import { PastArrivalsReader } from "../../lib/backends/directory/arrivals/past_arrivals.ts";
+import { positionAfter, type Settled } from "../../lib/bus/position/position.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
+import { formatTime, systemClock } from "../../lib/bus/event/time.ts";
 import { GapError, type SubscribeOptions } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { within } from "../deadline.ts";
 import { skipTime, steppedClock, turnsDuring } from "../turns.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";

@@ -1,5 +1,5 @@
 /** Creates and lists the event files of a directory bus. */
-import { formatName } from "../../lib/directory/name.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
 
 /** Returns the name of an event that is dated a number of milliseconds after a moment long ago. */
 export function nameAt(milliseconds: number, topic = "n"): string {

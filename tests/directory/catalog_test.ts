@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { EventCatalog } from "../../mod.ts";
-import { DirectoryCatalog } from "../../lib/directory/catalog.ts";
-import { EventFiles } from "../../lib/directory/event_files.ts";
+import { DirectoryCatalog } from "../../lib/backends/directory/catalog.ts";
+import { EventFiles } from "../../lib/backends/directory/event_files.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 const DAY = "2026-01-02";

@@ -1,8 +1,8 @@
 /** Subscriptions to a large directory must not block their process. The clock of these tests only moves when work is done. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { nextTurn } from "../../lib/async/event_loop.ts";
-import { LateArrivals } from "../../lib/directory/late_arrivals.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
+import { LateArrivals } from "../../lib/backends/directory/arrivals/late_arrivals.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { textsOf } from "../bus/reading.ts";
 import { make, nameAt } from "./bus_files.ts";
@@ -43,7 +43,7 @@ Deno.test("if many subscriptions ask for the last events at once, they look at e
   }
   // The subscriptions were still looking for more events.
   await bus.close();
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("other tasks run while a subscriber passes thousands of events that were removed", async () => {

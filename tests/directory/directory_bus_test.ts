@@ -1,7 +1,7 @@
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
 import { BusError, FilterError, TopicError, UnreadableEventError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { payloadsOf, take, textsOf } from "../bus/reading.ts";
@@ -182,7 +182,9 @@ Deno.test("two publishers whose clocks return the same nanosecond lose nothing",
 Deno.test("two processes whose clocks return the same nanosecond lose nothing", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { DirectoryBus } from ${JSON.stringify(new URL("../../directory.ts", import.meta.url).href)};
+    import { DirectoryBus } from ${
+    JSON.stringify(new URL("../../lib/backends/directory/mod.ts", import.meta.url).href)
+  };
     const [path, name] = Deno.args;
     const bus = new DirectoryBus(path, { clock: () => 1_777_777_777_123_456_789n });
     for (let i = 0; i < 1000; i++) await bus.publish("n", name + i);`;
@@ -390,7 +392,9 @@ Deno.test("a subscription that is not read takes little memory, and delivers eve
   using directory = temporaryDirectory();
   // A separate process can collect its garbage before its memory is measured.
   const program = `
-    import { DirectoryBus } from ${JSON.stringify(new URL("../../directory.ts", import.meta.url).href)};
+    import { DirectoryBus } from ${
+    JSON.stringify(new URL("../../lib/backends/directory/mod.ts", import.meta.url).href)
+  };
     await using bus = new DirectoryBus(Deno.args[0]);
     const slow = bus.subscribe(">");
     const fast = bus.subscribe("n");

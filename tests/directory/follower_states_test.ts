@@ -1,9 +1,9 @@
-/** Walks the table of states in `lib/directory/follower.ts`: a test for each row, a step for each column. */
-import { IDLE_TURNS } from "../../lib/directory/watcher.ts";
+/** Walks the table of states in `lib/backends/directory/follow/follower.ts`: a test for each row, a step for each column. */
+import { IDLE_TURNS } from "../../lib/backends/directory/follow/watcher.ts";
 import assert from "node:assert/strict";
-import { formatName } from "../../lib/directory/name.ts";
-import { RecentNamesWriter } from "../../lib/directory/recent_names.ts";
-import { systemClock } from "../../lib/bus/time.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
+import { RecentNamesWriter } from "../../lib/backends/directory/follow/recent_names.ts";
+import { systemClock } from "../../lib/bus/event/time.ts";
 import { within } from "../deadline.ts";
 import { nameAt } from "./bus_files.ts";
 import { blockListings, FollowerScene, turn } from "./scripted_watch.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { DirectoryFollower } from "../../lib/directory/follower.ts";
-import { RecentNamesWriter } from "../../lib/directory/recent_names.ts";
+import { DirectoryFollower } from "../../lib/backends/directory/follow/follower.ts";
+import { RecentNamesWriter } from "../../lib/backends/directory/follow/recent_names.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { nameAt } from "./bus_files.ts";

@@ -1,12 +1,12 @@
 /** On a full disk, events can be removed, and the tombstones are exact, also after a kill. */
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
-import { prune } from "../../lib/directory/prune.ts";
-import { keyOf } from "../../lib/directory/order.ts";
-import { TimeSlice } from "../../lib/directory/time_slice.ts";
-import { TombstonesReader, TombstonesWriter } from "../../lib/directory/tombstones_file.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { keyOf } from "../../lib/backends/directory/names/lists.ts";
+import { TimeSlice } from "../../lib/internal/async/event_loop.ts";
+import { TombstonesReader, TombstonesWriter } from "../../lib/backends/directory/prune/tombstones_file.ts";
 import { GapError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { within } from "../deadline.ts";
 import { fillRest, isFull, mayMount, smallDisk } from "../small_disk.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
@@ -99,7 +99,9 @@ for (const [what, options, payload] of DISKS) {
     ignore: !mayMount(),
     fn: async () => {
       const program = `
-        import { prune } from ${JSON.stringify(new URL("../../lib/directory/prune.ts", import.meta.url).href)};
+        import { prune } from ${
+        JSON.stringify(new URL("../../lib/backends/directory/prune/prune.ts", import.meta.url).href)
+      };
         let left = Number(Deno.args[1]);
         for (const name of ["linkSync", "renameSync", "removeSync", "openSync"]) {
           const does = Deno[name];

@@ -1,13 +1,13 @@
 /** Compares cursors with a model while events are published, removed and read in any order. */
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { isNameAfter } from "../../lib/directory/name.ts";
-import { prune } from "../../lib/directory/prune.ts";
-import { CursorFile } from "../../lib/bus/cursor_file.ts";
+import { isNameAfter } from "../../lib/backends/directory/names/name.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { CursorFile } from "../../lib/bus/position/cursor_file.ts";
 import { GapError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import type { Position } from "../../lib/bus/position.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import type { Position } from "../../lib/bus/position/position.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";

@@ -1,16 +1,16 @@
 /** The gap errors that subscribers to a directory receive for removed events. */
-import { positionAfter } from "../../lib/bus/position.ts";
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { positionAfter } from "../../lib/bus/position/position.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
-import { prune } from "../../lib/directory/prune.ts";
-import { keyOf } from "../../lib/directory/order.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { keyOf } from "../../lib/backends/directory/names/lists.ts";
 import { GapError, type Position, type SubscribeOptions, type Subscription } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { CursorFile } from "../../lib/bus/cursor_file.ts";
-import { formatName } from "../../lib/directory/name.ts";
+import { CursorFile } from "../../lib/bus/position/cursor_file.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";
 import { replace } from "./scripted_watch.ts";
 
@@ -252,7 +252,9 @@ Deno.test("a gap error ends a loop, but not its subscription", async () => {
 Deno.test("a prune that is killed at any moment leaves exactly the right gaps", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { prune } from ${JSON.stringify(new URL("../../lib/directory/prune.ts", import.meta.url).href)};
+    import { prune } from ${
+    JSON.stringify(new URL("../../lib/backends/directory/prune/prune.ts", import.meta.url).href)
+  };
     const removeSync = Deno.removeSync;
     let left = Number(Deno.args[1]);
     Deno.removeSync = (path) => {
@@ -303,7 +305,9 @@ Deno.test("a live subscription reports events that were pruned before it found t
   assert.deepEqual(await textsOf(events, 1), ["first"]);
   // More events than the kernel's watch queue holds come and go while this process does nothing else.
   const program = `
-    import { prune } from ${JSON.stringify(new URL("../../lib/directory/prune.ts", import.meta.url).href)};
+    import { prune } from ${
+    JSON.stringify(new URL("../../lib/backends/directory/prune/prune.ts", import.meta.url).href)
+  };
     const [bus] = Deno.args;
     const second = Math.ceil(Date.now() / 1000) * 1000;
     const date = new Date(second).toISOString().slice(0, 19);

@@ -1,7 +1,7 @@
 /** The order of the events that a follower holds back. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { HeldEvents } from "../../lib/directory/held_events.ts";
+import { HeldEvents } from "../../lib/backends/directory/follow/held_events.ts";
 import { nameAt } from "./bus_files.ts";
 
 Deno.test("property: held events are in order after any additions and removals", () => {

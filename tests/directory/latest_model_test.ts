@@ -4,11 +4,11 @@
  */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { SubscribeOptions } from "../../lib/bus/bus.ts";
-import { writeLatest } from "../../lib/directory/latest_file.ts";
-import { isDatedBefore, timeOf, topicOfName } from "../../lib/directory/name.ts";
-import { prune } from "../../lib/directory/prune.ts";
+import { writeLatest } from "../../lib/backends/directory/subscribe/latest_file.ts";
+import { isDatedBefore, timeOf, topicOfName } from "../../lib/backends/directory/names/name.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
 import { OLLIE, Running } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { ArrivalLog } from "../../lib/directory/log.ts";
+import { ArrivalLog } from "../../lib/backends/directory/arrivals/log.ts";
 import { nameAt } from "./bus_files.ts";
 
 Deno.test("the log drops names that all readers have passed, and the other names keep their positions", () => {

@@ -1,7 +1,7 @@
 /** Long lists are sorted and filtered as short ones are, and other tasks run meanwhile. */
 import assert from "node:assert/strict";
-import { filterInSlices, mergeInSlices, sortInSlices } from "../../lib/directory/long_lists.ts";
-import { sortNames } from "../../lib/directory/name.ts";
+import { filterInSlices, mergeInSlices, sortInSlices } from "../../lib/backends/directory/names/lists.ts";
+import { sortNames } from "../../lib/backends/directory/names/name.ts";
 import { nameAt } from "./bus_files.ts";
 import { steppedClock, turnsDuring } from "../turns.ts";
 

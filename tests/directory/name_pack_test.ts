@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { packNames, unpackNames } from "../../lib/directory/name_pack.ts";
-import { formatName } from "../../lib/directory/name.ts";
+import { packNames, unpackNames } from "../../lib/backends/directory/names/pack.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
 
 Deno.test("property: packed names are the same when they are unpacked", () => {
   const part = fc.constantFrom("a", "ab", ".", "..", "0.0.", "1", "2026-05-08T12:34:56,", "é", "\u{1f600}", "\n", "Z_");

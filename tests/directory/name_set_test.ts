@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { formatName } from "../../lib/directory/name.ts";
-import { NameSet } from "../../lib/directory/name_set.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
+import { NameSet } from "../../lib/backends/directory/names/set.ts";
 
 Deno.test("property: a name set contains what a Set contains", () => {
   const name = fc.oneof(

@@ -1,8 +1,15 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { isAfter } from "../../lib/bus/position.ts";
-import { keyOf } from "../../lib/directory/order.ts";
-import { formatName, isLinked, isNameAfter, mayHaveHeaders, parseName, sortNames } from "../../lib/directory/name.ts";
+import { isAfter } from "../../lib/bus/position/position.ts";
+import { keyOf } from "../../lib/backends/directory/names/lists.ts";
+import {
+  formatName,
+  isLinked,
+  isNameAfter,
+  mayHaveHeaders,
+  parseName,
+  sortNames,
+} from "../../lib/backends/directory/names/name.ts";
 
 const NS = 1_777_777_777_123_456_789n;
 

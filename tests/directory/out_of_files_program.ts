@@ -2,7 +2,7 @@
  * Reads a bus while its process has too many open files. Prints each event and job that comes after that. The argument
  * is a directory. It contains the bus, and a file `event` that becomes the first event.
  */
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { until } from "../deadline.ts";
 import { make, nameAt } from "./bus_files.ts";
 

@@ -1,6 +1,6 @@
 /** A process with too many open files, which the clients of a server can cause. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { make, nameAt } from "./bus_files.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { formatName } from "../../lib/directory/name.ts";
-import { PruneCandidates, type PruneLimits } from "../../lib/directory/prune_candidates.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
+import { PruneCandidates, type PruneLimits } from "../../lib/backends/directory/prune/candidates.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
 

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { prune } from "../../lib/directory/prune.ts";
-import { formatName } from "../../lib/directory/name.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
 import { BusError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { textsOf } from "../bus/reading.ts";

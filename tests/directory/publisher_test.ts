@@ -1,6 +1,6 @@
 /** A publisher replaces no event of another one, even if a clock is wrong. */
 import assert from "node:assert/strict";
-import { DirectoryPublisher } from "../../lib/directory/publisher.ts";
+import { DirectoryPublisher } from "../../lib/backends/directory/publish/publisher.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { namesIn } from "./bus_files.ts";
 
@@ -54,7 +54,9 @@ Deno.test({
     const { id } = await other.publish("n", "theirs");
     Deno.chmodSync(`${path}/events`, 0o700);
     const program = `
-      import { DirectoryPublisher } from ${JSON.stringify(import.meta.resolve("../../lib/directory/publisher.ts"))};
+      import { DirectoryPublisher } from ${
+      JSON.stringify(import.meta.resolve("../../lib/backends/directory/publish/publisher.ts"))
+    };
       let now = ${MOMENT}n;
       await using publisher = new DirectoryPublisher(${JSON.stringify(path)}, () => now++);
       for (let i = 0; i < 1001; i++) await publisher.publish("n", "mine");`;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { RecentNamesReader } from "../../lib/directory/recent_names_reader.ts";
-import { RecentNamesWriter } from "../../lib/directory/recent_names.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { RecentNamesReader } from "../../lib/backends/directory/follow/recent_names_reader.ts";
+import { RecentNamesWriter } from "../../lib/backends/directory/follow/recent_names.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { nameAt } from "./bus_files.ts";
 

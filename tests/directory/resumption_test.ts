@@ -1,11 +1,11 @@
 /** Subscriptions that resume at an earlier position, as clients of servers do, while events arrive with old names. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { formatName } from "../../lib/directory/name.ts";
-import { positionAfter } from "../../lib/bus/position.ts";
-import { formatTime, systemClock } from "../../lib/bus/time.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
+import { positionAfter } from "../../lib/bus/position/position.ts";
+import { formatTime, systemClock } from "../../lib/bus/event/time.ts";
 import type { Position, SubscribeOptions } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { replace } from "./scripted_watch.ts";

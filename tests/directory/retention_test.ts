@@ -1,10 +1,10 @@
 /** Retention: a server prunes its directory while it runs. */
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
-import { retain } from "../../lib/directory/retention.ts";
-import { keyOf } from "../../lib/directory/order.ts";
+import { retain } from "../../lib/backends/directory/prune/retention.ts";
+import { keyOf } from "../../lib/backends/directory/names/lists.ts";
 import { GapError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";

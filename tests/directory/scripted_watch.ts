@@ -1,6 +1,6 @@
 /** A directory follower whose watch events and listings a test controls. */
 import assert from "node:assert/strict";
-import { DirectoryFollower } from "../../lib/directory/follower.ts";
+import { DirectoryFollower } from "../../lib/backends/directory/follow/follower.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

@@ -1,5 +1,5 @@
 /** Subscriptions that read the same events of a directory share them. */
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { take } from "../bus/reading.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { topicOfName } from "../../lib/directory/name.ts";
-import { type Searcher, SharedSearch } from "../../lib/directory/shared_search.ts";
+import { topicOfName } from "../../lib/backends/directory/names/name.ts";
+import { type Searcher, SharedSearch } from "../../lib/backends/directory/names/shared_search.ts";
 import { compileFilters } from "../../lib/filter/filter.ts";
 import { steppedClock } from "../turns.ts";
 import { nameAt } from "./bus_files.ts";

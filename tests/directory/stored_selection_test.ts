@@ -1,6 +1,6 @@
 /** Subscriptions that begin with the last events of their topics, or at a time, and that end. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { SubscribeOptions } from "../../lib/bus/bus.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,12 +1,12 @@
 /** How a subscription to a directory ends, and which events it leaves out. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { UnreadableEventError } from "../../lib/bus/errors.ts";
-import { BusEvent } from "../../lib/bus/event.ts";
-import { positionAfter } from "../../lib/bus/position.ts";
-import { ArrivalLog } from "../../lib/directory/log.ts";
-import { formatName, parseName } from "../../lib/directory/name.ts";
-import { DirectorySubscription } from "../../lib/directory/subscription.ts";
+import { BusEvent } from "../../lib/bus/event/event.ts";
+import { positionAfter } from "../../lib/bus/position/position.ts";
+import { ArrivalLog } from "../../lib/backends/directory/arrivals/log.ts";
+import { formatName, parseName } from "../../lib/backends/directory/names/name.ts";
+import { DirectorySubscription } from "../../lib/backends/directory/subscribe/subscription.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { make, nameAt } from "./bus_files.ts";

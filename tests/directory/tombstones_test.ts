@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { topicOfName } from "../../lib/directory/name.ts";
-import { keyOf, lastOf } from "../../lib/directory/order.ts";
-import { Tombstones } from "../../lib/directory/tombstones.ts";
+import { topicOfName } from "../../lib/backends/directory/names/name.ts";
+import { keyOf, lastOf } from "../../lib/backends/directory/names/lists.ts";
+import { Tombstones } from "../../lib/backends/directory/prune/tombstones.ts";
 import type { Position } from "../../mod.ts";
 import { nameAt } from "./bus_files.ts";
 

@@ -1,14 +1,14 @@
 /** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
-import { EventFiles } from "../../lib/directory/event_files.ts";
-import { directoryIdentity } from "../../lib/directory/identity.ts";
-import { fewFilesIn } from "../../lib/directory/parts.ts";
-import { prune, type PruneProgress } from "../../lib/directory/prune.ts";
-import { CursorFile } from "../../lib/bus/cursor_file.ts";
-import { unlessMissing } from "../../lib/system/missing_file.ts";
+import { EventFiles } from "../../lib/backends/directory/event_files.ts";
+import { directoryIdentity } from "../../lib/backends/directory/identity.ts";
+import { fewFilesIn } from "../../lib/backends/directory/layout.ts";
+import { prune, type PruneProgress } from "../../lib/backends/directory/prune/prune.ts";
+import { CursorFile } from "../../lib/bus/position/cursor_file.ts";
+import { unlessMissing } from "../../lib/internal/files/paths.ts";
 import { BusError, UnreadableEventError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { textsOf } from "../bus/reading.ts";

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { ArrivalLog } from "../../lib/directory/log.ts";
-import { UnreadArrivals } from "../../lib/directory/unread_arrivals.ts";
+import { ArrivalLog, UnreadArrivals } from "../../lib/backends/directory/arrivals/log.ts";
 
 Deno.test("a subscription that is a few events behind passes only those, however many others the log has", () => {
   const log = new ArrivalLog();

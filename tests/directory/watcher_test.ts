@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { DirectoryWatcher } from "../../lib/directory/watcher.ts";
+import { DirectoryWatcher } from "../../lib/backends/directory/follow/watcher.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ScriptedWatch, turn } from "./scripted_watch.ts";

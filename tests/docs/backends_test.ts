@@ -1,4 +1,4 @@
-/** The examples of docs/history.md, on every kind of bus that the page names. */
+/** The examples of docs/guides/history.md, on every kind of bus that the page names. */
 import assert from "node:assert/strict";
 import { shell, startServer } from "../cli/ollie.ts";
 import { startHub } from "../hub/running_hub.ts";
@@ -7,7 +7,7 @@ import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { examplesOf } from "./page.ts";
 
-const [{ code: EXAMPLES }] = examplesOf("docs/history.md");
+const [{ code: EXAMPLES }] = examplesOf("docs/guides/history.md");
 
 /** Creates a new directory with a bus that has some events. */
 async function busIn(directory: string): Promise<string> {

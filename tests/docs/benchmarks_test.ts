@@ -1,11 +1,11 @@
 /** `deno task bench NAME --write` replaces one part of docs/benchmarks.md. */
 import assert from "node:assert/strict";
-import { REPORT, withFigures } from "../../bench/report.ts";
+import { REPORT, withFigures } from "../../tools/bench/report.ts";
 
-const ROWS = [{ what: "one event", reach: "under 1 ms", measured: "0.5 ms" }];
+const ROWS = [{ what: "one event", target: "under 1 ms", measured: "0.5 ms" }];
 const FIGURES = `<!-- filters -->
 
-| what | reach | measured |
+| what | target | measured |
 | --- | --- | --- |
 | one event | under 1 ms | 0.5 ms |
 

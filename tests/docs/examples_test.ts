@@ -1,9 +1,9 @@
 /** Examples of the README and docs/ that need more than `pages_test.ts` has: events, a handler or a browser. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { DirectoryBus } from "../../directory.ts";
-import { NinepBus } from "../../ninep.ts";
-import { bundle } from "../../release/bundle.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { NinepBus } from "../../lib/ninep/mod.ts";
+import { bundle } from "../../tools/release/bundle.ts";
 import { shell, startServer } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { browserPath, startBrowser } from "../hub/browser.ts";
@@ -21,11 +21,11 @@ function examplesIn(document: string, after: string, language: string): string[]
   );
 }
 
-Deno.test("the commands of docs/history.md print what their comments say", async () => {
+Deno.test("the commands of docs/guides/history.md print what their comments say", async () => {
   using directory = temporaryDirectory();
   const bus = `${directory.path}/a`;
   await shell(`for n in 1 2; do ollie pub -d $n ${bus} number; done; ollie pub -d red ${bus} color`);
-  const examples = examplesIn("docs/history.md", "# The state now, and the past\n", "sh").map((code) =>
+  const examples = examplesIn("docs/guides/history.md", "# The state now, and the past\n", "sh").map((code) =>
     code.replaceAll(/\/tmp\/|~\//g, `${directory.path}/`)
   );
   const [questions, before] = examples;
@@ -39,12 +39,12 @@ Deno.test("the commands of docs/history.md print what their comments say", async
   assert.equal((await shell(before)).stdout, "number 1\nnumber 2\n");
 });
 
-Deno.test("the loop in docs/hub.md handles each order once, though it is stopped and restarted", async () => {
+Deno.test("the loop in docs/reference/hub.md handles each order once, though it is stopped and restarted", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
   await using bus = new DirectoryBus(path);
   await using hub = await startHub(path);
-  const [loop] = examplesIn("docs/hub.md", "**Polling.**", "sh");
+  const [loop] = examplesIn("docs/reference/hub.md", "**Polling.**", "sh");
   // The test's loop exits after a second without an order, not after half a minute.
   const script = `hub=http://127.0.0.1:${hub.port}\n${loop.replace("wait=30", "wait=1")}`
     .replace("; do\n", '; do\n  [ -n "$order" ] || break\n');
@@ -57,30 +57,30 @@ Deno.test("the loop in docs/hub.md handles each order once, though it is stopped
   assert.deepEqual(handled, [1, 2, 3, 4, 5]);
 });
 
-Deno.test("the commands for tokens in docs/hub.md make, list and revoke them", async () => {
+Deno.test("the commands for tokens in docs/reference/hub.md make, list and revoke them", async () => {
   using directory = temporaryDirectory();
-  const [commands] = examplesIn("docs/hub.md", "\n## Tokens\n", "sh");
+  const [commands] = examplesIn("docs/reference/hub.md", "\n## Tokens\n", "sh");
   const { code, stdout, stderr } = await shell(`set -e\n${commands}`, { cwd: directory.path });
   assert.deepEqual([code, stderr], [0, ""]);
   assert.match(stdout, /^([\w-]{32}\n){2}\S+\talice\teverything\tnever\n\S+\tlamp\tpub=light\.> sub=light\.>\t\S+\n$/);
   assert.match(Deno.readTextFileSync(`${directory.path}/tokens`), /^#.*\nsha256:\S+ alice\n$/);
 });
 
-Deno.test("the trace of docs/hub.md reaches a subscriber from a shell and from curl", async () => {
+Deno.test("the trace of docs/reference/hub.md reaches a subscriber from a shell and from curl", async () => {
   using directory = temporaryDirectory();
   await using hub = await startHub(directory.path);
-  const [commands] = examplesIn("docs/hub.md", "**Traces.**", "sh");
+  const [commands] = examplesIn("docs/reference/hub.md", "**Traces.**", "sh");
   const script = `hub=http://127.0.0.1:${hub.port}\n${commands.replaceAll("127.0.0.1:8080", `127.0.0.1:${hub.port}`)}`;
   const { stdout } = await shell(script);
   const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
   assert.match(stdout, new RegExp(`${trace} red\n${trace} green\n$`));
 });
 
-Deno.test("the loop with ollie 9p in docs/9p.md works off jobs, and retries one that fails", async () => {
+Deno.test("the loop with ollie 9p in docs/reference/9p.md works off jobs, and retries one that fails", async () => {
   using directory = temporaryDirectory();
   const { running, address } = await startServer("--listen", `unix:${directory.path}/s`);
   await using bus = new NinepBus(address);
-  const [, loop] = examplesIn("docs/9p.md", "\n## Work groups\n", "sh");
+  const [, loop] = examplesIn("docs/reference/9p.md", "\n## Work groups\n", "sh");
   const handler = `${directory.path}/resize.sh`;
   // The command fails at its first job.
   Deno.writeTextFileSync(handler, '#!/bin/sh\necho "$1" >> handled; [ "$(wc -l < handled)" -gt 1 ]\n', { mode: 0o755 });
@@ -145,10 +145,10 @@ Deno.test({
 });
 
 Deno.test({
-  name: "the page in docs/browser.md publishes what it then shows",
+  name: "the page in docs/guides/browser.md publishes what it then shows",
   ignore: browserPath === undefined,
   async fn() {
-    const [page] = examplesIn("docs/browser.md", "\n## Show events in a page\n", "html");
+    const [page] = examplesIn("docs/guides/browser.md", "\n## Show events in a page\n", "html");
     await openPage(page, async (tab) => {
       await tab.getByText("sensor.1: 21.5").waitFor();
       await tab.getByText("Reset").click();
@@ -158,10 +158,10 @@ Deno.test({
 });
 
 Deno.test({
-  name: "the Spoke in docs/browser.md publishes, and logs what others publish",
+  name: "the Spoke in docs/guides/browser.md publishes, and logs what others publish",
   ignore: browserPath === undefined,
   async fn() {
-    const { code } = examplesOf("docs/browser.md").find(({ language }) => language === "js") ??
+    const { code } = examplesOf("docs/guides/browser.md").find(({ language }) => language === "js") ??
       assert.fail("no script");
     const test = async (tab: Page, bus: DirectoryBus) => {
       await using messages = bus.subscribe("message.*", { from: "start" });
@@ -172,6 +172,6 @@ Deno.test({
       await bus.publish("message.sent:conv-123", '{"text":"welcome"}');
       await logged;
     };
-    await openPage(`<script type="module">${code}</script>`, test, await bundle("spoke.ts"));
+    await openPage(`<script type="module">${code}</script>`, test, await bundle("lib/hub/spoke/mod.ts"));
   },
 });

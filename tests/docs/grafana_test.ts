@@ -1,7 +1,7 @@
 /** The dashboard of docs/grafana.json, on a real Prometheus that reads a real hub. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { Spoke } from "../../spoke.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { has } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
 import { HubProcess } from "../hub/hub_process.ts";

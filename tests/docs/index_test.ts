@@ -1,6 +1,6 @@
 /** The index of the documentation and `llms.txt` name every page, with the same words. */
 import assert from "node:assert/strict";
-import { linkedFrom } from "../../release/contents.ts";
+import { linkedFrom } from "../../tools/release/contents.ts";
 
 const ROOT = new URL("../../", import.meta.url);
 

@@ -1,5 +1,5 @@
 /**
- * Runs the examples of the README and of docs/mount.md that need a mount, on a Linux kernel. They must print what the
+ * Runs the examples of the README and of docs/guides/mount.md that need a mount, on a Linux kernel. They must print what the
  * pages say.
  */
 import assert from "node:assert/strict";
@@ -8,12 +8,12 @@ import { ignore, runInGuest, sectionsOf } from "../interop/guest.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { examplesOf } from "./page.ts";
 
-Deno.test("the mounts of README.md and docs/mount.md show what the pages say", { ignore }, async () => {
+Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages say", { ignore }, async () => {
   using directory = temporaryDirectory();
   await using servers = new AsyncDisposableStack();
   const expected: Record<string, string> = {};
   let script = "";
-  for (const [page, bus] of [["README.md", "a"], ["docs/mount.md", "b"]]) {
+  for (const [page, bus] of [["README.md", "a"], ["docs/guides/mount.md", "b"]]) {
     const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0", `${directory.path}/${bus}`);
     servers.use(running);
     const port = address.replace("tcp:127.0.0.1:", "");

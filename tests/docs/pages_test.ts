@@ -19,9 +19,9 @@ for (const page of ["README.md", ...pages]) {
   if (code === "") continue;
   const missing = PROGRAMS.filter((program) => code.includes(`${program} `) && !has(program));
   if (missing.length > 0) console.error(`${page} is not tested: there is no ${missing.join(", ")} on this machine`);
-  const ignore = missing.length > 0 || (page === "docs/migrating.md" && noRedis);
+  const ignore = missing.length > 0 || (page === "docs/guides/migrating.md" && noRedis);
   Deno.test(`the shell examples of ${page} run, and print what it says`, { ignore }, async () => {
-    if (page !== "docs/migrating.md") return await runPage(page);
+    if (page !== "docs/guides/migrating.md") return await runPage(page);
     // This page is for readers who have such servers.
     await using redis = await TestRedis.start();
     await using mosquitto = await startMosquitto();

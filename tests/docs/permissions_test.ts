@@ -1,7 +1,7 @@
-/** The table in docs/permissions.md: its flags suffice, and each of their values is needed. */
+/** The table in docs/reference/permissions.md: its flags suffice, and each of their values is needed. */
 import assert from "node:assert/strict";
 import { openBus } from "../../mod.ts";
-import { flagsOf, permissionTable, type Use, USES } from "../../docs/permissions.ts";
+import { flagsOf, permissionTable, type Use, USES } from "../../tools/docs/permissions.ts";
 import { ollie, Running, startServer } from "../cli/ollie.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { ignore as noNats, NatsServer } from "../nats/nats_server.ts";
@@ -113,10 +113,10 @@ function* less(flags: Use["flags"]): Generator<Use["flags"]> {
   }
 }
 
-Deno.test("docs/permissions.md has the generated table", () => {
+Deno.test("docs/reference/permissions.md has the generated table", () => {
   // The formatter has aligned the columns of the table in the document.
   const plain = (text: string) => text.replace(/-+/g, "-").replace(/ +/g, " ");
-  const document = Deno.readTextFileSync(`${ROOT}docs/permissions.md`);
+  const document = Deno.readTextFileSync(`${ROOT}docs/reference/permissions.md`);
   assert(plain(document).includes(plain(permissionTable())), "deno task permissions prints the right table");
 });
 

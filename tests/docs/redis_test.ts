@@ -1,11 +1,11 @@
-/** The commands of docs/redis.md: they run, and print what their comments say. */
+/** The commands of docs/reference/redis.md: they run, and print what their comments say. */
 import assert from "node:assert/strict";
 import { shell } from "../cli/ollie.ts";
 import { CLIENT, ignore, TestRedis } from "../redis/redis_server.ts";
 
-const DOCUMENT = Deno.readTextFileSync(new URL("../../docs/redis.md", import.meta.url));
+const DOCUMENT = Deno.readTextFileSync(new URL("../../docs/reference/redis.md", import.meta.url));
 
-Deno.test("the commands of docs/redis.md print what their comments say", { ignore }, async () => {
+Deno.test("the commands of docs/reference/redis.md print what their comments say", { ignore }, async () => {
   await using server = await TestRedis.start();
   const commands = Array.from(DOCUMENT.matchAll(/^```sh\n([^]*?)^```/gm), ([, block]) => block.trim().split("\n"))
     .flat();

@@ -1,13 +1,13 @@
 /** The limit for the filters of all clients. */
 import assert from "node:assert/strict";
-import { FilterTotal } from "../../lib/filter/filter_total.ts";
-import { ClientAccess } from "../../lib/hub/client_access.ts";
-import { OpenAnswers } from "../../lib/hub/open_answers.ts";
+import { FilterQuota } from "../../lib/serving/filter_quota.ts";
+import { ClientAccess } from "../../lib/auth/client_access.ts";
+import { ActiveResponses } from "../../lib/serving/active_responses.ts";
 
 Deno.test("if all clients together have too many filters, those with the most lose their connections", () => {
   const closed: string[] = [];
   const clients = [["few", 10], ["many", 500], ["most", 700], ["some", 90]] as const;
-  const total = new FilterTotal(
+  const total = new FilterQuota(
     1000,
     () =>
       clients.filter(([name]) => !closed.includes(name)).map(([name, filters]) => ({
@@ -24,7 +24,7 @@ Deno.test("if all clients together have too many filters, those with the most lo
 });
 
 Deno.test("if all event streams have more than a million filters, the one with the most ends", () => {
-  const answers = new OpenAnswers(new ClientAccess(undefined, false), () => {}, () => {});
+  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, () => {});
   const request = new Request("http://localhost/");
   const ended: number[] = [];
   const open = (count: number) => {

@@ -1,7 +1,7 @@
 /** The client's end of a WebSocket over TCP, against Deno's server and against one that sends invalid bytes. */
 import assert from "node:assert/strict";
 import { ClientWebSocket } from "../../lib/http/client_websocket.ts";
-import { concatenated } from "../../lib/system/bytes.ts";
+import { concatenated } from "../../lib/internal/bytes.ts";
 import { within } from "../deadline.ts";
 
 const utf8 = new TextEncoder();

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { serveHttp } from "../../lib/http/server.ts";
 import { ServerWebSocket } from "../../lib/http/websocket.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
-import { SharedMemory } from "../../lib/system/shared_memory.ts";
+import { MemoryBudget, SendBufferBudget } from "../../lib/internal/memory.ts";
 import { until, within } from "../deadline.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 
@@ -14,7 +13,7 @@ const LONG = 32_000_000;
 const HEAD = 10;
 
 /** Serves WebSockets that share a memory. */
-function serve(unread: SharedMemory) {
+function serve(unread: SendBufferBudget) {
   const sockets: ServerWebSocket[] = [];
   const server = serveHttp({
     hostname: "127.0.0.1",
@@ -22,7 +21,7 @@ function serve(unread: SharedMemory) {
     maxConnections: 100,
     log: assert.fail,
     handle: () => {
-      const memory = new IncompleteMemory(1000);
+      const memory = new MemoryBudget(1000);
       const socket = new ServerWebSocket({ maxMessageBytes: 1000, memory, unread, idleMs: 30_000 });
       sockets.push(socket);
       return Promise.resolve({ socket, protocol: undefined });
@@ -53,7 +52,7 @@ async function read({ connection }: RawWebSocket, bytes: number): Promise<void> 
 }
 
 Deno.test("if the memory for long messages is full, the client that has read nothing for longest is disconnected", async () => {
-  const unread = new SharedMemory(2.5 * LONG);
+  const unread = new SendBufferBudget(2.5 * LONG);
   await using server = serve(unread);
   using first = await server.connect();
   using second = await server.connect();
@@ -73,7 +72,7 @@ Deno.test("if the memory for long messages is full, the client that has read not
 });
 
 Deno.test("a long message that many clients receive takes its memory once", async () => {
-  const unread = new SharedMemory(1.5 * LONG);
+  const unread = new SendBufferBudget(1.5 * LONG);
   await using server = serve(unread);
   using clients = new DisposableStack();
   const all = [];

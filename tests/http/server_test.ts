@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { HttpConnection } from "../../lib/http/connection.ts";
 import { serveHttp } from "../../lib/http/server.ts";
 import { textResponse } from "../../lib/http/response.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
 import { within } from "../deadline.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 import { streamOf } from "../stream_of.ts";
@@ -231,7 +231,7 @@ Deno.test("a short request is answered before a hundred requests with long heads
     scheme: "http",
     address: "localhost",
     log: assert.fail,
-    unread: new IncompleteMemory(1),
+    unread: new MemoryBudget(1),
     waiting: () => {},
   };
   const ask = (path: string, length: number) => {

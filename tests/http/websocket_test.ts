@@ -1,15 +1,14 @@
 /** The server's end of a WebSocket, over a simulated connection. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { until } from "../deadline.ts";
-import { concatenated } from "../../lib/system/bytes.ts";
 import { FrameError, Opcode, TextFrames } from "../../lib/http/frame.ts";
-import { type DuplexStream, Input } from "../../lib/system/input.ts";
 import { MessageBuffer } from "../../lib/http/message.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
-import { SharedMemory } from "../../lib/system/shared_memory.ts";
 import { ServerWebSocket } from "../../lib/http/websocket.ts";
-import { Queue } from "../../lib/async/queue.ts";
+import { Queue } from "../../lib/internal/async/queue.ts";
+import { concatenated } from "../../lib/internal/bytes.ts";
+import { MemoryBudget, SendBufferBudget } from "../../lib/internal/memory.ts";
+import { type DuplexStream, Input } from "../../lib/internal/network/input.ts";
+import { until } from "../deadline.ts";
 import { encodeFrame, OPCODE, type SentFrame } from "../hub/raw_websocket.ts";
 
 /** A connection to which the test adds bytes to read, and which keeps the written ones. */
@@ -70,9 +69,9 @@ class ScriptedConnection implements DuplexStream {
 }
 
 /** Returns an open socket and the messages that it has received. */
-function open({ maxMessageBytes = 1000, memory = new IncompleteMemory(1e9) } = {}) {
+function open({ maxMessageBytes = 1000, memory = new MemoryBudget(1e9) } = {}) {
   const wire = new ScriptedConnection();
-  const socket = new ServerWebSocket({ maxMessageBytes, memory, unread: new SharedMemory(1e9), idleMs: 30_000 });
+  const socket = new ServerWebSocket({ maxMessageBytes, memory, unread: new SendBufferBudget(1e9), idleMs: 30_000 });
   const received: unknown[] = [];
   socket.addEventListener("message", ({ data }) => received.push(data));
   const closed = new Promise<void>((resolve) => socket.addEventListener("close", () => resolve()));
@@ -173,7 +172,7 @@ Deno.test("while the listener is busy, the next messages stay with the client, a
 Deno.test("a message that is too large is shortened, and the hub sees that it was too large", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 300 }), fc.array(fc.uint8Array({ maxLength: 200 })), (max, pieces) => {
-      const memory = new IncompleteMemory(1e9);
+      const memory = new MemoryBudget(1e9);
       const message = new MessageBuffer(max, memory);
       message.begin(Opcode.binary, 0);
       for (const piece of pieces) message.add(piece);
@@ -190,7 +189,7 @@ Deno.test("a message that is too large is shortened, and the hub sees that it wa
 });
 
 Deno.test("the oldest incomplete message makes room for the next, and its connection closes", async () => {
-  const memory = new IncompleteMemory(1500);
+  const memory = new MemoryBudget(1500);
   const begun = { opcode: OPCODE.text, fin: false, payload: "x".repeat(1000) };
   const first = open({ memory });
   first.wire.give(begun);
@@ -209,7 +208,7 @@ Deno.test("the oldest incomplete message makes room for the next, and its connec
 });
 
 Deno.test("a message that exceeds the memory for all connections is refused", () => {
-  const memory = new IncompleteMemory(500);
+  const memory = new MemoryBudget(500);
   const message = new MessageBuffer(1000, memory);
   message.begin(Opcode.text, 600);
   assert.throws(() => message.add(new Uint8Array(600)), FrameError);

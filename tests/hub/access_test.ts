@@ -1,6 +1,6 @@
 /** Access to a hub: tokens, pages of other sites, host names that resolve to this machine, TLS. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { ollie } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

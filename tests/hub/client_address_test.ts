@@ -1,9 +1,9 @@
 /** The addresses of clients behind proxies: a client cannot choose its own. */
 import assert from "node:assert/strict";
-import { serveHub, Tokens } from "../../hub.ts";
-import { clientAddressOf } from "../../lib/hub/client_address.ts";
-import type { ConnectionStatus } from "../../lib/hub/connection_status.ts";
-import { AddressRange } from "../../lib/system/address_range.ts";
+import { serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { clientAddressOf } from "../../lib/hub/routes/client_address.ts";
+import type { ConnectionStatus } from "../../lib/serving/connection_status.ts";
+import { AddressRange } from "../../lib/internal/network/address.ts";
 import { MemoryBus } from "../../mod.ts";
 import { ollie } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";

@@ -1,9 +1,9 @@
 /** The order and the speed in which a hub publishes the events of one client. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { Hub, HubBus, serveHub } from "../../hub.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Hub, HubBus, serveHub } from "../../lib/hub/mod.ts";
 import { MemoryBus, type Published, type PublishOptions, type Subscription } from "../../mod.ts";
-import { nextTurn } from "../../lib/async/event_loop.ts";
+import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 import { storedTexts, take } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
@@ -96,7 +96,7 @@ Deno.test("publishers that wait for the hub go on when it catches up, even if no
   bus.isBusy = false;
   await within(publishing, "the other events");
   await hub.close();
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 /** Five events of a client. Most of them have to wait for their turn. */

@@ -3,7 +3,7 @@
  * Node behind `ws`, and in Bun.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { has, Running } from "../cli/ollie.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { HubProcess } from "./hub_process.ts";

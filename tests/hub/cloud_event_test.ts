@@ -1,9 +1,9 @@
 /** CloudEvents in HTTP, as the SDK of the specification's authors sends and reads them. */
 import { CloudEvent, HTTP, type Message } from "cloudevents";
 import assert from "node:assert/strict";
-import { serveHub } from "../../hub.ts";
-import { eventResponse } from "../../lib/hub/last_event.ts";
-import { cloudEventOf, parseCloudEvent } from "../../lib/hub/cloud_event.ts";
+import { serveHub } from "../../lib/hub/mod.ts";
+import { eventResponse } from "../../lib/hub/routes/last_event.ts";
+import { cloudEventOf, parseCloudEvent } from "../../lib/hub/protocol/cloud_event.ts";
 import { BusEvent, MemoryBus } from "../../mod.ts";
 import { ServedDirectory } from "./served_directory.ts";
 

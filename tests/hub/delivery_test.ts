@@ -1,6 +1,6 @@
 /** Which events a client of a hub receives, live or stored: each once and in order. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { HubProcess } from "./hub_process.ts";
 import { type Heard, RawWebSocket } from "./raw_websocket.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { BusEvent } from "../../lib/bus/event.ts";
+import { BusEvent } from "../../lib/bus/event/event.ts";
 import {
   EnvelopeError,
   envelopeOf,
@@ -10,7 +10,7 @@ import {
   payloadOf,
   topicOf,
   withPosition,
-} from "../../lib/hub/envelope.ts";
+} from "../../lib/hub/protocol/envelope.ts";
 
 const encoder = new TextEncoder();
 const bytes = (payload: Uint8Array | string) => typeof payload === "string" ? encoder.encode(payload) : payload;

@@ -1,8 +1,8 @@
 /** Each JSON value and each byte string is the same on every interface, whichever one published it. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { DirectoryBus } from "../../directory.ts";
-import { parseEnvelope, payloadOf } from "../../lib/hub/envelope.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { parseEnvelope, payloadOf } from "../../lib/hub/protocol/envelope.ts";
 import { OLLIE, Running, shell, startServer } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

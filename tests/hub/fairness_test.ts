@@ -1,13 +1,13 @@
 /** One client cannot take the hub's time or memory from the others, nor end their connections. */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
-import { Access, Hub } from "../../hub.ts";
+import { Access, Hub } from "../../lib/hub/mod.ts";
 import { MemoryBus, type Subscription } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { isTurnOver, nextTurn } from "../../lib/async/event_loop.ts";
-import { ReadablePositions } from "../../lib/hub/readable_positions.ts";
-import { Replay } from "../../lib/hub/replay.ts";
-import { parseSubscribe } from "../../lib/hub/subscribe_request.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { isTurnOver, yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
+import { ReadablePositions } from "../../lib/hub/delivery/readable_positions.ts";
+import { Replay } from "../../lib/hub/session/replay.ts";
+import { parseSubscribe } from "../../lib/hub/protocol/subscribe_request.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { until, within } from "../deadline.ts";
 import { steppedClock } from "../turns.ts";
@@ -275,7 +275,7 @@ Deno.test("a client with few rights gets its position while others publish witho
   isDone = true;
   await Promise.all(publishing);
   await hub.close();
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("changed permissions hold at once, although thousands of filters are checked in slices", async () => {
@@ -329,5 +329,5 @@ Deno.test("a replay remembers ten thousand live events at most", async () => {
   assert(replay.takes({ id: "a", time: "", topic: "n" }) && replay.takes({ id: "b", time: "", topic: "n" }));
   assert(replay.isFor({ id: "b", time: "", topic: "n" }));
   replay.end();
-  await nextTurn();
+  await yieldToEventLoop();
 });

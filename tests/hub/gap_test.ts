@@ -1,14 +1,14 @@
 /** The gaps that clients of a hub receive for events that were removed from its directory. */
 import assert from "node:assert/strict";
-import { keyOf } from "../../lib/directory/order.ts";
-import { prune } from "../../lib/directory/prune.ts";
-import { PulledSubscription, type ReaderOptions, REJECT } from "../../lib/bus/subscription.ts";
+import { keyOf } from "../../lib/backends/directory/names/lists.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { PulledSubscription, type ReaderOptions, REJECT } from "../../lib/bus/subscription/subscription.ts";
 import { Hub } from "../../lib/hub/hub.ts";
 import { type BusEvent, GapError, MemoryBus, type SubscribeOptions, UnreadableEventError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { HubBus } from "../../hub.ts";
-import { NinepBus, serveNinep } from "../../ninep.ts";
-import { Spoke } from "../../spoke.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { HubBus } from "../../lib/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
 import { textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";

@@ -1,13 +1,13 @@
 /** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
 import assert from "node:assert/strict";
 import { type Job, type Jobs, MemoryBus } from "../../mod.ts";
-import { Hub, HubBus, serveHub, type ServeHubOptions, Tokens } from "../../hub.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { MAX_PAYLOAD_BYTES } from "../../lib/bus/event.ts";
-import { ClientAccess } from "../../lib/hub/client_access.ts";
-import { OpenAnswers } from "../../lib/hub/open_answers.ts";
-import { WorkPaths } from "../../lib/hub/work_paths.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
+import { Hub, HubBus, serveHub, type ServeHubOptions, Tokens } from "../../lib/hub/mod.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { MAX_PAYLOAD_BYTES } from "../../lib/bus/event/event.ts";
+import { ClientAccess } from "../../lib/auth/client_access.ts";
+import { ActiveResponses } from "../../lib/serving/active_responses.ts";
+import { WorkPaths } from "../../lib/hub/routes/work.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
 import { has } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
@@ -196,11 +196,11 @@ Deno.test("requests for the same list share it", async () => {
   await jobs.ready;
   await bus.publish("a", "x");
   const hub = new Hub(bus);
-  const answers = new OpenAnswers(new ClientAccess(undefined, false), () => {}, () => {});
+  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, () => {});
   const accessNow = () => Promise.resolve(undefined);
   const never = () => () => {};
-  const context = { bus, hub, answers, access: undefined, accessNow, address: undefined, whenGone: never, keep: never };
-  const paths = new WorkPaths({ maxBytes: 1, memory: new IncompleteMemory(1) }, () => {});
+  const context = { bus, hub, responses, access: undefined, accessNow, address: undefined, whenGone: never, keep: never };
+  const paths = new WorkPaths({ maxBytes: 1, memory: new MemoryBudget(1) }, () => {});
   let lists = 0;
   const { groups } = bus;
   const [list, jobsOf] = [groups.list.bind(groups), groups.jobs.bind(groups)];
@@ -347,9 +347,9 @@ Deno.test({
   async fn() {
     await using hub = await Served.start();
     await hub.publishTo("resize", "1", "2", "3");
-    const docs = await Deno.readTextFile(new URL("../../docs/hub.md", import.meta.url));
+    const docs = await Deno.readTextFile(new URL("../../docs/reference/hub.md", import.meta.url));
     const [, loop] = /```sh\n(while job=[^]*?)```/.exec(docs) ?? [];
-    assert(loop !== undefined, "docs/hub.md has no such loop");
+    assert(loop !== undefined, "docs/reference/hub.md has no such loop");
     using directory = temporaryDirectory();
     Deno.writeTextFileSync(`${directory.path}/resize.sh`, "#!/bin/sh\ncat >> handled\necho >> handled\n", {
       mode: 0o755,

@@ -1,14 +1,14 @@
 /** The hub alone: with sockets that the test controls, with a server, and on a bus that fails. */
 import assert from "node:assert/strict";
 import { AbstractBus, BusError, type BusEvent, MemoryBus, type Subscription } from "../../mod.ts";
-import { nextTurn } from "../../lib/async/event_loop.ts";
-import { QueuedEvent } from "../../lib/bus/backlog.ts";
+import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
+import { QueuedEvent } from "../../lib/bus/subscription/queued.ts";
 import { Hub } from "../../lib/hub/hub.ts";
-import type { HubOptions } from "../../lib/hub/hub_options.ts";
-import { Page, readPage } from "../../lib/hub/page.ts";
-import { HubServer } from "../../lib/hub/server.ts";
+import type { HubOptions } from "../../lib/hub/options.ts";
+import { Page, readPage } from "../../lib/hub/routes/dashboard.ts";
+import { HubServer } from "../../lib/hub/routes/server.ts";
 import { serveHttp } from "../../lib/http/server.ts";
-import { OriginPolicy } from "../../lib/hub/origin_policy.ts";
+import { OriginPolicy } from "../../lib/auth/origin_policy.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { type Heard, OPCODE, RawWebSocket } from "./raw_websocket.ts";
@@ -144,7 +144,7 @@ Deno.test("clients that read nothing have 256 MiB of the hub's memory together",
     hub.addConnection(socket);
     // Each client may have 1 MiB.
     for (let i = 0; i < 22; i++) socket.say({ type: "__ping", payload });
-    await nextTurn();
+    await yieldToEventLoop();
   }
   await until("free memory", () => hub.stats.slowConsumers > 0 && hub.stats.queuedBytes < 256 * 1024 * 1024);
   const { connections } = hub.stats;
@@ -388,7 +388,7 @@ async function printedBy(program: string): Promise<number> {
 Deno.test("a hub releases the sockets of all clients that have gone, also if no further event comes", async () => {
   const program = `
     import { MemoryBus } from ${JSON.stringify(new URL("../../mod.ts", import.meta.url).href)};
-    import { Hub } from ${JSON.stringify(new URL("../../hub.ts", import.meta.url).href)};
+    import { Hub } from ${JSON.stringify(new URL("../../lib/hub/mod.ts", import.meta.url).href)};
     await using bus = new MemoryBus();
     const hub = new Hub(bus);
     await hub.ready;
@@ -422,7 +422,9 @@ Deno.test("a hub releases the sockets of all clients that have gone, also if no 
 Deno.test("a replay holds no event that its client has been sent", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { DirectoryBus } from ${JSON.stringify(new URL("../../directory.ts", import.meta.url).href)};
+    import { DirectoryBus } from ${
+    JSON.stringify(new URL("../../lib/backends/directory/mod.ts", import.meta.url).href)
+  };
     import { Hub } from ${JSON.stringify(new URL("../../lib/hub/hub.ts", import.meta.url).href)};
     await using bus = new DirectoryBus(${JSON.stringify(`${directory.path}/bus`)});
     const hub = new Hub(bus);

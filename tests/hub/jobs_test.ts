@@ -1,8 +1,8 @@
 /** Work groups on a hub: the messages between client and hub, and the worker of `HubBus`. */
 import assert from "node:assert/strict";
 import { BusError, Job, type Jobs, MemoryBus, reply, type WorkOptions } from "../../mod.ts";
-import { type Hub, HubBus, serveHub, Tokens } from "../../hub.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { type Hub, HubBus, serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { withoutPayload } from "../../lib/bus/job.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,10 +1,10 @@
 /** `GET /sub/FILTER` with JSON lines, and the parameters that select the start and the end of a stream. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { Access, serveHub, Tokens } from "../../hub.ts";
-import { isTurnOver } from "../../lib/async/event_loop.ts";
-import { prune } from "../../lib/directory/prune.ts";
-import { increasing } from "../../lib/bus/time.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Access, serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { isTurnOver } from "../../lib/internal/async/event_loop.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { increasing } from "../../lib/bus/event/time.ts";
 import { MemoryBus, systemClock } from "../../mod.ts";
 import { until, within } from "../deadline.ts";
 import { make, nameAt } from "../directory/bus_files.ts";

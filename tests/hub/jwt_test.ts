@@ -1,7 +1,7 @@
 /** A hub that accepts the tokens of an identity provider. */
 import assert from "node:assert/strict";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
-import { JwtTokens } from "../../lib/hub/jwt_tokens.ts";
+import { JwtTokens } from "../../lib/auth/jwt_tokens.ts";
 import { ollie } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,9 +1,9 @@
 /** `GET /last/TOPIC`: the last event of a topic, and the next one for a client that waits. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { serveHub, Tokens } from "../../hub.ts";
-import { eventResponse } from "../../lib/hub/last_event.ts";
-import type { EventHeaders } from "../../lib/bus/event.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { eventResponse } from "../../lib/hub/routes/last_event.ts";
+import type { EventHeaders } from "../../lib/bus/event/event.ts";
 import { BusEvent, MemoryBus, systemClock } from "../../mod.ts";
 import { until } from "../deadline.ts";
 import { make, nameAt } from "../directory/bus_files.ts";

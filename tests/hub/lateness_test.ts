@@ -1,10 +1,10 @@
 /** How late a hub sends events. */
 import assert from "node:assert/strict";
-import { timeAt } from "../../lib/bus/time.ts";
-import { Lateness } from "../../lib/hub/lateness.ts";
+import { timeAt } from "../../lib/bus/event/time.ts";
+import { LatencyHistogram } from "../../lib/serving/latency_histogram.ts";
 
 Deno.test("lateness is counted in the bucket of the time that an event took", () => {
-  const lateness = new Lateness();
+  const lateness = new LatencyHistogram();
   const since = "2026-01-01T00:00:00.000000000Z";
   lateness.record(timeAt(Date.now() - 20_000), since);
   lateness.record(timeAt(Date.now() - 3_600_000), since);
@@ -17,7 +17,7 @@ Deno.test("lateness is counted in the bucket of the time that an event took", ()
 });
 
 Deno.test("a stored event from before the connection is not late", () => {
-  const lateness = new Lateness();
+  const lateness = new LatencyHistogram();
   lateness.record("2026-01-01T00:00:00.000000000Z", timeAt(Date.now()));
   assert.deepEqual(lateness.counts.filter((count) => count > 0), []);
 });

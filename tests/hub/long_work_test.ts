@@ -1,7 +1,6 @@
 /** The long work that clients ask for. */
 import assert from "node:assert/strict";
-import { nextTurn } from "../../lib/async/event_loop.ts";
-import { LongWork } from "../../lib/hub/long_work.ts";
+import { LongWork, yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 
 Deno.test("work in progress stops when the hub closes", async () => {
   let steps = 0;
@@ -13,7 +12,7 @@ Deno.test("work in progress stops when the hub closes", async () => {
   }
   const work = new LongWork();
   const finished = work.finish(endless());
-  for (let turn = 0; turn < 3; turn++) await nextTurn();
+  for (let turn = 0; turn < 3; turn++) await yieldToEventLoop();
   await work.close();
   await finished;
   assert(steps > 0);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import axe from "axe-core";
 import type { Page } from "playwright-core";
-import { DirectoryBus } from "../../lib/directory/directory_bus.ts";
+import { DirectoryBus } from "../../lib/backends/directory/directory_bus.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { browserPath, connected, startBrowser, startHub, Tabs } from "./browser.ts";
 import { says } from "./page_parts.ts";

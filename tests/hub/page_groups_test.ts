@@ -2,7 +2,7 @@
 /** The work groups on the dashboard, in a real browser, against a real hub. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { DirectoryBus } from "../../lib/directory/directory_bus.ts";
+import { DirectoryBus } from "../../lib/backends/directory/directory_bus.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { browserPath, connected, startBrowser, startHub, Tabs } from "./browser.ts";

@@ -2,7 +2,7 @@
 /** The dashboard of a bus that stores events: the state of each topic, the results of a search, and earlier events. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { DirectoryBus } from "../../lib/directory/directory_bus.ts";
+import { DirectoryBus } from "../../lib/backends/directory/directory_bus.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { browserPath, startBrowser, startHub, Tabs } from "./browser.ts";

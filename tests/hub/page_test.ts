@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { DirectoryBus } from "../../lib/directory/directory_bus.ts";
-import { prune } from "../../lib/directory/prune.ts";
+import { DirectoryBus } from "../../lib/backends/directory/directory_bus.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { browserPath, connected, startBrowser, startHub, Tabs } from "./browser.ts";

@@ -1,8 +1,8 @@
 /** Requests for stored events that wait until an earlier one is done. */
 import assert from "node:assert/strict";
-import { PendingReplays } from "../../lib/hub/pending_replays.ts";
-import type { SubscribeRequest } from "../../lib/hub/subscribe_request.ts";
-import { workSlice } from "../../lib/hub/long_work.ts";
+import { PendingReplays } from "../../lib/hub/session/replay.ts";
+import type { SubscribeRequest } from "../../lib/hub/protocol/subscribe_request.ts";
+import { workSlice } from "../../lib/internal/async/event_loop.ts";
 
 function request(ref: number, ...filters: string[]): SubscribeRequest {
   return { topic: filters, ref, filters, from: "start", via: false, settled: false };

@@ -1,15 +1,15 @@
 /** Presence: which clients a hub lists, and what it reports when they join and leave. */
 import assert from "node:assert/strict";
 import { type BusEvent, MemoryBus } from "../../mod.ts";
-import { Hub, type ServedHub, serveHub, Tokens } from "../../hub.ts";
-import { clientTable } from "../../lib/cli/clients.ts";
-import { ClientAccess } from "../../lib/hub/client_access.ts";
-import type { ConnectionStatus, PresenceChange } from "../../lib/hub/connection_status.ts";
-import { OpenAnswers } from "../../lib/hub/open_answers.ts";
-import { OriginPolicy } from "../../lib/hub/origin_policy.ts";
-import { HubServer } from "../../lib/hub/server.ts";
-import { Spoke } from "../../spoke.ts";
-import { Queue } from "../../lib/async/queue.ts";
+import { Hub, type ServedHub, serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { clientTable } from "../../lib/cli/commands/clients.ts";
+import { ClientAccess } from "../../lib/auth/client_access.ts";
+import type { ConnectionStatus, PresenceChange } from "../../lib/serving/connection_status.ts";
+import { ActiveResponses } from "../../lib/serving/active_responses.ts";
+import { OriginPolicy } from "../../lib/auth/origin_policy.ts";
+import { HubServer } from "../../lib/hub/routes/server.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
+import { Queue } from "../../lib/internal/async/queue.ts";
 import { ollie } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 
@@ -147,7 +147,7 @@ Deno.test("a client without the permission cannot subscribe to __presence", asyn
 Deno.test("a client that polls stays connected between two requests, and leaves after a while", async () => {
   const changes: string[] = [];
   const left = Promise.withResolvers<void>();
-  const answers = new OpenAnswers(new ClientAccess(undefined, false), () => {}, (change, { id }) => {
+  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, (change, { id }) => {
     changes.push(`${change} ${id}`);
     if (change === "left") left.resolve();
   }, 100);

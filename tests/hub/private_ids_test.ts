@@ -1,10 +1,10 @@
 /** A client that may not read every event learns nothing about the others. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { HubBus } from "../../hub.ts";
-import { prune } from "../../lib/directory/prune.ts";
-import { Access } from "../../lib/hub/access.ts";
-import { ReadablePositions } from "../../lib/hub/readable_positions.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { HubBus } from "../../lib/hub/mod.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { Access } from "../../lib/auth/access.ts";
+import { ReadablePositions } from "../../lib/hub/delivery/readable_positions.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { eventIdOf, EventStream } from "./event_stream.ts";

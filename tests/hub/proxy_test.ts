@@ -1,5 +1,5 @@
 /// <reference lib="dom" />
-/** A hub under a path of a real nginx and of a real Caddy, with the configuration of docs/proxy.md. */
+/** A hub under a path of a real nginx and of a real Caddy, with the configuration of docs/guides/proxy.md. */
 import assert from "node:assert/strict";
 import { has, ollie, Running } from "../cli/ollie.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,15 +1,14 @@
 /** `POST /pub/TOPIC`: the headers of an event, and the key that identifies a repeated request. */
 import assert from "node:assert/strict";
-import { serveHub, Tokens } from "../../hub.ts";
-import { nextTurn } from "../../lib/async/event_loop.ts";
-import { MacrotaskQueue } from "../../lib/async/macrotask.ts";
+import { OriginPolicy } from "../../lib/auth/origin_policy.ts";
 import type { Published, PublishOptions } from "../../lib/bus/bus.ts";
-import { MAX_PAYLOAD_BYTES } from "../../lib/bus/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../lib/bus/event/event.ts";
 import { Hub } from "../../lib/hub/hub.ts";
-import { OriginPolicy } from "../../lib/hub/origin_policy.ts";
-import { readBody } from "../../lib/hub/publish_request.ts";
-import { HubServer } from "../../lib/hub/server.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
+import { serveHub, Tokens } from "../../lib/hub/mod.ts";
+import { HubServer } from "../../lib/hub/routes/server.ts";
+import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
+import { readBody } from "../../lib/serving/http_event.ts";
 import { MemoryBus } from "../../mod.ts";
 import { has, Running } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
@@ -149,8 +148,7 @@ Deno.test({
 });
 
 Deno.test("of the large bodies that thirty clients complete at once, each is read in a turn of its own", async () => {
-  const memory = new IncompleteMemory(10_000_000);
-  const turns = new MacrotaskQueue(Infinity);
+  const memory = new MemoryBudget(10_000_000);
   let [now, most] = [0, 0];
   await Promise.all(Array.from({ length: 30 }, async () => {
     await readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), {
@@ -158,16 +156,16 @@ Deno.test("of the large bodies that thirty clients complete at once, each is rea
       memory,
     });
     most = Math.max(most, ++now);
-    turns.next(() => now = 0);
+    setImmediate(() => now = 0);
   }));
   assert.equal(most, 1);
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("a request is refused if other requests need the memory before its body is read", async () => {
-  const limits = { maxBytes: 100_000, memory: new IncompleteMemory(150_000) };
+  const limits = { maxBytes: 100_000, memory: new MemoryBudget(150_000) };
   const read = () => readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), limits);
   const [first, second] = await Promise.all([read().catch(({ status }) => status), read()]);
   assert.deepEqual([first, second.length], [503, 100_000]);
-  await nextTurn();
+  await yieldToEventLoop();
 });

@@ -4,7 +4,7 @@
  *
  * @see https://www.rfc-editor.org/rfc/rfc6455
  */
-import { concatenated } from "../../lib/system/bytes.ts";
+import { concatenated } from "../../lib/internal/bytes.ts";
 import { within } from "../deadline.ts";
 import { BytesReader, writeAll } from "./bytes_reader.ts";
 

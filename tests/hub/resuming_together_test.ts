@@ -1,8 +1,8 @@
 /** Clients that resume at the same time, as after a restart of their hub. */
 import assert from "node:assert/strict";
 import type { Published } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { Hub } from "../../hub.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Hub } from "../../lib/hub/mod.ts";
 import { compileFilters } from "../../lib/filter/filter.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

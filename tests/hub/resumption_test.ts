@@ -1,10 +1,10 @@
 /** The events that clients of a hub receive when events have old names, connections are lost, and the hub is killed. */
 import assert from "node:assert/strict";
-import { formatName } from "../../lib/directory/name.ts";
-import { prune } from "../../lib/directory/prune.ts";
-import { systemClock } from "../../lib/bus/time.ts";
-import { HubBus } from "../../hub.ts";
-import { Spoke } from "../../spoke.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { systemClock } from "../../lib/bus/event/time.ts";
+import { HubBus } from "../../lib/hub/mod.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { EventStream } from "./event_stream.ts";

@@ -1,11 +1,10 @@
 /** When the scheduler flushes queues, and when it pauses the hub. The test controls the clock. */
 import assert from "node:assert/strict";
-import { isTurnOver } from "../../lib/async/event_loop.ts";
-import { frameOf } from "../../lib/hub/frame.ts";
-import { Scheduler } from "../../lib/hub/scheduler.ts";
-import { SendQueue } from "../../lib/hub/send_queue.ts";
-import { SocketAllowance } from "../../lib/hub/socket_allowance.ts";
-import { UnreadFrames } from "../../lib/hub/unread_frames.ts";
+import { frameOf } from "../../lib/hub/delivery/frames.ts";
+import { Scheduler } from "../../lib/hub/delivery/scheduler.ts";
+import { SendQueue, UnreadFrames } from "../../lib/hub/delivery/send_queue.ts";
+import { isTurnOver } from "../../lib/internal/async/event_loop.ts";
+import { WriteBudget } from "../../lib/internal/memory.ts";
 import { until } from "../deadline.ts";
 import { ManualSocket } from "./manual_socket.ts";
 
@@ -28,7 +27,7 @@ class Scene implements AsyncDisposable {
 
   queueOf(socket: ManualSocket): SendQueue {
     const queue: SendQueue = new SendQueue(socket.adapter, {
-      allowance: new SocketAllowance(),
+      writeBudget: new WriteBudget(),
       unread: this.unread,
       onStall: () => {
         this.stalled.push(socket);

@@ -3,7 +3,7 @@
  * messages.
  */
 import assert from "node:assert/strict";
-import { Queue } from "../../lib/async/queue.ts";
+import { Queue } from "../../lib/internal/async/queue.ts";
 import { within } from "../deadline.ts";
 
 /** A message from a client. */

@@ -3,7 +3,7 @@
  * missed.
  */
 import assert from "node:assert/strict";
-import { type ServedHub, serveHub } from "../../hub.ts";
+import { type ServedHub, serveHub } from "../../lib/hub/mod.ts";
 import type { Bus } from "../../mod.ts";
 import { until } from "../deadline.ts";
 import { ChurnClient, ChurnPublisher } from "./churn.ts";

@@ -1,14 +1,12 @@
 /** The queue of one client: which frames it passes to the socket, and when. */
 import assert from "node:assert/strict";
-import { BatchCache } from "../../lib/hub/batch_cache.ts";
-import { frameListOf, frameOf } from "../../lib/hub/frame.ts";
-import { SendQueue } from "../../lib/hub/send_queue.ts";
-import { SocketAllowance } from "../../lib/hub/socket_allowance.ts";
-import { UnreadFrames } from "../../lib/hub/unread_frames.ts";
+import { BatchCache, frameListOf, frameOf } from "../../lib/hub/delivery/frames.ts";
+import { SendQueue, UnreadFrames } from "../../lib/hub/delivery/send_queue.ts";
+import { WriteBudget } from "../../lib/internal/memory.ts";
 import { ManualSocket } from "./manual_socket.ts";
 
 function queueOf(socket: ManualSocket, batches?: BatchCache, unread = new UnreadFrames(0)): SendQueue {
-  return new SendQueue(socket.adapter, { allowance: new SocketAllowance(), unread, batches, onStall: assert.fail });
+  return new SendQueue(socket.adapter, { writeBudget: new WriteBudget(), unread, batches, onStall: assert.fail });
 }
 
 Deno.test("a socket holds at most 64 KiB unsent", () => {
@@ -116,7 +114,7 @@ Deno.test("a frame takes its memory once while slow clients wait for it, and non
   assert.equal(unread.bytes, 30_100);
   queues[0].push(frameOf("d".repeat(60_000)));
   assert.equal(unread.bytes, 90_200);
-  assert.deepEqual(queues.map(({ share }) => Math.round(share)), [70_133, 10_033, 10_033]);
+  assert.deepEqual(queues.map(({ heldBytes }) => Math.round(heldBytes)), [70_133, 10_033, 10_033]);
   queues[0].close();
   assert.equal(unread.bytes, 30_100);
   for (const [i, queue] of queues.entries()) {
@@ -127,10 +125,10 @@ Deno.test("a frame takes its memory once while slow clients wait for it, and non
 });
 
 Deno.test("many sockets share 8 MiB, and each may hold 24 KiB at least", () => {
-  const allowance = new SocketAllowance();
+  const writeBudget = new WriteBudget();
   const shares = [1, 128, 256, 10_000].map((sockets) => {
-    allowance.share(sockets);
-    return allowance.bytes;
+    writeBudget.share(sockets);
+    return writeBudget.bytes;
   });
   assert.deepEqual(shares, [65_536, 65_536, 32_768, 24_576]);
 });

@@ -1,6 +1,6 @@
 /** A directory and a hub on it, in the process of the test. */
-import { DirectoryBus } from "../../directory.ts";
-import { type ServedHub, serveHub, type ServeHubOptions } from "../../hub.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { type ServedHub, serveHub, type ServeHubOptions } from "../../lib/hub/mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 /** A bus, its directory and its hub. All close at the end of the block. */

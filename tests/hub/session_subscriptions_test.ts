@@ -1,9 +1,9 @@
 /** The subscriptions of a client on the bus, when the client leaves during a replay. */
 import assert from "node:assert/strict";
 import type { SubscribeOptions, Subscription } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { Hub } from "../../hub.ts";
-import { nextTurn } from "../../lib/async/event_loop.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Hub } from "../../lib/hub/mod.ts";
+import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ManualSocket } from "./manual_socket.ts";
@@ -59,7 +59,7 @@ Deno.test("a client that leaves during a replay leaves no subscription behind", 
   assert.deepEqual([hub.stats.connections, hub.stats.subscriptions], [0, 0]);
   await hub.close();
   assert.equal(open.size, 0);
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 /** A directory bus that returns events to the hub only when the test lets it. */
@@ -98,7 +98,7 @@ Deno.test("a hub that is behind does not send the events of a finished subscript
   );
   assert.deepEqual(heard, [1, "__subscribed", "__ended", 1, "__subscribed", "__ended", 2]);
   await hub.close();
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 /** A directory bus whose subscriptions to `m` catch up only when the test lets them. */
@@ -131,7 +131,7 @@ Deno.test("a replay that catches up late is answered, even if no event follows",
     assert.equal(JSON.parse(socket.frames[length]).type, "__subscribed");
   }
   await hub.close();
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("replays that are behind cost the hub no work at each live event", async () => {
@@ -161,7 +161,7 @@ Deno.test("replays that are behind cost the hub no work at each live event", asy
   }
   for (let i = 0; i < 1000; i++) {
     const { id } = await hub.publish("n", "");
-    while (hub.position?.id !== id) await nextTurn();
+    while (hub.position?.id !== id) await yieldToEventLoop();
   }
   // The hub looks at each of them ten times a second, and a few times more when it begins.
   const most = 50 * (10 + (performance.now() - began) / 100);

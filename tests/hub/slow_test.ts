@@ -1,6 +1,6 @@
 /** Clients that read slowly or not at all. The hub closes them and frees their memory. Other clients are unaffected. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { HubProcess } from "./hub_process.ts";
 import { LEFT_BYTES, underLoad } from "./load.ts";

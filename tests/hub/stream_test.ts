@@ -1,12 +1,12 @@
 /** Event streams: when events are formatted and sent, and the heartbeats between them. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { isTurnOver, yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 import type { Bus } from "../../lib/bus/bus.ts";
+import { ResponseCounters } from "../../lib/serving/active_responses.ts";
+import { EventStream, type EventStreamOptions } from "../../lib/serving/event_stream.ts";
+import { JsonLines, SERVER_SENT_EVENTS } from "../../lib/hub/routes/stream_format.ts";
 import { BusEvent, MemoryBus } from "../../mod.ts";
-import { isTurnOver, nextTurn } from "../../lib/async/event_loop.ts";
-import { AnswerCounters } from "../../lib/hub/stats.ts";
-import { EventStream, type EventStreamOptions } from "../../lib/hub/stream.ts";
-import { JsonLines, SERVER_SENT_EVENTS } from "../../lib/hub/stream_format.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
@@ -35,7 +35,7 @@ function open(bus: Bus, options: Partial<EventStreamOptions> = {}): EventStream 
     isPrivate: false,
     position: undefined,
     warning: undefined,
-    counters: new AnswerCounters(),
+    counters: new ResponseCounters(),
     onEnd: () => {},
     ...options,
   });
@@ -68,7 +68,7 @@ Deno.test("a heartbeat moves the position of a client that has received all even
   assert(moment > first.slice(first.indexOf("=") + 1), `${moment} follows ${first}`);
   stream.end();
   await reader.cancel();
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("a stream has as many events as its limit says, also if each takes long to format", async () => {

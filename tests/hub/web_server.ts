@@ -1,5 +1,5 @@
-/** nginx or Caddy as a process, which serves a hub under a path with the configuration of docs/proxy.md. */
-import { freePort } from "../../lib/system/free_port.ts";
+/** nginx or Caddy as a process, which serves a hub under a path with the configuration of docs/guides/proxy.md. */
+import { freePort } from "../../lib/internal/network/listener.ts";
 import { Running } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
 import { examplesOf } from "../docs/page.ts";
@@ -79,7 +79,7 @@ export class WebServer implements AsyncDisposable {
     // Neither program can choose a port itself.
     const port = freePort("127.0.0.1", 0);
     const hubPort = freePort("127.0.0.1", 0);
-    const example = examplesOf("docs/proxy.md").find(({ language }) => language.startsWith(name))?.code ?? "";
+    const example = examplesOf("docs/guides/proxy.md").find(({ language }) => language.startsWith(name))?.code ?? "";
     const running = new Running(PROGRAMS[name](directory, port, example.replace(":8080", `:${hubPort}`), tls));
     await until(name, () => listens(port));
     return new WebServer(port, hubPort, running);

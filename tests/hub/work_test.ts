@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import process from "node:process";
 import { MemoryBus } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { Hub, type HubSocket } from "../../hub.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Hub, type HubSocket } from "../../lib/hub/mod.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

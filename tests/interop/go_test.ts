@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { until, within } from "../deadline.ts";
 import { has, Running, startServer } from "../cli/ollie.ts";
-import { NinepBus } from "../../ninep.ts";
-import { NinepClient } from "../../lib/ninep/client.ts";
+import { NinepBus } from "../../lib/ninep/mod.ts";
+import { NinepClient } from "../../lib/ninep/client/client.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 const ignore = !has("go");

@@ -1,7 +1,7 @@
 /** The client of a hub in Node and Bun, which run its source without a build. */
 import assert from "node:assert/strict";
-import { HubBus } from "../../hub.ts";
-import { Spoke } from "../../spoke.ts";
+import { HubBus } from "../../lib/hub/mod.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { has, Running } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { take } from "../bus/reading.ts";

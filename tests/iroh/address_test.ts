@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { parseIrohAddress, secretOf } from "../../lib/iroh/address.ts";
 import { irohReason } from "../../lib/iroh/endpoint.ts";
-import { loadIroh } from "../../lib/iroh/library.ts";
-import type { IrohLibrary } from "../../lib/iroh/native.ts";
+import { type IrohLibrary, loadIroh } from "../../lib/iroh/library.ts";
 
 const SECRET = "0123456789abcdef".repeat(2);
 const ENDPOINT = "endpointaacxrv6645wm55nu3hniuismaakhvreosriuhfme2wq4iovnavyxaaqbab7qaaab";

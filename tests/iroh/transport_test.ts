@@ -1,9 +1,9 @@
 /** A Spoke over Iroh, in one process with its hub. */
 import assert from "node:assert/strict";
 import { MemoryBus, openBus } from "../../mod.ts";
-import { serveHub } from "../../hub.ts";
-import { irohTransport, serveIroh } from "../../iroh.ts";
-import { Spoke } from "../../spoke.ts";
+import { serveHub } from "../../lib/hub/mod.ts";
+import { irohTransport, serveIroh } from "../../lib/iroh/mod.ts";
+import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

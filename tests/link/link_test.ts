@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { MAX_HOPS, newIdentity } from "../../lib/bus/identity.ts";
 import { type Bus, BusError, type BusEvent, link, MemoryBus } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { take, textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

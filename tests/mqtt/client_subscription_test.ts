@@ -1,9 +1,9 @@
-/** One topic filter of a client of MQTT reads the events of a directory. */
+/** One topic filter of an MQTT client reads the events of a directory. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import type { BusEvent } from "../../lib/bus/event.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import type { BusEvent } from "../../lib/bus/event/event.ts";
 import { ClientSubscription } from "../../lib/mqtt/client_subscription.ts";
-import { busFiltersOf } from "../../lib/mqtt/topic.ts";
+import { busFiltersOf } from "../../lib/mqtt/protocol/topic.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { steppedClock } from "../turns.ts";
@@ -12,7 +12,7 @@ import { steppedClock } from "../turns.ts";
 function subscribeTo(bus: DirectoryBus, filter: string): ClientSubscription {
   const subscription = new ClientSubscription({
     bus,
-    abilities: { hasLatest: true, canResume: true },
+    capabilities: { hasLatest: true, canResume: true },
     filters: busFiltersOf(filter),
     qos: 1,
     isDurable: true,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import mqtt from "mqtt-packet";
-import { parseVariableInteger } from "../../lib/mqtt/fields.ts";
+import { parseVariableInteger } from "../../lib/mqtt/protocol/fields.ts";
 import {
   type ClientPacket,
   encodeAcknowledgement,
@@ -14,8 +14,8 @@ import {
   PacketType,
   parsePacket,
   type Version,
-} from "../../lib/mqtt/packet.ts";
-import { MqttError, Reason } from "../../lib/mqtt/reason.ts";
+} from "../../lib/mqtt/protocol/packet.ts";
+import { MqttError, Reason } from "../../lib/mqtt/protocol/reason.ts";
 
 const utf8 = new TextEncoder();
 

@@ -1,4 +1,4 @@
-/** Clients of MQTT that send the bytes of a test, so they can break the rules. */
+/** MQTT clients that send the bytes of a test, so they can break the rules. */
 import mqtt from "mqtt-packet";
 import { within } from "../deadline.ts";
 

@@ -1,9 +1,9 @@
-/** Clients of MQTT publish events to a bus, and receive events from it. */
+/** MQTT clients publish events to a bus, and receive events from it. */
 import assert from "node:assert/strict";
 import mqtt from "mqtt-packet";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { type Bus, BusError, MemoryBus, reply } from "../../mod.ts";
-import { type ServedMqtt, serveMqtt, type ServeMqttOptions, Tokens } from "../../mqtt.ts";
+import { type ServedMqtt, serveMqtt, type ServeMqttOptions, Tokens } from "../../lib/mqtt/mod.ts";
 import { take, textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { certificate, noOpenssl } from "../hub/certificate.ts";

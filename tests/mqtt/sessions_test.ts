@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { ClientSubscription } from "../../lib/mqtt/client_subscription.ts";
 import { Sessions } from "../../lib/mqtt/sessions.ts";
 import { within } from "../deadline.ts";
@@ -50,7 +50,7 @@ Deno.test("a session whose subscription remembers many events counts as much as 
   await using bus = new DirectoryBus(directory.path);
   const subscription = new ClientSubscription({
     bus,
-    abilities: { hasLatest: false, canResume: true },
+    capabilities: { hasLatest: false, canResume: true },
     filters: { filters: ["a"], isOneLevel: false },
     qos: 0,
     isDurable: true,

@@ -1,21 +1,21 @@
 /**
- * Clients of MQTT that break the rules, never finish a packet, or do not read. The server keeps running, and its memory
+ * MQTT clients that break the rules, never finish a packet, or do not read. The server keeps running, and its memory
  * stays limited.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import mqtt from "mqtt-packet";
 import { MemoryBus } from "../../mod.ts";
-import { nextTurn } from "../../lib/async/event_loop.ts";
+import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 import { type ConnectionHost, MqttConnection } from "../../lib/mqtt/connection.ts";
-import { PacketStream } from "../../lib/mqtt/packet_stream.ts";
+import { PacketStream } from "../../lib/mqtt/protocol/packet_stream.ts";
 import { Sessions } from "../../lib/mqtt/sessions.ts";
-import { FilterTotal } from "../../lib/filter/filter_total.ts";
-import { WebSocketStream } from "../../lib/mqtt/websocket_stream.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
-import { Input } from "../../lib/system/input.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { serveMqtt, Tokens } from "../../mqtt.ts";
+import { FilterQuota } from "../../lib/serving/filter_quota.ts";
+import { WebSocketStream } from "../../lib/mqtt/client.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
+import { Input } from "../../lib/internal/network/input.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { serveMqtt, Tokens } from "../../lib/mqtt/mod.ts";
 import { textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { has, startListening } from "../cli/ollie.ts";
@@ -72,14 +72,14 @@ Deno.test("a new client replaces the one that has waited longest without a CONNE
 });
 
 /** Returns a server for single connections. */
-function hostOf(bus: MemoryBus, filters: FilterTotal): ConnectionHost {
+function hostOf(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
   return {
     bus,
-    abilities: { hasLatest: false, canResume: false },
+    capabilities: { hasLatest: false, canResume: false },
     sessions: new Sessions(10),
-    memory: new IncompleteMemory(10_000),
-    strangersMemory: new IncompleteMemory(10_000),
-    unread: new IncompleteMemory(1_000_000),
+    memory: new MemoryBudget(10_000),
+    strangersMemory: new MemoryBudget(10_000),
+    unread: new MemoryBudget(1_000_000),
     maxPacketBytes: 1000,
     maxSubscriptions: 10,
     filters,
@@ -92,7 +92,7 @@ function hostOf(bus: MemoryBus, filters: FilterTotal): ConnectionHost {
 
 Deno.test("connections that exceed a time limit are closed", async () => {
   await using bus = new MemoryBus();
-  const host = hostOf(bus, new FilterTotal(10, () => []));
+  const host = hostOf(bus, new FilterQuota(10, () => []));
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const start = async (...packets: readonly Uint8Array[]) => {
     const [client, accepted] = await Promise.all([
@@ -277,8 +277,8 @@ const PINGREQ = 0xc0;
 const LIMITS = {
   maxPacketBytes: 1_048_576,
   maxSubscriptions: 1000,
-  strangersMemory: new IncompleteMemory(1_048_576),
-  unread: new IncompleteMemory(1_048_576),
+  strangersMemory: new MemoryBudget(1_048_576),
+  unread: new MemoryBudget(1_048_576),
 };
 
 Deno.test("other connections have their turn while a client has many packets waiting", async () => {
@@ -295,7 +295,7 @@ Deno.test("other connections have their turn while a client has many packets wai
   clearInterval(timer);
   assert.equal(read, count);
   assert(turns > 0);
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("other connections have their turn while a hundred strangers complete a long CONNECT at once", async () => {
@@ -304,7 +304,7 @@ Deno.test("other connections have their turn while a hundred strangers complete 
   using _clock = steppedClock(1);
   const turns = await turnsDuring(Promise.all(strangers.map((stranger) => stranger.readConnect())));
   assert(turns >= 50, `there were ${turns} turns`);
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("other connections have their turn while a client sends many empty WebSocket frames", async () => {
@@ -318,7 +318,7 @@ Deno.test("other connections have their turn while a client sends many empty Web
   assert.equal(await frames.read(new Uint8Array(1)), null);
   clearInterval(timer);
   assert(turns > 0);
-  await nextTurn();
+  await yieldToEventLoop();
 });
 
 Deno.test("a large packet over WebSocket is written in pieces, so a slow client is not taken for one that does not read", async () => {
@@ -443,7 +443,7 @@ Deno.test("other clients have their turn while a client subscribes to many topic
 Deno.test("if all clients together have too many subscriptions, the one with the most is disconnected", async () => {
   await using bus = new MemoryBus();
   const connections: MqttConnection[] = [];
-  const host = hostOf(bus, new FilterTotal(5, () => connections));
+  const host = hostOf(bus, new FilterQuota(5, () => connections));
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const subscribe = async (clientId: string, topics: readonly string[]) => {
     const subscriptions = topics.map((topic) => ({ topic, qos: 0 as const }));
@@ -482,7 +482,7 @@ Deno.test("if all clients together have too many subscriptions, the one with the
 
 Deno.test("the subscriptions of a slow client queue one large event at a time", async () => {
   await using bus = new MemoryBus();
-  const host = hostOf(bus, new FilterTotal(10, () => []));
+  const host = hostOf(bus, new FilterQuota(10, () => []));
   const subscriptions = Array.from({ length: 10 }, (_, i) => ({ topic: `a/${"+/".repeat(i)}#`, qos: 0 as const }));
   const { read, close } = streamOf(
     Buffer.concat([CONNECT, mqtt.generate({ cmd: "subscribe", messageId: 1, subscriptions })]),
@@ -495,7 +495,7 @@ Deno.test("the subscriptions of a slow client queue one large event at a time", 
     read: async (into) => await read(into) ?? await end.promise,
     write: async ({ length }) => {
       most = Math.max(most, length);
-      await nextTurn();
+      await yieldToEventLoop();
       written += length;
       // The SUBACK is the first packet that is longer than ten bytes.
       if (length > 10 && length < 100) await bus.publish(`a${".b".repeat(10)}`, payload);

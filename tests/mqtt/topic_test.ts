@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compileFilters } from "../../lib/filter/filter.ts";
 import { checkTopic } from "../../mod.ts";
-import { MqttError } from "../../lib/mqtt/reason.ts";
-import { busFiltersOf, nameOfTopic, topicOfName } from "../../lib/mqtt/topic.ts";
+import { MqttError } from "../../lib/mqtt/protocol/reason.ts";
+import { busFiltersOf, nameOfTopic, topicOfName } from "../../lib/mqtt/protocol/topic.ts";
 
 const NAMES: readonly (readonly [name: string, topic: string])[] = [
   ["home/kitchen/temperature", "home.kitchen.temperature"],

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BusError, openBus } from "../../mod.ts";
-import { parseNatsAddress } from "../../lib/nats/address.ts";
+import { parseNatsAddress } from "../../lib/backends/nats/address.ts";
 import { withoutLogin } from "../../lib/bus/address.ts";
 
 Deno.test("an address is parsed into servers, prefix and login", () => {

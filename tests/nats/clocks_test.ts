@@ -1,10 +1,10 @@
 /** Clients of a hub on a stream, if the clock of one publisher is behind or ahead. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub } from "../../hub.ts";
-import { formatTime } from "../../lib/bus/time.ts";
-import { asHeaders, encodeHeaders } from "../../lib/nats/headers.ts";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
-import { SpokeState } from "../../spoke.ts";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
+import { formatTime } from "../../lib/bus/event/time.ts";
+import { asHeaders, encodeHeaders } from "../../lib/backends/nats/headers.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import { SpokeState } from "../../lib/hub/spoke/mod.ts";
 import { payloadsOf, take, textsOf } from "../bus/reading.ts";
 import { until } from "../deadline.ts";
 import { Switchboard } from "../hub/switchboard.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { jetStreamReason, natsReason } from "../../lib/nats/error_reason.ts";
-import { errors } from "../../lib/nats/library.ts";
+import { jetStreamReason, natsReason } from "../../lib/backends/nats/error_reason.ts";
+import { errors } from "../../lib/backends/nats/library.ts";
 
 Deno.test("errors of the NATS client have a reason for the user", () => {
   for (

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BusError } from "../../lib/bus/errors.ts";
-import { eventsIn, formatEventId, parseEventId, streamIdOf } from "../../lib/nats/event_id.ts";
+import { eventsIn, formatEventId, parseEventId, streamIdOf } from "../../lib/backends/nats/event_id.ts";
 
 Deno.test("an event id holds the sequence and the stream", () => {
   const parts = { sequence: 42, streamId: streamIdOf("2026-05-08T12:34:56.123456789Z") };

@@ -1,6 +1,6 @@
 /** A server that does not keep to the protocol. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 

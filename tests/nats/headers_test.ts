@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
-import { newIdentity } from "../../lib/bus/identity.ts";
-import { RefusedEventError } from "../../mod.ts";
 import {
   asHeaders,
   encodeHeaders,
+  parseHeaders,
   readHeaders,
   type ReceivedHeaders,
   repeatableMessageId,
-} from "../../lib/nats/headers.ts";
-import { parseHeaders } from "../../lib/nats/header_lines.ts";
-import { headers, type MsgHdrs } from "../../lib/nats/library.ts";
+} from "../../lib/backends/nats/headers.ts";
+import { headers, type MsgHdrs } from "../../lib/backends/nats/library.ts";
+import { newIdentity } from "../../lib/bus/identity.ts";
+import { RefusedEventError } from "../../mod.ts";
 
 const TIME = "2026-05-08T12:34:56.123456789Z";
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);

@@ -1,6 +1,6 @@
 /** Delayed events in a JetStream stream, with races between processes, and with killed processes and servers. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../nats.ts";
+import { NatsBus } from "../../lib/backends/nats/mod.ts";
 import { cancelWhenDue, tickAtOnce } from "../bus/delayed_races.ts";
 import { storedTexts, textsOf } from "../bus/reading.ts";
 import { OLLIE, ollie, Running } from "../cli/ollie.ts";

@@ -1,5 +1,5 @@
 /** A NATS bus on a real server, with a stream and without one, and together with other NATS clients. */
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
@@ -11,9 +11,9 @@ import {
   SlowConsumerError,
   TopicError,
 } from "../../mod.ts";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
-import type { NatsOptions } from "../../lib/nats/options.ts";
-import { headers, jetstreamManager } from "../../lib/nats/library.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import type { NatsOptions } from "../../lib/backends/nats/options.ts";
+import { headers, jetstreamManager } from "../../lib/backends/nats/library.ts";
 import { within } from "../deadline.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";

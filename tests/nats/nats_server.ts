@@ -1,7 +1,6 @@
 /** Runs a real `nats-server` on a free port. It can be killed and restarted with its data. */
-import { connect } from "../../lib/nats/connect.ts";
-import { jetstreamManager, type NatsConnection } from "../../lib/nats/library.ts";
-import { DenoTransport } from "../../lib/nats/transport.ts";
+import { jetstreamManager, type NatsConnection } from "../../lib/backends/nats/library.ts";
+import { connect, DenoTransport } from "../../lib/backends/nats/transport.ts";
 import { has } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { ServerProcess } from "../server_process.ts";

@@ -1,7 +1,7 @@
 /** A server that comes back with an older copy of its stream, as after a power cut or from a backup. */
 import assert from "node:assert/strict";
 import type { GapError } from "../../mod.ts";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,7 +1,7 @@
 /** A bus of a NATS user with restricted rights. */
 import assert from "node:assert/strict";
-import { REJECT } from "../../lib/bus/subscription.ts";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { BusError } from "../../mod.ts";
 import { take } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";

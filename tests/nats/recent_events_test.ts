@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { BusEvent } from "../../lib/bus/event.ts";
-import { RecentEvents } from "../../lib/nats/recent_events.ts";
+import { BusEvent } from "../../lib/bus/event/event.ts";
+import { RecentEvents } from "../../lib/backends/nats/stream/shared_consumer.ts";
 
 const MEBIBYTE = 1024 * 1024;
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { nanosecondsOf, normalTime } from "../../lib/nats/server_time.ts";
+import { nanosecondsOf, normalTime } from "../../lib/backends/nats/event_id.ts";
 
 Deno.test("a server's time is converted to UTC with nine digits", () => {
   for (

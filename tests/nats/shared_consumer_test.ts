@@ -1,12 +1,12 @@
 /** The gaps that readers of a stream get, live and in a replay. */
 import assert from "node:assert/strict";
 import { GapError } from "../../mod.ts";
-import { parseNatsAddress } from "../../lib/nats/address.ts";
-import { parseEventId } from "../../lib/nats/event_id.ts";
-import { ServerConnection } from "../../lib/nats/server_connection.ts";
-import { SharedConsumer } from "../../lib/nats/shared_consumer.ts";
-import { StreamReplay } from "../../lib/nats/stream_replay.ts";
-import { Stream } from "../../lib/nats/stream.ts";
+import { parseNatsAddress } from "../../lib/backends/nats/address.ts";
+import { parseEventId } from "../../lib/backends/nats/event_id.ts";
+import { ServerConnection } from "../../lib/backends/nats/server_connection.ts";
+import { SharedConsumer } from "../../lib/backends/nats/stream/shared_consumer.ts";
+import { StreamReplay } from "../../lib/backends/nats/stream/replay.ts";
+import { Stream } from "../../lib/backends/nats/stream/stream.ts";
 import { until, within } from "../deadline.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
 

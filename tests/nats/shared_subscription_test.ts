@@ -1,11 +1,10 @@
 /** Live subscriptions that share one source end when it has failed, and leave no timer. */
 import assert from "node:assert/strict";
-import { Backlog } from "../../lib/bus/backlog.ts";
+import { parseNatsAddress } from "../../lib/backends/nats/address.ts";
+import { SharedSubscription } from "../../lib/backends/nats/live/shared_subscription.ts";
+import { ServerConnection } from "../../lib/backends/nats/server_connection.ts";
 import { BusError } from "../../lib/bus/errors.ts";
-import { QueuedSubscription } from "../../lib/bus/queued_subscription.ts";
-import { parseNatsAddress } from "../../lib/nats/address.ts";
-import { ServerConnection } from "../../lib/nats/server_connection.ts";
-import { SharedSubscription } from "../../lib/nats/shared_subscription.ts";
+import { Backlog, QueuedSubscription } from "../../lib/bus/subscription/queued.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
 
 Deno.test(

@@ -1,8 +1,8 @@
 /** A server without a stream sends only the events that are wanted, each once, while subscriptions come and go. */
 import assert from "node:assert/strict";
-import { SubjectInterest, type SubjectInterestOptions } from "../../lib/nats/subject_interest.ts";
-import { parseNatsAddress } from "../../lib/nats/address.ts";
-import { ServerConnection } from "../../lib/nats/server_connection.ts";
+import { SubjectInterest, type SubjectInterestOptions } from "../../lib/backends/nats/live/shared_subscription.ts";
+import { parseNatsAddress } from "../../lib/backends/nats/address.ts";
+import { ServerConnection } from "../../lib/backends/nats/server_connection.ts";
 import { until, within } from "../deadline.ts";
 import { writeAll } from "../hub/bytes_reader.ts";
 import { ignore, MONITORED, NatsServer } from "./nats_server.ts";

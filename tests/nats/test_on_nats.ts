@@ -1,6 +1,6 @@
 /** Tests that each run on a NATS server of their own. */
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
-import type { NatsOptions } from "../../lib/nats/options.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import type { NatsOptions } from "../../lib/backends/nats/options.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** Work groups on a real server: workers and servers that are killed or stopped, dead jobs, and requests. */
 import assert from "node:assert/strict";
 import { type Bus, BusError, type Job, type Jobs, reply } from "../../mod.ts";
-import { NatsBus } from "../../lib/nats/nats_bus.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { until, within } from "../deadline.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";

@@ -1,13 +1,13 @@
 /** Limits of memory: neither a client nor a server can make the other one hold more than it should. */
 import assert from "node:assert/strict";
 import type { Published } from "../../mod.ts";
-import { NinepBus } from "../../ninep.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
-import type { ByteStream } from "../../lib/system/input.ts";
-import { encodeMessage } from "../../lib/ninep/codec.ts";
-import type { Message } from "../../lib/ninep/message.ts";
-import { NinepServer } from "../../lib/ninep/server.ts";
-import { Session } from "../../lib/ninep/session.ts";
+import { NinepBus } from "../../lib/ninep/mod.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
+import type { ByteStream } from "../../lib/internal/network/input.ts";
+import { encodeMessage } from "../../lib/ninep/protocol/codec.ts";
+import type { Message } from "../../lib/ninep/protocol/message.ts";
+import { NinepServer } from "../../lib/ninep/server/server.ts";
+import { Session } from "../../lib/ninep/server/session.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
 import { until } from "../deadline.ts";
 import { event, ScriptedBus } from "./scripted.ts";
@@ -226,7 +226,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
     "9P2000",
   );
   const log: string[] = [];
-  const memory = new IncompleteMemory(350_000);
+  const memory = new MemoryBudget(350_000);
   const connect = (bytes: Uint8Array) => {
     const stream = new Sent(encoded('Tversion tag NOTAG msize 1000000 version "9P2000"'), bytes);
     const session = new Session(stream, {
@@ -264,7 +264,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
     ...Array.from({ length: 8 }, (_, i) => parseMessage(`Tread tag ${i + 2} fid 1 offset 0 count 100`)),
   ];
   const stream = new Sent(...requests.map((message) => encodeMessage(message, "9P2000")));
-  const memory = new IncompleteMemory(1000);
+  const memory = new MemoryBudget(1000);
   let received = 0;
   const session = new Session(stream, {
     root: new EventTree(new ScriptedBus()).root,

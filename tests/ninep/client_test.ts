@@ -1,10 +1,10 @@
 import { FILE_NAMES } from "../../lib/ninep/tree/file_names.ts";
 import assert from "node:assert/strict";
 import { BusError } from "../../mod.ts";
-import { NinepClient } from "../../lib/ninep/client.ts";
-import { NinepError } from "../../lib/ninep/error.ts";
-import { FrameReader, FrameWriter } from "../../lib/ninep/frames.ts";
-import { NOTAG } from "../../lib/ninep/message.ts";
+import { NinepClient } from "../../lib/ninep/client/client.ts";
+import { NinepError } from "../../lib/ninep/protocol/error.ts";
+import { FrameReader, FrameWriter } from "../../lib/ninep/protocol/frames.ts";
+import { NOTAG } from "../../lib/ninep/protocol/message.ts";
 import { within } from "../deadline.ts";
 import { serve } from "./transcript.ts";
 

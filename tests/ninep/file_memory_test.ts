@@ -1,21 +1,21 @@
 /** What open files keep for their clients: all of them together have a limit. */
 import assert from "node:assert/strict";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
-import { DirectoryReads, Listings } from "../../lib/ninep/directory_reads.ts";
-import type { Directory, File, OpenFile, OpenMode } from "../../lib/ninep/file.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
+import { DirectoryReads, Listings } from "../../lib/ninep/server/directory_reads.ts";
+import type { Directory, File, OpenFile, OpenMode } from "../../lib/ninep/tree/file.ts";
 import { eventFile } from "../../lib/ninep/tree/event_file.ts";
 import { GroupsFile } from "../../lib/ninep/tree/groups_file.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
 import { RecordReads } from "../../lib/ninep/tree/records.ts";
-import { Results } from "../../lib/ninep/tree/results.ts";
+import { Results } from "../../lib/ninep/tree/pub.ts";
 import { statOf } from "../../lib/ninep/tree/stat.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { event } from "./scripted.ts";
 
-const how = (memory: IncompleteMemory): OpenMode => ({
+const how = (memory: MemoryBudget): OpenMode => ({
   read: true,
   write: false,
   dialect: "9P2000",
@@ -32,7 +32,7 @@ function read(file: Pick<OpenFile, "read">, count: number, offset = 0n): Promise
 }
 
 Deno.test("an open event whose payload was dropped to make room for another one is read again", async () => {
-  const memory = new IncompleteMemory(10_000);
+  const memory = new MemoryBudget(10_000);
   const looked: string[] = [];
   const catalog = {
     read: ({ id }: { readonly id: string }) => {
@@ -55,7 +55,7 @@ Deno.test("an open event whose payload was dropped to make room for another one 
 });
 
 Deno.test("the rest of a long event is dropped if its client does not read it and others need the memory", async () => {
-  const memory = new IncompleteMemory(10_000);
+  const memory = new MemoryBudget(10_000);
   const open = (...texts: readonly string[]) => {
     const records = texts.map((text) => new TextEncoder().encode(text));
     return new RecordReads(how(memory), () => Promise.resolve(records.shift()));
@@ -71,7 +71,7 @@ Deno.test("the rest of a long event is dropped if its client does not read it an
 });
 
 Deno.test("an event whose read was cancelled is dropped if others need the memory", async () => {
-  const memory = new IncompleteMemory(10_000);
+  const memory = new MemoryBudget(10_000);
   const cancelled = async (letter: string) => {
     const asked = Promise.withResolvers<void>();
     const record = Promise.withResolvers<Uint8Array>();
@@ -95,7 +95,7 @@ Deno.test("an event whose read was cancelled is dropped if others need the memor
 });
 
 Deno.test("an event that many clients read at once counts once", async () => {
-  const memory = new IncompleteMemory(10_000);
+  const memory = new MemoryBudget(10_000);
   const record = new TextEncoder().encode("a".repeat(8000));
   const files = Array.from({ length: 5 }, () => new RecordReads(how(memory), () => Promise.resolve(record)));
   for (const file of files) assert.equal(await read(file, 3), "aaa");
@@ -104,7 +104,7 @@ Deno.test("an event that many clients read at once counts once", async () => {
 });
 
 Deno.test("a listing that was dropped for others must begin again", async () => {
-  const memory = new IncompleteMemory(200_000);
+  const memory = new MemoryBudget(200_000);
   const entries = {
     get: () => Promise.resolve(undefined),
     async *list() {
@@ -125,7 +125,7 @@ Deno.test("a listing that was dropped for others must begin again", async () => 
 
 Deno.test("if the result of a command was dropped to make room, the next read fails", async () => {
   await using bus = new MemoryBus();
-  const memory = new IncompleteMemory(200);
+  const memory = new MemoryBudget(200);
   const [first, second] = [0, 1].map(() => new GroupsFile(bus, memory));
   await using jobs = bus.work("a", "n");
   await jobs.ready;
@@ -143,7 +143,7 @@ Deno.test("if the result of a command was dropped to make room, the next read fa
 });
 
 Deno.test("results that were dropped for others are reported, and those after them are not lost", async () => {
-  const memory = new IncompleteMemory(1000);
+  const memory = new MemoryBudget(1000);
   const [first, second] = [0, 1].map(() => new Results(memory));
   const published = (id: string) => ({ id, time: "2026-05-08T12:34:56Z" });
   const next = async (results: Results) => new TextDecoder().decode(await results.next());
@@ -163,7 +163,7 @@ Deno.test("a job that was dropped for others is read again from where its client
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   for (const letter of ["a", "b"]) await bus.publish("n", letter.repeat(8000));
-  const memory = new IncompleteMemory(10_000);
+  const memory = new MemoryBudget(10_000);
   const work = new EventTree(bus).root.entries.get("work") as Directory;
   const group = await work.entries.get("g") as File;
   const [first, second] = await Promise.all([0, 1].map(() => group.open({ ...how(memory), write: true })));
@@ -184,7 +184,7 @@ Deno.test("the directory of work groups does not look at their jobs", async () =
   await jobs.ready;
   bus.groups.list = () => Promise.reject(new Error("it looks at the jobs"));
   const work = new EventTree(bus).root.entries.get("work") as Directory;
-  const reads = new DirectoryReads(work, how(new IncompleteMemory(1_000_000)), new Listings());
+  const reads = new DirectoryReads(work, how(new MemoryBudget(1_000_000)), new Listings());
   assert.match(await read(reads, 100), /\0g/);
   reads.close();
 });

@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { MemoryBus } from "../../mod.ts";
-import type { ByteStream } from "../../lib/system/input.ts";
-import { decodeMessage, encodeMessage } from "../../lib/ninep/codec.ts";
-import { type Dialect, FrameError, type Message } from "../../lib/ninep/message.ts";
-import { NinepServer } from "../../lib/ninep/server.ts";
+import type { ByteStream } from "../../lib/internal/network/input.ts";
+import { decodeMessage, encodeMessage } from "../../lib/ninep/protocol/codec.ts";
+import { type Dialect, FrameError, type Message } from "../../lib/ninep/protocol/message.ts";
+import { NinepServer } from "../../lib/ninep/server/server.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
 import { within } from "../deadline.ts";
 import { anyMessage, request } from "./arbitrary.ts";

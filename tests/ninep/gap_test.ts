@@ -1,13 +1,13 @@
 /** The errors that readers of `event` get for removed events, and the gaps that a NinepBus makes of them. */
-import { REJECT } from "../../lib/bus/subscription.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
-import { keyOf } from "../../lib/directory/order.ts";
-import { prune } from "../../lib/directory/prune.ts";
-import { ORDWR } from "../../lib/ninep/message.ts";
-import { parseGap } from "../../lib/ninep/tree/bus_error.ts";
+import { keyOf } from "../../lib/backends/directory/names/lists.ts";
+import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { ORDWR } from "../../lib/ninep/protocol/message.ts";
+import { parseGap } from "../../lib/ninep/protocol/bus_error.ts";
 import { GapError, type SubscribeOptions } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { NinepBus } from "../../ninep.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { NinepBus } from "../../lib/ninep/mod.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
 import { textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";

@@ -1,14 +1,14 @@
 /** The commands that clients write into `groups`. */
 import assert from "node:assert/strict";
 import { MemoryBus } from "../../mod.ts";
-import { NinepBus } from "../../ninep.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
-import type { ReadRequest, WriteRequest } from "../../lib/ninep/file.ts";
-import { NinepServer } from "../../lib/ninep/server.ts";
+import { NinepBus } from "../../lib/ninep/mod.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
+import type { ReadRequest, WriteRequest } from "../../lib/ninep/tree/file.ts";
+import { NinepServer } from "../../lib/ninep/server/server.ts";
 import { statOf } from "../../lib/ninep/tree/stat.ts";
 import { GroupsFile } from "../../lib/ninep/tree/groups_file.ts";
 
-const run = (bus: MemoryBus, text: string, file = new GroupsFile(bus, new IncompleteMemory(1e6))) =>
+const run = (bus: MemoryBus, text: string, file = new GroupsFile(bus, new MemoryBudget(1e6))) =>
   new Promise<void>((done, fail) => file.write({ offset: 0n, data: new TextEncoder().encode(text), done, fail }));
 
 Deno.test("the commands of a fid run one after another", async () => {
@@ -23,7 +23,7 @@ Deno.test("the commands of a fid run one after another", async () => {
     if (group === "b") throw new Error("a fault");
     return [];
   };
-  const file = new GroupsFile(bus, new IncompleteMemory(1e6));
+  const file = new GroupsFile(bus, new MemoryBudget(1e6));
   const [, failed] = await Promise.allSettled([
     run(bus, "jobs a", file),
     run(bus, "jobs b", file),
@@ -73,7 +73,7 @@ Deno.test("a client can read the result of a command before the command has ende
     await new Promise((resolve) => setTimeout(resolve));
     return 3;
   };
-  const file = new GroupsFile(bus, new IncompleteMemory(1e6));
+  const file = new GroupsFile(bus, new MemoryBudget(1e6));
   const dropped = run(bus, "drop g", file);
   const result = await new Promise<Uint8Array>((answer, fail) =>
     file.read({ offset: 0n, count: 100, room: () => undefined, answer, fail })

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { BusError } from "../../mod.ts";
 import { connectTo, formatNinepAddress, parseNinepAddress } from "../../lib/ninep/address.ts";
-import { listenAt } from "../../lib/ninep/listen.ts";
+import { listenAt } from "../../lib/ninep/server/listen.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 Deno.test("parsing a 9P address reverses formatting it", () => {

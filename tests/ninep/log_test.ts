@@ -1,9 +1,9 @@
 /** The stored events of a bus as files: `log/` and `topics/`. */
 import assert from "node:assert/strict";
 import type { Bus } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { NinepBus } from "../../ninep.ts";
-import { NinepClient } from "../../lib/ninep/client.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { NinepBus } from "../../lib/ninep/mod.ts";
+import { NinepClient } from "../../lib/ninep/client/client.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { serve } from "./transcript.ts";
 

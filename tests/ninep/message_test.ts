@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { decodeMessage, decodeStats, encodeMessage, encodeStat } from "../../lib/ninep/codec.ts";
-import { type Dialect, FrameError, MESSAGES } from "../../lib/ninep/message.ts";
-import { formatMessage } from "../../lib/ninep/text.ts";
+import { decodeMessage, decodeStats, encodeMessage, encodeStat } from "../../lib/ninep/protocol/codec.ts";
+import { type Dialect, FrameError, MESSAGES } from "../../lib/ninep/protocol/message.ts";
+import { formatMessage } from "../../lib/ninep/protocol/text.ts";
 import { anyMessage } from "./arbitrary.ts";
 
 const DIALECTS: readonly Dialect[] = ["9P2000", "9P2000.u"];

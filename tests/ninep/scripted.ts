@@ -1,6 +1,6 @@
 /** A bus that a test controls, so that it can fail at any moment. */
 import { AbstractBus, BusEvent, type Published, type SubscribeOptions, type Subscription } from "../../mod.ts";
-import { PulledSubscription, type ReaderOptions } from "../../lib/bus/subscription.ts";
+import { PulledSubscription, type ReaderOptions } from "../../lib/bus/subscription/subscription.ts";
 
 /** Returns an event of the topic `n`. */
 export function event(id: string, payload: Uint8Array | string = id): BusEvent {

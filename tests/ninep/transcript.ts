@@ -18,15 +18,22 @@
  */
 import assert from "node:assert/strict";
 import { type Bus, MemoryBus } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { nextTurn } from "../../lib/async/event_loop.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 import { connectTo } from "../../lib/ninep/address.ts";
-import { FrameReader } from "../../lib/ninep/frames.ts";
-import { listen } from "../../lib/ninep/listen.ts";
-import { decodeMessage, encodeMessage } from "../../lib/ninep/codec.ts";
-import { type Dialect, type Message, type MessageName, MESSAGES, NOFID, NOTAG } from "../../lib/ninep/message.ts";
-import { NinepServer, type NinepServerOptions } from "../../lib/ninep/server.ts";
-import { formatMessage } from "../../lib/ninep/text.ts";
+import { FrameReader } from "../../lib/ninep/protocol/frames.ts";
+import { listen } from "../../lib/ninep/server/listen.ts";
+import { decodeMessage, encodeMessage } from "../../lib/ninep/protocol/codec.ts";
+import {
+  type Dialect,
+  type Message,
+  type MessageName,
+  MESSAGES,
+  NOFID,
+  NOTAG,
+} from "../../lib/ninep/protocol/message.ts";
+import { NinepServer, type NinepServerOptions } from "../../lib/ninep/server/server.ts";
+import { formatMessage } from "../../lib/ninep/protocol/text.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
@@ -165,7 +172,7 @@ export async function runTranscript(text: string): Promise<void> {
           const reply = await conversation.ask({ type: "Tflush", tag: 65_000, oldtag: 65_001 });
           assert.deepEqual(reply, { type: "Rflush", tag: 65_000 });
           // On a busy machine, a read that came before may still wait for its turn to subscribe.
-          await nextTurn();
+          await yieldToEventLoop();
         } else if (word === "publish") {
           const [topic, payload] = splitAt(rest, " ");
           await served.bus.publish(topic, JSON.parse(payload));

@@ -6,14 +6,14 @@ import assert from "node:assert/strict";
 import { BusError, MemoryBus, type Published } from "../../mod.ts";
 import { steppedClock } from "../turns.ts";
 import { event, ScriptedBus } from "./scripted.ts";
-import { textOf } from "../../lib/bus/event_text.ts";
-import type { OpenMode } from "../../lib/ninep/file.ts";
-import { ORDWR, OREAD, OWRITE } from "../../lib/ninep/message.ts";
-import { formatMessage } from "../../lib/ninep/text.ts";
+import { textOf } from "../../lib/bus/event/text.ts";
+import type { OpenMode } from "../../lib/ninep/tree/file.ts";
+import { ORDWR, OREAD, OWRITE } from "../../lib/ninep/protocol/message.ts";
+import { formatMessage } from "../../lib/ninep/protocol/text.ts";
 import { CurrentPosition } from "../../lib/ninep/tree/current_position.ts";
 import { EventStream } from "../../lib/ninep/tree/event.ts";
 import { LinePublisher } from "../../lib/ninep/tree/pub.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
 import { textsOf } from "../bus/reading.ts";
 import { until } from "../deadline.ts";
 import { Conversation, parseMessage, serve, type Served } from "./transcript.ts";
@@ -64,7 +64,7 @@ const BROKEN = {
 
 /** Returns how a client has opened a file for writing, and perhaps for reading. */
 function openMode({ read }: { readonly read: boolean }): OpenMode {
-  return { read, write: true, dialect: "9P2000", iounit: 100, copied: false, memory: new IncompleteMemory(1e6) };
+  return { read, write: true, dialect: "9P2000", iounit: 100, copied: false, memory: new MemoryBudget(1e6) };
 }
 
 for (const [hex, reason] of Object.entries(BROKEN)) {
@@ -348,7 +348,7 @@ Deno.test("a filter of half a million segments does not stop the server", async 
 Deno.test("the oldest incomplete line gives up its memory to a new one, and its client gets an error", async () => {
   await using bus = new MemoryBus();
   const events = bus.subscribe("n");
-  const memory = new IncompleteMemory(1500);
+  const memory = new MemoryBudget(1500);
   const counters = { subscriptions: 0, published: 0, delivered: 0 };
   const how = openMode({ read: false });
   const open = () => new LinePublisher(bus, (payload) => ({ topic: "n", payload }), how, counters, memory);
@@ -385,7 +385,7 @@ Deno.test("a client's event is published before the server has checked the lines
       },
       how,
       counters,
-      new IncompleteMemory(1500),
+      new MemoryBudget(1500),
     );
   const write = (text: string) =>
     new Promise<void>((done, fail) => open().write({ offset: 0n, data: new TextEncoder().encode(text), done, fail }));

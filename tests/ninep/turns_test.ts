@@ -3,10 +3,10 @@
  * advances only when a program reads it.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
-import { IncompleteMemory } from "../../lib/system/incomplete.ts";
-import type { File, OpenFile, OpenMode } from "../../lib/ninep/file.ts";
+import { MemoryBudget } from "../../lib/internal/memory.ts";
+import type { File, OpenFile, OpenMode } from "../../lib/ninep/tree/file.ts";
 import { CurrentPosition } from "../../lib/ninep/tree/current_position.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
 import { SubscribedCatalog } from "../../lib/ninep/tree/subscribed_catalog.ts";
@@ -22,7 +22,7 @@ const how: OpenMode = {
   dialect: "9P2000",
   iounit: 1_000_000,
   copied: false,
-  memory: new IncompleteMemory(1_000_000_000),
+  memory: new MemoryBudget(1_000_000_000),
 };
 
 /** Reads the first bytes of a file. */

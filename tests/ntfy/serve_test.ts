@@ -1,10 +1,10 @@
 /**
- * Clients of ntfy publish events to a bus, and receive events from it. The requests are from the documentation of ntfy.
+ * ntfy clients publish events to a bus, and receive events from it. The requests are from the documentation of ntfy.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { type Bus, BusError, MemoryBus } from "../../mod.ts";
-import { serveNtfy, type ServeNtfyOptions, Tokens } from "../../ntfy.ts";
+import { serveNtfy, type ServeNtfyOptions, Tokens } from "../../lib/ntfy/mod.ts";
 import { take } from "../bus/reading.ts";
 import { has, Running } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";

@@ -1,7 +1,7 @@
 /** The container image in Podman: with a read-only root, without privileges, and with the hub as process 1. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../release/about.ts";
-import { writeImage } from "../../release/image.ts";
+import { ABOUT } from "../../tools/release/about.ts";
+import { writeImage } from "../../tools/release/image.ts";
 import { until } from "../deadline.ts";
 import { canRun, OPTIONS as COMMON, Podman } from "./podman.ts";
 import { ignore as noExecutable } from "./unpacked.ts";

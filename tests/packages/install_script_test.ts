@@ -1,6 +1,6 @@
 /** Installs the executable with the install script of a release, which checks its signature. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../release/about.ts";
+import { ABOUT } from "../../tools/release/about.ts";
 import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

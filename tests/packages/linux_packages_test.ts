@@ -1,7 +1,7 @@
 /** Installs and removes the `.deb` and the `.rpm` in a copy of this machine, in which systemd runs. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../release/about.ts";
-import { linuxPackage } from "../../release/linux_packages.ts";
+import { ABOUT } from "../../tools/release/about.ts";
+import { linuxPackage } from "../../tools/release/linux_packages.ts";
 import { has } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
 import { canRun, OPTIONS, Podman } from "./podman.ts";

@@ -1,8 +1,8 @@
 /** Builds the Nix flake of a release with Nix. A small flake stands in for Nixpkgs, which a test cannot download. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../release/about.ts";
-import { ROOT } from "../../release/executable.ts";
-import { run } from "../../release/unpack.ts";
+import { ABOUT } from "../../tools/release/about.ts";
+import { ROOT } from "../../tools/release/executable.ts";
+import { run } from "../../tools/release/unpack.ts";
 import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,8 +1,8 @@
 /** Installs the npm packages from a registry on this machine. */
 import assert from "node:assert/strict";
-import { mainPackage, platformPackage } from "../../release/npm.ts";
-import { TARGETS } from "../../release/targets.ts";
-import { ABOUT } from "../../release/about.ts";
+import { mainPackage, platformPackage } from "../../tools/release/npm.ts";
+import { TARGETS } from "../../tools/release/targets.ts";
+import { ABOUT } from "../../tools/release/about.ts";
 import { has, Running } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";

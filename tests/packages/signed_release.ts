@@ -1,9 +1,9 @@
 /** A signed release with the executable for this machine, in files that its installers can download. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../release/about.ts";
-import { writeInstallers } from "../../release/installers.ts";
-import { archiveName, directoryName, TARGETS } from "../../release/targets.ts";
-import { run } from "../../release/unpack.ts";
+import { ABOUT } from "../../tools/release/about.ts";
+import { writeInstallers } from "../../tools/release/installers.ts";
+import { archiveName, directoryName, TARGETS } from "../../tools/release/targets.ts";
+import { run } from "../../tools/release/unpack.ts";
 import { target, unpackTo } from "./unpacked.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** An unpacked release for this machine, for tests of the packages that are built from it. */
-import { PRINTED, UNLINKED } from "../../release/contents.ts";
-import { ROOT } from "../../release/executable.ts";
-import { TARGETS } from "../../release/targets.ts";
+import { PRINTED, UNLINKED } from "../../tools/release/contents.ts";
+import { ROOT } from "../../tools/release/executable.ts";
+import { TARGETS } from "../../tools/release/targets.ts";
 
 /** The target of this machine. */
 export const target = TARGETS.find(({ triple }) => triple === Deno.build.target);

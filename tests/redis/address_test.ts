@@ -1,7 +1,7 @@
 /** Addresses of Redis buses. */
 import assert from "node:assert/strict";
 import { BusError } from "../../mod.ts";
-import { parseRedisAddress } from "../../lib/redis/address.ts";
+import { parseRedisAddress } from "../../lib/backends/redis/address.ts";
 
 Deno.test("an address names the server, the login, the database and the key", () => {
   const read = (address: string) => {

@@ -1,12 +1,12 @@
 /** Redis sends a bus only the channels that its subscriptions want, and each event is delivered once. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { Backlog } from "../../lib/bus/backlog.ts";
-import { LiveSelection } from "../../lib/bus/live_selection.ts";
-import { parseRedisAddress } from "../../lib/redis/address.ts";
-import { ChannelReader } from "../../lib/redis/channels.ts";
+import { Backlog } from "../../lib/bus/subscription/queued.ts";
+import { LiveSelection } from "../../lib/bus/subscription/live_source.ts";
+import { parseRedisAddress } from "../../lib/backends/redis/address.ts";
+import { ChannelReader } from "../../lib/backends/redis/channels/reader.ts";
 import { compileFilter } from "../../mod.ts";
-import { RedisBus } from "../../redis.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { take, textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { ignore, TestRedis } from "./redis_server.ts";

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { createRedisEventTarget } from "@graphql-yoga/redis-event-target";
 import { Redis } from "ioredis";
-import { payloadOfMessage } from "../../lib/redis/channel_text.ts";
+import { payloadOfMessage } from "../../lib/backends/redis/channels/text.ts";
 import { BusError, RefusedEventError } from "../../mod.ts";
-import { RedisBus } from "../../redis.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { take, textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { writeAll } from "../hub/bytes_reader.ts";

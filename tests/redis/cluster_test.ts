@@ -1,6 +1,6 @@
 /** A Redis Cluster of three servers. An address may name any of them. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../redis.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { textsOf } from "../bus/reading.ts";
 import { ollie } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";

@@ -1,7 +1,7 @@
-/** A replica replaces a killed primary server at the same address, as docs/redis.md describes. */
+/** A replica replaces a killed primary server at the same address, as docs/reference/redis.md describes. */
 import assert from "node:assert/strict";
 import type { Bus, Published } from "../../mod.ts";
-import { RedisBus } from "../../redis.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { storedTexts, textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { Switchboard } from "../hub/switchboard.ts";

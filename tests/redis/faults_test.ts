@@ -1,7 +1,7 @@
 /** Failures of a Redis server: which events are stored afterwards, and which errors a user sees. */
 import assert from "node:assert/strict";
 import { type Bus, BusError } from "../../mod.ts";
-import { RedisBus } from "../../redis.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { storedTexts, textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { ignore, TestRedis } from "./redis_server.ts";

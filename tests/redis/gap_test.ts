@@ -1,7 +1,7 @@
 /** Events that a Redis stream has removed or lost: which subscribers get a gap. */
 import assert from "node:assert/strict";
 import type { GapError, SubscribeOptions } from "../../mod.ts";
-import { RedisBus } from "../../redis.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { textsOf } from "../bus/reading.ts";
 import { until } from "../deadline.ts";
 import { ignore, TestRedis } from "./redis_server.ts";

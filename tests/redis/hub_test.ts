@@ -1,6 +1,6 @@
 /** Two hubs on one Redis stream. */
 import assert from "node:assert/strict";
-import { HubBus } from "../../hub.ts";
+import { HubBus } from "../../lib/hub/mod.ts";
 import { take } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { startHub } from "../hub/running_hub.ts";

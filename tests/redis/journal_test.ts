@@ -1,8 +1,8 @@
 /** The journal of a work group on Redis, whose state can be large. */
 import assert from "node:assert/strict";
-import { parseRedisAddress } from "../../lib/redis/address.ts";
-import { RedisServer } from "../../lib/redis/redis_server.ts";
-import { type JournalCopy, RedisJournal } from "../../lib/redis/work/journal.ts";
+import { parseRedisAddress } from "../../lib/backends/redis/address.ts";
+import { RedisServer } from "../../lib/backends/redis/redis_server.ts";
+import { type JournalCopy, RedisJournal } from "../../lib/backends/redis/work/journal.ts";
 import type { GroupRecord } from "../../lib/work/group_state.ts";
 import { until, within } from "../deadline.ts";
 import { steppedClock, TurnCounter } from "../turns.ts";

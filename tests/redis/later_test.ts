@@ -1,6 +1,6 @@
 /** Delayed events on Redis, with races between processes, lost answers and a killed server. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../redis.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { cancelWhenDue, tickAtOnce } from "../bus/delayed_races.ts";
 import { storedTexts, take } from "../bus/reading.ts";
 import { ollie, startServer } from "../cli/ollie.ts";

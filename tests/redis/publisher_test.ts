@@ -1,12 +1,12 @@
 /** What a publisher on Redis promises while the server is away: a limit of bytes and of time, and a clear error. */
 import assert from "node:assert/strict";
 import { BusError } from "../../mod.ts";
-import { parseRedisAddress } from "../../lib/redis/address.ts";
-import { ChannelPublisher } from "../../lib/redis/channel_publisher.ts";
-import { RedisPublisher } from "../../lib/redis/publisher.ts";
-import { RedisServer } from "../../lib/redis/redis_server.ts";
-import { StreamKeys } from "../../lib/redis/stream_keys.ts";
-import { RedisBus } from "../../redis.ts";
+import { parseRedisAddress } from "../../lib/backends/redis/address.ts";
+import { ChannelPublisher } from "../../lib/backends/redis/channels/publisher.ts";
+import { RedisPublisher } from "../../lib/backends/redis/stream/publisher.ts";
+import { RedisServer } from "../../lib/backends/redis/redis_server.ts";
+import { StreamKeys } from "../../lib/backends/redis/stream/keys.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { ignore, TestRedis } from "./redis_server.ts";

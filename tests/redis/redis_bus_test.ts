@@ -1,8 +1,8 @@
 /** Behaviour of a Redis bus that other buses do not have. */
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
-import { HubBus, serveHub } from "../../hub.ts";
-import { RedisBus } from "../../redis.ts";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { take, textsOf } from "../bus/reading.ts";
 import { until } from "../deadline.ts";
 import { ignore, TestRedis } from "./redis_server.ts";

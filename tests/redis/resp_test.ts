@@ -1,6 +1,6 @@
 /** The protocol of Redis: commands as bytes, and replies from bytes. */
 import assert from "node:assert/strict";
-import { CommandBuffer, RedisError, type Reply, ReplyParser } from "../../lib/redis/resp.ts";
+import { CommandBuffer, RedisError, type Reply, ReplyParser } from "../../lib/backends/redis/resp.ts";
 
 const utf8 = new TextEncoder();
 

@@ -1,11 +1,11 @@
-/** The rights that docs/redis.md lists suffice for every method of a bus, and for nothing else. */
+/** The rights that docs/reference/redis.md lists suffice for every method of a bus, and for nothing else. */
 import assert from "node:assert/strict";
-import { RedisBus } from "../../redis.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { take, textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { ignore, TestRedis } from "./redis_server.ts";
 
-const DOCUMENT = Deno.readTextFileSync(new URL("../../docs/redis.md", import.meta.url));
+const DOCUMENT = Deno.readTextFileSync(new URL("../../docs/reference/redis.md", import.meta.url));
 const [, RIGHTS = ""] = /^redis-cli (ACL SETUSER .*)$/m.exec(DOCUMENT) ?? [];
 
 Deno.test("a user with the documented rights can use one bus, and no other", { ignore }, async () => {

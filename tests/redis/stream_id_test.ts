@@ -1,6 +1,6 @@
 /** The ids of entries in a Redis stream, and their times. */
 import assert from "node:assert/strict";
-import { idAtTime, idBefore, isAfterId, readId, timeOfId } from "../../lib/redis/stream_id.ts";
+import { idAtTime, idBefore, isAfterId, readId, timeOfId } from "../../lib/backends/redis/stream/id.ts";
 
 Deno.test("an id can be converted to its time and back", () => {
   for (const [id, time] of [["1778243696123-0", "12:34:56.123000000Z"], ["1778243696123-42", "12:34:56.123000042Z"]]) {

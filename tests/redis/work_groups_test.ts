@@ -1,9 +1,9 @@
 /** Work groups on Redis: workers and servers that are killed, and the view of an operator elsewhere. */
 import assert from "node:assert/strict";
-import { parseRedisAddress } from "../../lib/redis/address.ts";
-import { RedisServer } from "../../lib/redis/redis_server.ts";
-import { Processes } from "../../lib/redis/work/presence.ts";
-import { RedisBus } from "../../redis.ts";
+import { parseRedisAddress } from "../../lib/backends/redis/address.ts";
+import { RedisServer } from "../../lib/backends/redis/redis_server.ts";
+import { Processes } from "../../lib/backends/redis/work/presence.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { killWorkers } from "../work/killed_workers.ts";

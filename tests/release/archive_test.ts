@@ -1,6 +1,6 @@
 /** Archives, as the system's own tools read them. */
 import assert from "node:assert/strict";
-import { type ArchivedFile, pack } from "../../release/archive.ts";
+import { type ArchivedFile, pack } from "../../tools/release/archive.ts";
 import { has } from "../cli/ollie.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
@@ -64,7 +64,7 @@ Deno.test({
 
 Deno.test("the same files make the same archive in any order and any time zone", () => {
   const script = `
-    import { pack } from ${JSON.stringify(new URL("../../release/archive.ts", import.meta.url).href)};
+    import { pack } from ${JSON.stringify(new URL("../../tools/release/archive.ts", import.meta.url).href)};
     const content = new Uint8Array(100_000).map((_, i) => i * i % 251);
     const files = ["a/b", "a/c", "a/b.d"].map((path) => ({ path, content, executable: path === "a/c" }));
     if (Deno.args[0] === "reversed") files.reverse();

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import project from "../../deno.json" with { type: "json" };
-import { ENTRY, LATE_MODULES, PERMISSIONS, ROOT } from "../../release/executable.ts";
+import { ENTRY, LATE_MODULES, PERMISSIONS, ROOT } from "../../tools/release/executable.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 /** Returns the packages of a lock by name and version, with their digests. */
@@ -17,7 +17,7 @@ Deno.test("ollie from its source has the permissions of the executable", () => {
 });
 
 Deno.test("the executable has the modules that are only imported on request", () => {
-  for (const module of ["lib/cli/sub.ts", "lib/cli/hub_worker.ts", "lib/nats/nats_bus.ts"]) {
+  for (const module of ["lib/cli/commands/sub.ts", "lib/cli/commands/hub/worker.ts", "lib/backends/nats/nats_bus.ts"]) {
     assert(LATE_MODULES.includes(module), module);
   }
 });
@@ -27,7 +27,7 @@ Deno.test("the lock of the executable has every package that it uses, and no oth
   // Deno 2.9 does not apply a frozen lock to the modules of --include when it compiles. Here it adds the missing
   // packages to the lock.
   const lock = `${directory.path}/deno.lock`;
-  Deno.copyFileSync(new URL("release/deno.lock", ROOT), lock);
+  Deno.copyFileSync(new URL("tools/release/deno.lock", ROOT), lock);
   const { success, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["cache", "--quiet", "--no-config", `--lock=${lock}`, ENTRY, ...LATE_MODULES],
     cwd: ROOT,
@@ -36,12 +36,12 @@ Deno.test("the lock of the executable has every package that it uses, and no oth
   assert(success, new TextDecoder().decode(stderr));
   // Older Deno releases add the types of Node, which no executable has.
   const used = Object.keys(packagesOf(lock)).filter((name) => !/^(@types\/node|undici-types)@/.test(name));
-  assert.deepEqual(used, Object.keys(packagesOf("release/deno.lock")), "copy the packages from deno.lock");
+  assert.deepEqual(used, Object.keys(packagesOf("tools/release/deno.lock")), "copy the packages from deno.lock");
 });
 
 Deno.test("the lock of the executable has the same packages as that of the tests", () => {
   const tested = packagesOf("deno.lock");
-  for (const [name, { integrity }] of Object.entries(packagesOf("release/deno.lock"))) {
-    assert.equal(integrity, tested[name]?.integrity, `${name} in release/deno.lock is not that of deno.lock`);
+  for (const [name, { integrity }] of Object.entries(packagesOf("tools/release/deno.lock"))) {
+    assert.equal(integrity, tested[name]?.integrity, `${name} in tools/release/deno.lock is not that of deno.lock`);
   }
 });

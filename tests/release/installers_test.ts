@@ -1,10 +1,10 @@
 /** Installs a release from a server on this machine, which publishes it. */
 import assert from "node:assert/strict";
-import { ABOUT } from "../../release/about.ts";
-import { pack } from "../../release/archive.ts";
-import { PRINTED } from "../../release/contents.ts";
-import { writeInstallers } from "../../release/installers.ts";
-import { archiveName, directoryName, type Target, TARGETS } from "../../release/targets.ts";
+import { ABOUT } from "../../tools/release/about.ts";
+import { pack } from "../../tools/release/archive.ts";
+import { PRINTED } from "../../tools/release/contents.ts";
+import { writeInstallers } from "../../tools/release/installers.ts";
+import { archiveName, directoryName, type Target, TARGETS } from "../../tools/release/targets.ts";
 import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import project from "../../deno.json" with { type: "json" };
-import { ROOT } from "../../release/executable.ts";
-import { archiveName, directoryName, TARGETS } from "../../release/targets.ts";
+import { ROOT } from "../../tools/release/executable.ts";
+import { archiveName, directoryName, TARGETS } from "../../tools/release/targets.ts";
 import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
@@ -31,7 +31,9 @@ function release(args: readonly string[], env: Record<string, string> = {}): Pro
 async function canCompile(): Promise<boolean> {
   using directory = temporaryDirectory();
   const executable = `${directory.path}/empty`;
-  const compiled = await run(Deno.execPath(), ["compile", "--output", executable, "bench/empty.ts"], { cwd: ROOT });
+  const compiled = await run(Deno.execPath(), ["compile", "--output", executable, "tools/bench/empty.ts"], {
+    cwd: ROOT,
+  });
   return compiled.code === 0 && (await run(executable, [])).code === 0;
 }
 
@@ -82,7 +84,7 @@ Deno.test({
     }
     const { Spoke } = await import(`file://${unpacked}/spoke.js`);
     assert.equal(typeof Spoke.prototype.state, "function");
-    const smoke = new URL("release/smoke.ts", ROOT).pathname;
+    const smoke = new URL("tools/release/smoke.ts", ROOT).pathname;
     assert.deepEqual(await run(Deno.execPath(), ["run", "--quiet", "--allow-all", smoke, executable]), {
       code: 0,
       stdout: "",

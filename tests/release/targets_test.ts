@@ -1,6 +1,6 @@
 /** The names of the archives that users download. Scripts that install Ollie depend on them. */
 import assert from "node:assert/strict";
-import { archiveName, directoryName, TARGETS } from "../../release/targets.ts";
+import { archiveName, directoryName, TARGETS } from "../../tools/release/targets.ts";
 
 Deno.test("there is an archive for Linux and macOS on x64 and arm64, and for Windows on x64", () => {
   assert.deepEqual(TARGETS.map((target) => [archiveName(target), `${directoryName(target)}/${target.executable}`]), [

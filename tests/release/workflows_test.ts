@@ -1,8 +1,8 @@
 /** The workflows of the repository: each task, program and version that they name exists. */
 import assert from "node:assert/strict";
 import project from "../../deno.json" with { type: "json" };
-import { ROOT } from "../../release/executable.ts";
-import { TARGETS } from "../../release/targets.ts";
+import { ROOT } from "../../tools/release/executable.ts";
+import { TARGETS } from "../../tools/release/targets.ts";
 import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { exists } from "../temporary.ts";

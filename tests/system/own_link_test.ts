@@ -5,7 +5,7 @@ import { temporaryDirectory } from "../temporary.ts";
 const ignore = Deno.uid() !== 0;
 
 const PROGRAM = `
-  import { followOwnLink } from "${import.meta.resolve("../../lib/system/own_link.ts")}";
+  import { followOwnLink } from "${import.meta.resolve("../../lib/internal/files/own_link.ts")}";
   try {
     console.log(Deno.readTextFileSync(followOwnLink(Deno.args[0])));
   } catch (error) {

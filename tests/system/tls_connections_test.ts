@@ -1,7 +1,7 @@
 /** A server with a certificate closes the connections of clients that send nothing, or read nothing. */
 import assert from "node:assert/strict";
-import { ServerListener } from "../../lib/system/server_listener.ts";
-import { TlsConnections } from "../../lib/system/tls_connections.ts";
+import { ServerListener } from "../../lib/internal/network/listener.ts";
+import { TlsConnections } from "../../lib/internal/network/tls_connections.ts";
 import { startListening } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { certificate, noOpenssl } from "../hub/certificate.ts";

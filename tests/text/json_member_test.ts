@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { textOfMember } from "../../lib/text/json_member.ts";
+import { textOfMember } from "../../lib/internal/text/json.ts";
 
 Deno.test("textOfMember returns the text of a member unchanged", () => {
   for (

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { ExactJson, exactJson, JsonText, parseJson, writeJson } from "../../lib/text/json.ts";
+import { ExactJson, exactJson, JsonText, parseJson, writeJson } from "../../lib/internal/text/json.ts";
 
 const number = fc.oneof(
   fc.double({ noNaN: true, noDefaultInfinity: true }).map((it) => JSON.stringify(it)),

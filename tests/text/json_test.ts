@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { isTooComplex, parsePlainJson, parseShortJson } from "../../lib/text/json.ts";
+import { isTooComplex, parsePlainJson, parseShortJson } from "../../lib/internal/text/json.ts";
 
 Deno.test("a short JSON text may have long strings, but not many parts", () => {
   const long = ["[".repeat(1_000_000), 'a"\\', { b: 1 }];

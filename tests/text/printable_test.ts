@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { printable, printableBytes, printablePieces } from "../../lib/text/printable.ts";
-import { concatenated } from "../../lib/system/bytes.ts";
+import { printable, printableBytes, printablePieces } from "../../lib/internal/text/printable.ts";
+import { concatenated } from "../../lib/internal/bytes.ts";
 
 const utf8 = new TextEncoder();
 const text = (bytes: Uint8Array) => new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);

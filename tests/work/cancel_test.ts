@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BusError } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

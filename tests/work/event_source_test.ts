@@ -1,9 +1,9 @@
 /** The position of a work group in a directory, where there is no room for a new file. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { BusEvent, type SubscribeOptions, type Subscription } from "../../mod.ts";
-import { formatName } from "../../lib/directory/name.ts";
-import { EventSource, readPosition } from "../../lib/directory/work/event_source.ts";
+import { formatName } from "../../lib/backends/directory/names/name.ts";
+import { EventSource, readPosition } from "../../lib/backends/directory/work/event_source.ts";
 import { within } from "../deadline.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
 import { replace } from "../directory/scripted_watch.ts";

@@ -3,8 +3,8 @@
  * has damaged a file.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { readLines } from "../../bench/lines.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { readLines } from "../../tools/bench/lines.ts";
 import { within } from "../deadline.ts";
 import { fillRest, mayMount, smallDisk } from "../small_disk.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { type Bus, BusError, type Job, type Jobs, MemoryBus, type WorkGroups } from "../../mod.ts";
-import { DirectoryBus } from "../../directory.ts";
-import { RedisBus } from "../../redis.ts";
-import { Backlog } from "../../lib/bus/backlog.ts";
-import { MemoryGroups } from "../../lib/memory/memory_groups.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { RedisBus } from "../../lib/backends/redis/mod.ts";
+import { Backlog } from "../../lib/bus/subscription/queued.ts";
+import { MemoryGroups } from "../../lib/backends/memory/memory_groups.ts";
 import { StoredGroups } from "../../lib/work/groups.ts";
 import { within } from "../deadline.ts";
 import { testOnNats } from "../nats/test_on_nats.ts";

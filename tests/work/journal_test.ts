@@ -1,7 +1,7 @@
 /** The journal of a work group: when a file cannot be opened, and when the journal is long. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
-import { Journal } from "../../lib/directory/work/journal.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Journal } from "../../lib/backends/directory/work/journal.ts";
 import type { GroupRecord } from "../../lib/work/group_state.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

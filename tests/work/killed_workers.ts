@@ -1,8 +1,8 @@
 /**
- * Workers that are killed and stopped while they share jobs. A test runs this briefly, and `bench/work.ts` for longer.
+ * Workers that are killed and stopped while they share jobs. A test runs this briefly, and `tools/bench/work.ts` for longer.
  */
 import { BusError, type GroupStatus, openBus } from "../../mod.ts";
-import { readLines } from "../../bench/lines.ts";
+import { readLines } from "../../tools/bench/lines.ts";
 
 /** Number and length of the faults. */
 export interface Faults {

@@ -1,6 +1,6 @@
 /** The limit for the work groups of one process. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { BusError } from "../../mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../directory.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 /** Returns the order in which an answer is written, synced to the disk, and reported. */

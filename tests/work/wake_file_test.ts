@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { WakeFile } from "../../lib/directory/work/wake_file.ts";
+import { WakeFile } from "../../lib/backends/directory/work/wake_file.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

@@ -5,10 +5,8 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import { distrustOf } from "../../system/certificate.ts";
-import { missingPermission } from "../../system/missing_permission.ts";
-import { messageOf } from "../../text/error_text.ts";
-import { UNAUTHORIZED } from "../protocol.ts";
+import { distrustOf, messageOf, missingPermission } from "../../internal/errors.ts";
+import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 
 /** Maximum time for the HTTP server to answer, in milliseconds. */

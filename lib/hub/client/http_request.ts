@@ -9,7 +9,7 @@ import type { HubAddress } from "./address.ts";
 const ANSWER_MS = 60_000;
 
 /** The answer of a hub to a request. */
-export interface HubAnswer {
+export interface HubResponse {
   /** The HTTP status. */
   readonly status: number;
   /** The body. */
@@ -31,7 +31,7 @@ export async function requestTo(
   method: string,
   path: string,
   body: string | undefined,
-): Promise<HubAnswer> {
+): Promise<HubResponse> {
   const target = new URL(path, url);
   target.protocol = target.protocol === "wss:" ? "https:" : "http:";
   const response = await fetch(target, {

@@ -7,22 +7,20 @@
  *
  * @module
  */
-import { retryDelay } from "../../async/backoff.ts";
-import { waitAtMost } from "../../async/timeout.ts";
 import type { Published } from "../../bus/bus.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import type { Timer } from "../../bus/time.ts";
-import { ClientConnection, type Ending } from "./client_connection.ts";
-import { ClientSubscriptions } from "./client_subscriptions.ts";
+import type { Timer } from "../../bus/event/time.ts";
+import { retryDelay, waitAtMost } from "../../internal/async/timers.ts";
+import { EnvelopeError, isControl, topicOf } from "../protocol/envelope.ts";
+import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import { revokedError } from "./connect_error.ts";
-import { Extent } from "./extent.ts";
-import { type ClientTiming, type HubClientHandlers, type HubClientOptions, TIMING } from "./hub_client_options.ts";
-import { Identification } from "./identification.ts";
+import { ClientConnection, type Ending } from "./connection.ts";
+import { type ClientTiming, type HubClientHandlers, type HubClientOptions, TIMING } from "./options.ts";
 import { PublishQueue } from "./publish_queue.ts";
 import { type Answer, readAnswer, readReceived, type Received } from "./received.ts";
+import { ReplayRange } from "./replay_range.ts";
+import { ClientSubscriptions } from "./subscriptions.ts";
 import type { Transport } from "./transport.ts";
-import { EnvelopeError, isControl, topicOf } from "../envelope.ts";
-import { UNAUTHORIZED } from "../protocol.ts";
 
 const MAX_QUEUE_BYTES = 1024 * 1024;
 /** Close code of a hub that received a frame larger than it accepts. */
@@ -266,7 +264,7 @@ export class HubClient {
         refused: (filters, reason) => this.#handlers.refused?.(filters, reason),
         missed: (reason) => this.#handlers.missed?.(reason),
       },
-      new Extent(options),
+      new ReplayRange(options),
       options,
     );
   }
@@ -344,5 +342,74 @@ export class HubClient {
     const canRepeat = this.#transport.canReconnect && at !== undefined;
     if (canRepeat && !this.#subscriptions.isNew(topic, { id: at, time }, text.length)) return;
     if (this.#closing === undefined) this.#handlers.event(topic, received, text);
+  }
+}
+
+/** `ref` of the question. */
+const REF = "identify";
+
+const QUESTION = JSON.stringify({ type: "__identify", id: "", payload: null, ref: REF });
+
+/**
+ * Asks a hub for the identity of its bus, once for each connection: the hub may be restarted on another bus.
+ */
+class Identification {
+  readonly #send: (envelope: string) => void;
+  #isConnected = false;
+  /** The question, which may have been answered. */
+  #asked: PromiseWithResolvers<string> | undefined;
+  #isAnswered = false;
+
+  /** @param send sends the question on the present connection */
+  constructor(send: (envelope: string) => void) {
+    this.#send = send;
+  }
+
+  /** Returns the identity, from the present connection or the next one. */
+  ask(): Promise<string> {
+    if (this.#asked === undefined) {
+      this.#asked = Promise.withResolvers();
+      this.#isAnswered = false;
+      if (this.#isConnected) this.#send(QUESTION);
+    }
+    return this.#asked.promise;
+  }
+
+  /** A connection has opened. */
+  connected(): void {
+    this.#isConnected = true;
+    if (this.#asked !== undefined) this.#send(QUESTION);
+  }
+
+  /** The connection has closed. The next one may lead to another bus. */
+  disconnected(): void {
+    this.#isConnected = false;
+    if (this.#isAnswered) this.#asked = undefined;
+  }
+
+  /** The hub has answered. */
+  answered(identity: string | undefined): void {
+    if (identity === undefined) return;
+    this.#isAnswered = true;
+    this.#asked?.resolve(identity);
+  }
+
+  /**
+   * The hub has answered a request with an error.
+   *
+   * @param ref `ref` of the request
+   * @param error the error
+   * @returns whether the request was this question
+   */
+  rejected(ref: unknown, error: BusError): boolean {
+    if (ref !== REF) return false;
+    this.fail(error);
+    return true;
+  }
+
+  /** Rejects the question. */
+  fail(error: BusError): void {
+    if (!this.#isAnswered) this.#asked?.reject(error);
+    this.#asked = undefined;
   }
 }

@@ -5,8 +5,7 @@
  */
 import { BusError } from "../../bus/errors.ts";
 import { checkGroupName, type GroupStatus, type JobState, type JobStatus, type WorkGroups } from "../../bus/work.ts";
-import { missingPermission } from "../../system/missing_permission.ts";
-import { messageOf } from "../../text/error_text.ts";
+import { messageOf, missingPermission } from "../../internal/errors.ts";
 import type { Transport } from "./transport.ts";
 
 /** Number of ids in a request. A hub limits the size of its body. */

@@ -3,14 +3,14 @@
  *
  * @module
  */
-import { waitAtMost } from "../../async/timeout.ts";
+import { waitAtMost } from "../../internal/async/timers.ts";
 import { BusError } from "../../bus/errors.ts";
 import { Job, type JobAnswer } from "../../bus/job.ts";
 import type { Jobs, WorkOptions } from "../../bus/work.ts";
-import { ExactJson } from "../../text/json.ts";
+import { ExactJson } from "../../internal/text/json.ts";
 import { WorkerJobs } from "../../work/worker_jobs.ts";
-import { EnvelopeError, topicOf } from "../envelope.ts";
-import type { Ending } from "./client_connection.ts";
+import { EnvelopeError, topicOf } from "../protocol/envelope.ts";
+import type { Ending } from "./connection.ts";
 import { connectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
 import { eventPartsOf, membersOf, receivedIn } from "./received.ts";

@@ -4,11 +4,11 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import type { EventKey, EventParts } from "../../bus/event.ts";
-import { isHeaders } from "../../bus/event_headers.ts";
+import type { EventKey, EventParts } from "../../bus/event/event.ts";
+import { isHeaders } from "../../bus/event/headers.ts";
 import { isIdentity, isVia } from "../../bus/identity.ts";
-import { millisecondsOf } from "../../bus/time.ts";
-import { type Envelope, EnvelopeError, payloadOf } from "../envelope.ts";
+import { millisecondsOf } from "../../bus/event/time.ts";
+import { type Envelope, EnvelopeError, payloadOf } from "../protocol/envelope.ts";
 
 const utf8 = new TextEncoder();
 

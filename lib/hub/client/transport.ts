@@ -4,10 +4,11 @@
  *
  * @module
  */
-import { BATCH_PROTOCOL, TOKEN_PROTOCOL_PREFIX } from "../protocol.ts";
+import { TOKEN_PROTOCOL_PREFIX } from "../../auth/credentials.ts";
+import { BATCH_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 import { connectFailureReason } from "./connect_error.ts";
-import { type HubAnswer, requestTo } from "./http_request.ts";
+import { type HubResponse, requestTo } from "./http_request.ts";
 
 /** A socket between a client and a hub. */
 export type ClientSocket = WebSocket | OtherWebSocket | MessagePort | Worker;
@@ -52,7 +53,7 @@ export interface Transport {
    * @param body text
    * @throws If there is no answer.
    */
-  request?(method: string, path: string, body?: string): Promise<HubAnswer>;
+  request?(method: string, path: string, body?: string): Promise<HubResponse>;
   /**
    * Time without a frame from the hub before the client asks whether it is there, in milliseconds.
    *

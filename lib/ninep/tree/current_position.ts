@@ -7,7 +7,7 @@
  * @module
  */
 import type { Bus, Subscription } from "../../bus/bus.ts";
-import type { Position } from "../../bus/position.ts";
+import type { Position } from "../../bus/position/position.ts";
 
 /**
  * Maximum age of an answer in milliseconds. A subscription that resumes without having received an event may begin that

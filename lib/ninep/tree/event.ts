@@ -4,23 +4,23 @@
  *
  * @module
  */
-import { isTurnOver, nextLongTurn, nextTurn } from "../../async/event_loop.ts";
+import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import type { Bus, Subscription } from "../../bus/bus.ts";
 import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
-import { BEFORE_ALL, resumeAfter, startPosition } from "../../bus/position.ts";
-import type { Moment } from "../../bus/remote_subscription.ts";
-import type { BusEvent, EventHead } from "../../bus/event.ts";
-import type { EventCatalog } from "../../bus/event_catalog.ts";
-import { awaitFiles } from "../../system/await_files.ts";
-import { Errno, NinepError } from "../error.ts";
-import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "../file.ts";
+import { BEFORE_ALL, resumeAfter, startPosition } from "../../bus/position/position.ts";
+import type { Moment } from "../../bus/subscription/remote.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import type { EventCatalog } from "../../bus/catalog.ts";
+import { awaitFiles } from "../../internal/files/await_files.ts";
+import { Errno, NinepError } from "../protocol/error.ts";
+import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
 import type { Counters } from "./counters.ts";
 import type { CurrentPosition } from "./current_position.ts";
-import { formatPosition } from "./position.ts";
-import { textIn, toNinepError } from "./bus_error.ts";
-import { REJECT } from "../../bus/subscription.ts";
+import { formatPosition } from "../protocol/position.ts";
+import { textIn, toNinepError } from "../protocol/bus_error.ts";
+import { REJECT } from "../../bus/subscription/subscription.ts";
 import { RecordReads } from "./records.ts";
-import { type EventRequest, EVERY_EVENT, parseRequest } from "./request.ts";
+import { type EventRequest, EVERY_EVENT, parseRequest } from "../protocol/request.ts";
 
 /** Length of a payload above which it takes a millisecond or more to parse or format the event. */
 export const LONG_BYTES = 128 * 1024;
@@ -128,7 +128,7 @@ export class EventStream implements OpenFile {
 
   /** It takes 20 ms to subscribe with ten thousand filters. */
   async #beginInTurn(): Promise<void> {
-    if (isTurnOver()) await nextTurn();
+    if (isTurnOver()) await yieldToEventLoop();
     if (this.#isClosed) throw closed();
     await this.#begin();
   }
@@ -265,7 +265,7 @@ function inLongTurn(event: BusEvent, { catalog }: Bus, isWanted: () => boolean):
     return readInLongTurn({ id, time, topic }, catalog, isWanted);
   }
   waiting.set(event, (waiting.get(event) ?? 0) + 1);
-  return nextLongTurn().then(() => {
+  return yieldForLongStep().then(() => {
     const others = (waiting.get(event) ?? 1) - 1;
     if (others > 0) waiting.set(event, others);
     else waiting.delete(event);
@@ -276,7 +276,7 @@ function inLongTurn(event: BusEvent, { catalog }: Bus, isWanted: () => boolean):
 /** Reads an event again. The subscription has returned it already, so the client would miss it if that failed. */
 function readInLongTurn(head: EventHead, catalog: EventCatalog, isWanted: () => boolean): Promise<BusEvent> {
   return awaitFiles(async () => {
-    await nextLongTurn();
+    await yieldForLongStep();
     const event = await catalog.read(head);
     if (event === undefined) throw new GapError("the bus", { after: undefined, until: head });
     return event;

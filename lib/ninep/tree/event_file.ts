@@ -3,14 +3,14 @@
  *
  * @module
  */
-import { isTurnOver, nextTurn } from "../../async/event_loop.ts";
-import type { CatalogEntry, EventCatalog } from "../../bus/event_catalog.ts";
-import type { IncompleteMemory, MemoryOwner } from "../../system/incomplete.ts";
-import { refusal } from "../error.ts";
-import type { File, OpenFile, ReadRequest, WriteRequest } from "../file.ts";
-import type { Stat } from "../message.ts";
-import { toNinepError } from "./bus_error.ts";
-import { ContentReads } from "./content_reads.ts";
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
+import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
+import { refusal } from "../protocol/error.ts";
+import type { File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
+import type { Stat } from "../protocol/message.ts";
+import { toNinepError } from "../protocol/bus_error.ts";
+import { ContentReads } from "./content.ts";
 import { pathOf, secondsOf, statOf } from "./stat.ts";
 
 /** Memory of an open file besides the payload, in bytes. */
@@ -30,7 +30,7 @@ export function eventStat({ name, time, bytes }: CatalogEntry): Stat {
 export function eventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEntry): File {
   const payload = async () => {
     // It takes 5 ms to read 10 MiB, and thousands of fids may ask for that.
-    if (isTurnOver()) await nextTurn();
+    if (isTurnOver()) await yieldToEventLoop();
     const event = await catalog.read(entry);
     if (event === undefined) throw refusal("missing");
     return event.payload;
@@ -56,13 +56,13 @@ export function eventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEnt
  */
 class OpenEvent implements OpenFile, MemoryOwner {
   readonly #read: () => Promise<Uint8Array>;
-  readonly #memory: IncompleteMemory;
+  readonly #memory: MemoryBudget;
   readonly #reads = new ContentReads();
   #payload: Uint8Array | undefined;
   #loading: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(read: () => Promise<Uint8Array>, memory: IncompleteMemory) {
+  constructor(read: () => Promise<Uint8Array>, memory: MemoryBudget) {
     this.#read = read;
     this.#memory = memory;
   }

@@ -17,30 +17,28 @@
  * @module
  */
 import type { Bus, Published, PublishOptions } from "../../bus/bus.ts";
-import { concatenated } from "../../system/bytes.ts";
-import type { BusEvent } from "../../bus/event.ts";
-import type { Moment } from "../../bus/remote_subscription.ts";
-import { IncompleteMemory } from "../../system/incomplete.ts";
-import { base64JsonOf, jsonOf } from "../../bus/event_json.ts";
-import type { EventLine } from "../../bus/event_line.ts";
-import { textOf } from "../../bus/event_text.ts";
-import { Errno, NinepError, refusal } from "../error.ts";
-import type { Directory, File, FixedEntries, OpenFile, OpenMode } from "../file.ts";
-import type { Stat } from "../message.ts";
+import type { BusEvent } from "../../bus/event/event.ts";
+import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
+import type { EventLine } from "../../bus/event/line.ts";
+import { textOf } from "../../bus/event/text.ts";
+import type { Moment } from "../../bus/subscription/remote.ts";
+import { concatenated } from "../../internal/bytes.ts";
+import { MemoryBudget } from "../../internal/memory.ts";
+import { textIn, toNinepError } from "../protocol/bus_error.ts";
+import { Errno, NinepError, refusal } from "../protocol/error.ts";
+import type { Stat } from "../protocol/message.ts";
+import { FixedContent } from "./content.ts";
 import type { Counters } from "./counters.ts";
 import { CurrentPosition } from "./current_position.ts";
 import { type EventFormat, type EventSource, EventStream } from "./event.ts";
+import type { Directory, File, FixedEntries, OpenFile, OpenMode } from "./file.ts";
 import { FILE_NAMES, type FileName } from "./file_names.ts";
-import { FixedContent } from "./fixed_content.ts";
 import { GroupsFile } from "./groups_file.ts";
-import { parseJsonLine } from "./json_line.ts";
-import { LatestEvents } from "./latest_events.ts";
 import { logDirectory } from "./log.ts";
+import { LinePublisher, parseJsonLine } from "./pub.ts";
 import { statOf } from "./stat.ts";
 import { SubscribedCatalog } from "./subscribed_catalog.ts";
-import { topicsDirectory } from "./topics.ts";
-import { textIn, toNinepError } from "./bus_error.ts";
-import { LinePublisher } from "./pub.ts";
+import { LatestEvents, topicsDirectory } from "./topics.ts";
 import { workDirectory } from "./work.ts";
 
 /** Options of an {@linkcode EventTree}. */
@@ -122,7 +120,7 @@ export class EventTree {
     this.counters = this.#counters;
     this.#source = { bus, counters: this.#counters, currentPosition: new CurrentPosition(bus) };
     const more = options.stats ?? (() => ({}));
-    const begun = new IncompleteMemory(MAX_BEGUN_BYTES);
+    const begun = new MemoryBudget(MAX_BEGUN_BYTES);
     const stored = new SubscribedCatalog(bus, this.#source.currentPosition);
     const catalog = bus.catalog ?? stored;
     this.#latest = new LatestEvents(bus, stored);

@@ -4,19 +4,18 @@
  *
  * @module
  */
-import { isTurnOver, nextTurn } from "../../async/event_loop.ts";
-import { TaskLimit } from "../../async/task_limit.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { safeJson } from "../../bus/event_json.ts";
+import { safeJson } from "../../bus/event/json.ts";
 import { JOB_STATES, type JobState, type WorkGroups } from "../../bus/work.ts";
-import { concatenated } from "../../system/bytes.ts";
-import { Errno, NinepError } from "../error.ts";
-import type { IncompleteMemory, MemoryOwner } from "../../system/incomplete.ts";
-import type { OpenFile, ReadRequest, WriteRequest } from "../file.ts";
-import { textIn, toNinepError } from "./bus_error.ts";
-import { ContentReads } from "./content_reads.ts";
-import { ReplyContent } from "./reply_content.ts";
-import { textOfWord, wordsIn } from "./words.ts";
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { Semaphore } from "../../internal/async/semaphore.ts";
+import { concatenated } from "../../internal/bytes.ts";
+import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
+import { textIn, toNinepError } from "../protocol/bus_error.ts";
+import { Errno, NinepError } from "../protocol/error.ts";
+import { textOfWord, wordsIn } from "../protocol/work_request.ts";
+import { ContentReads, ReplyContent } from "./content.ts";
+import type { OpenFile, ReadRequest, WriteRequest } from "./file.ts";
 
 const NEWLINE = Uint8Array.of(10);
 /** Maximum number of words in a command. */
@@ -29,7 +28,7 @@ const MAX_WORDS = 10_000;
 const MAX_RUNNING = 4;
 
 /** The commands that list something, and those that change jobs. The latter wait while the disk is full. */
-const [listing, changing] = [new TaskLimit(MAX_RUNNING), new TaskLimit(MAX_RUNNING)];
+const [listing, changing] = [new Semaphore(MAX_RUNNING), new Semaphore(MAX_RUNNING)];
 
 /** For each bus, the next list of its groups. All clients that wait get the same one. */
 const nextLists = new WeakMap<Bus, Promise<Uint8Array>>();
@@ -37,7 +36,7 @@ const nextLists = new WeakMap<Bus, Promise<Uint8Array>>();
 /** The commands of one fid. */
 export class GroupsFile implements OpenFile, MemoryOwner {
   readonly #bus: Bus;
-  readonly #memory: IncompleteMemory;
+  readonly #memory: MemoryBudget;
   readonly #reads = new ContentReads();
   /** The result of the last command; `"dropped"` if other clients needed the memory. */
   #result: ReplyContent | "dropped" | undefined;
@@ -50,7 +49,7 @@ export class GroupsFile implements OpenFile, MemoryOwner {
    * @param bus the bus
    * @param memory limits the bytes of all results
    */
-  constructor(bus: Bus, memory: IncompleteMemory) {
+  constructor(bus: Bus, memory: MemoryBudget) {
     this.#bus = bus;
     this.#memory = memory;
   }
@@ -130,7 +129,7 @@ async function resultOf(bus: Bus, text: string): Promise<ReplyContent> {
     const lines: Uint8Array[] = [];
     for (const record of await recordsOf(groups, command, words)) {
       // A group can have a hundred thousand jobs.
-      if (isTurnOver()) await nextTurn();
+      if (isTurnOver()) await yieldToEventLoop();
       lines.push(safeJson(JSON.stringify(record)), NEWLINE);
     }
     return concatenated(lines);

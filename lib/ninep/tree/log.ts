@@ -7,11 +7,11 @@
  *
  * @module
  */
-import { canonicalTime } from "../../bus/parse_time.ts";
-import type { EventCatalog } from "../../bus/event_catalog.ts";
-import type { Directory } from "../file.ts";
-import type { Stat } from "../message.ts";
-import { toNinepError } from "./bus_error.ts";
+import { canonicalTime } from "../../bus/event/parse_time.ts";
+import type { EventCatalog } from "../../bus/catalog.ts";
+import type { Directory } from "./file.ts";
+import type { Stat } from "../protocol/message.ts";
+import { toNinepError } from "../protocol/bus_error.ts";
 import { eventFile, eventStat } from "./event_file.ts";
 import { pathOf, secondsOf, statOf } from "./stat.ts";
 

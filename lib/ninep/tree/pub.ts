@@ -3,18 +3,18 @@
  *
  * @module
  */
-import type { EventLine } from "../../bus/event_line.ts";
-import type { Bus } from "../../bus/bus.ts";
-import { checkTopic } from "../../bus/topic.ts";
-import { IncompleteBytes, type IncompleteMemory } from "../../system/incomplete.ts";
-import { isTurnOver, nextLongTurn, nextTurn } from "../../async/event_loop.ts";
-import { Errno, NinepError } from "../error.ts";
-import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "../file.ts";
+import type { Bus, Published } from "../../bus/bus.ts";
+import { type EventLine, EventLineError, parseEventLine } from "../../bus/event/line.ts";
+import { checkTopic } from "../../bus/event/topic.ts";
+import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { Queue } from "../../internal/async/queue.ts";
+import { IncompleteBytes, type MemoryBudget, type MemoryOwner } from "../../internal/memory.ts";
+import { REFUSED, textIn, toNinepError } from "../protocol/bus_error.ts";
+import { Errno, NinepError } from "../protocol/error.ts";
 import type { Counters } from "./counters.ts";
 import { LONG_BYTES } from "./event.ts";
+import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
 import { RecordReads } from "./records.ts";
-import { Results } from "./results.ts";
-import { REFUSED, toNinepError } from "./bus_error.ts";
 
 const NEWLINE = 10;
 /**
@@ -82,7 +82,7 @@ export class LinePublisher implements OpenFile {
     parse: (line: Uint8Array) => EventLine,
     how: OpenMode,
     counters: Counters,
-    memory: IncompleteMemory,
+    memory: MemoryBudget,
   ) {
     this.#bus = bus;
     this.#parse = parse;
@@ -179,7 +179,7 @@ export class LinePublisher implements OpenFile {
     try {
       for (const line of lines) {
         // A message has room for half a million lines, which take seconds.
-        if (isTurnOver()) await (line.length > LONG_BYTES ? nextLongTurn() : nextTurn());
+        if (isTurnOver()) await (line.length > LONG_BYTES ? yieldForLongStep() : yieldToEventLoop());
         const event = this.#publication(line);
         if (events.length === count && parsed < MAX_PARSED) {
           events.push(event);
@@ -190,7 +190,7 @@ export class LinePublisher implements OpenFile {
       await before;
       for (const line of lines) {
         // The subscribers of these events need their turns, too.
-        if (isTurnOver()) await nextTurn();
+        if (isTurnOver()) await yieldToEventLoop();
         const { topic, payload, ...options } = events[published] ?? this.#parse(line);
         const result = await this.#bus.publish(topic, payload, options);
         if (this.#reads !== undefined) this.#results.add(result);
@@ -211,4 +211,84 @@ export class LinePublisher implements OpenFile {
 
 function tooMuch(): NinepError {
   return new NinepError("too much has been written without a newline", Errno.ENOBUFS);
+}
+
+/** Approximate memory of one result, in bytes. */
+const RESULT_BYTES = 256;
+
+/** The results of one fid. Those of all fids share the memory for the next reads of clients. */
+export class Results implements MemoryOwner {
+  readonly #memory: MemoryBudget;
+  readonly #unread = new Queue<Published>();
+  #wake = Promise.withResolvers<void>();
+  #isDropped = false;
+  #isClosed = false;
+
+  /** @param memory limits the bytes of all results */
+  constructor(memory: MemoryBudget) {
+    this.#memory = memory;
+  }
+
+  /** Number of results that the client has not read. */
+  get size(): number {
+    return this.#unread.size;
+  }
+
+  /** Adds the result of an event. */
+  add({ id, time }: Published): void {
+    if (this.#isClosed) return;
+    this.#unread.push({ id, time });
+    if (!this.#memory.take(this, RESULT_BYTES)) this.drop();
+    this.#wake.resolve();
+  }
+
+  /**
+   * Waits for the next result.
+   *
+   * @returns its record: `{"id","time"}` and a newline
+   * @throws {NinepError} If results have been dropped since the last call.
+   */
+  async next(): Promise<Uint8Array | undefined> {
+    if (this.#unread.size === 0 && !this.#isDropped) {
+      this.#wake = Promise.withResolvers();
+      await this.#wake.promise;
+    }
+    if (this.#isDropped) {
+      this.#isDropped = false;
+      throw new NinepError("the results were unread for too long; the events are published", Errno.ENOBUFS);
+    }
+    const result = this.#unread.shift();
+    // Take the memory anew, so that results which are not read go first.
+    this.#memory.give(this);
+    if (this.#unread.size > 0) this.#memory.take(this, this.#unread.size * RESULT_BYTES);
+    return result && new TextEncoder().encode(`${JSON.stringify(result)}\n`);
+  }
+
+  /** Drops the results, which the client has not read for long, and reports that to the next read. */
+  drop(): void {
+    this.#memory.give(this);
+    this.#unread.clear();
+    this.#isDropped = true;
+  }
+
+  /** Forgets the results, also those of events that are still being published. */
+  close(): void {
+    this.#isClosed = true;
+    this.#memory.give(this);
+    this.#unread.clear();
+  }
+}
+
+/**
+ * Parses a line.
+ *
+ * @param line JSON in UTF-8
+ * @throws {NinepError} If it is not an event, or too complex.
+ */
+export function parseJsonLine(line: Uint8Array): EventLine {
+  try {
+    return parseEventLine(textIn(line, "the line"));
+  } catch (error) {
+    throw error instanceof EventLineError ? new NinepError(error.message, Errno.EINVAL) : error;
+  }
 }

@@ -5,11 +5,11 @@
  *
  * @module
  */
-import { isTurnOver, nextTurn } from "../../async/event_loop.ts";
-import type { IncompleteMemory, MemoryOwner } from "../../system/incomplete.ts";
-import { Errno, NinepError } from "../error.ts";
-import type { OpenMode, ReadRequest } from "../file.ts";
-import { UNREADABLE } from "./bus_error.ts";
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
+import { Errno, NinepError } from "../protocol/error.ts";
+import type { OpenMode, ReadRequest } from "./file.ts";
+import { UNREADABLE } from "../protocol/bus_error.ts";
 
 /** An answer that was shorter than its read. */
 interface ShortAnswer {
@@ -28,10 +28,10 @@ const NOTHING: Uint8Array = new Uint8Array(0);
 /** A record that clients have read in part. Those that read the same event share its bytes. */
 class BegunRecord implements MemoryOwner {
   readonly #readers = new Set<RecordReads>();
-  readonly #memory: IncompleteMemory;
+  readonly #memory: MemoryBudget;
   readonly #bytes: number;
 
-  constructor(memory: IncompleteMemory, bytes: number) {
+  constructor(memory: MemoryBudget, bytes: number) {
     this.#memory = memory;
     this.#bytes = bytes;
   }
@@ -168,7 +168,7 @@ export class RecordReads {
       } else if (!this.#hasTurn && isTurnOver()) {
         // Thousands of fids may ask for a stored event at once, and it takes 5 ms to read 10 MiB.
         this.#asking = true;
-        nextTurn().then(() => {
+        yieldToEventLoop().then(() => {
           this.#hasTurn = true;
           this.#resume();
         });

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { hashesOf } from "../../bus/id_digest.ts";
-import { millisecondsOf } from "../../bus/time.ts";
-import { DMDIR, QTDIR, QTFILE, type Stat } from "../message.ts";
+import { hashesOf } from "../../bus/position/id_digest.ts";
+import { millisecondsOf } from "../../bus/event/time.ts";
+import { DMDIR, QTDIR, QTFILE, type Stat } from "../protocol/message.ts";
 
 /** The owner that a mount shows: the number that Linux uses for a file without an owner. */
 const NO_USER = 65_534;

@@ -5,11 +5,11 @@
  */
 import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead } from "../../bus/event.ts";
-import type { CatalogEntry, EventCatalog } from "../../bus/event_catalog.ts";
-import { canonicalTime } from "../../bus/parse_time.ts";
-import { formatTime, systemClock } from "../../bus/time.ts";
-import { encodeTopic } from "../../bus/topic.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
+import { canonicalTime } from "../../bus/event/parse_time.ts";
+import { formatTime, systemClock } from "../../bus/event/time.ts";
+import { encodeTopic } from "../../bus/event/topic.ts";
 import type { CurrentPosition } from "./current_position.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;

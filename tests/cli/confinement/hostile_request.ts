@@ -1,6 +1,6 @@
 /** The module that answers requests on a bus, with a hole: it runs the attack. */
 import type { Bus } from "../../../lib/bus/bus.ts";
-import type { EventParts } from "../../../lib/bus/event.ts";
+import type { EventParts } from "../../../lib/bus/event/event.ts";
 import { reply as answer } from "../../../lib/bus/request.ts";
 import { attack } from "./attack.ts";
 

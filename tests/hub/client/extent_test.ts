@@ -1,9 +1,9 @@
 /** Which events of a hub's bus a subscription returns, and where it ends. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../directory.ts";
-import { HubBus, serveHub } from "../../../hub.ts";
-import { REJECT } from "../../../lib/bus/subscription.ts";
-import { Extent } from "../../../lib/hub/client/extent.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
+import { ReplayRange } from "../../../lib/hub/client/replay_range.ts";
 import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
 import { textsOf } from "../../bus/reading.ts";
 import { within } from "../../deadline.ts";
@@ -72,13 +72,13 @@ Deno.test("a subscription that reconnects during a replay resumes after the last
 });
 
 Deno.test("a subscription with `until: now` ends at the same event, even if it reconnects", () => {
-  const extent = new Extent({ from: "start", until: "now" });
-  assert.equal(extent.until(), "now");
-  extent.listed(timeOf(100));
-  extent.listed(timeOf(200));
-  assert.equal(extent.until(), "now");
-  assert.equal(extent.until(performance.now() + 60_000), timeOf(105));
-  const endless = new Extent({ from: "start" });
+  const range = new ReplayRange({ from: "start", until: "now" });
+  assert.equal(range.until(), "now");
+  range.listed(timeOf(100));
+  range.listed(timeOf(200));
+  assert.equal(range.until(), "now");
+  assert.equal(range.until(performance.now() + 60_000), timeOf(105));
+  const endless = new ReplayRange({ from: "start" });
   endless.listed(timeOf(100));
   assert.equal(endless.until(performance.now() + 60_000), undefined);
 });

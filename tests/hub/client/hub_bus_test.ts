@@ -1,8 +1,8 @@
 /** HubBus, which uses a hub as a bus. */
-import { REJECT } from "../../../lib/bus/subscription.ts";
+import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
-import { HubBus } from "../../../hub.ts";
+import { HubBus } from "../../../lib/hub/mod.ts";
 import { has, OLLIE, ollie, Running, shell } from "../../cli/ollie.ts";
 import { until, within } from "../../deadline.ts";
 import { HubProcess } from "../hub_process.ts";

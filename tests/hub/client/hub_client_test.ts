@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { BusError } from "../../../mod.ts";
 import { HubClient } from "../../../lib/hub/client/hub_client.ts";
-import type { HubClientOptions } from "../../../lib/hub/client/hub_client_options.ts";
+import type { HubClientOptions } from "../../../lib/hub/client/options.ts";
 import { parseHubAddress } from "../../../lib/hub/client/address.ts";
-import { ResumePoint } from "../../../lib/bus/resume_point.ts";
+import { ResumePoint } from "../../../lib/bus/position/resume_point.ts";
 import { transportTo } from "../../../lib/hub/client/transport.ts";
 import { within } from "../../deadline.ts";
 import { eventOf, ScriptedHub, timeOf } from "../scripted_hub.ts";

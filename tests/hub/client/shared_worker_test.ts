@@ -2,10 +2,10 @@
 /** Tabs of a browser that share one connection to a hub. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { BATCH_PROTOCOL, Hub } from "../../../hub.ts";
+import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
-import type { SpokeEvent } from "../../../spoke.ts";
-import { bundle } from "../../../release/bundle.ts";
+import type { SpokeEvent } from "../../../lib/hub/spoke/mod.ts";
+import { bundle } from "../../../tools/release/bundle.ts";
 import { until } from "../../deadline.ts";
 import { browserPath, startBrowser } from "../browser.ts";
 
@@ -45,7 +45,7 @@ Deno.test({
     await using bus = new MemoryBus();
     let connections = 0;
     const hub = new Hub(bus, { onConnect: () => connections++ });
-    const files: Record<string, string> = { "/spoke.js": await bundle("spoke.ts"), "/worker.js": WORKER };
+    const files: Record<string, string> = { "/spoke.js": await bundle("lib/hub/spoke/mod.ts"), "/worker.js": WORKER };
     await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
       if (request.headers.has("upgrade")) {
         const { socket, response } = Deno.upgradeWebSocket(request, { protocol: BATCH_PROTOCOL });

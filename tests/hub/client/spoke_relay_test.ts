@@ -1,6 +1,6 @@
 /** Several Spokes on one connection to a hub. */
 import assert from "node:assert/strict";
-import { Spoke, SpokeRelay, type SpokeStatusType } from "../../../spoke.ts";
+import { Spoke, SpokeRelay, type SpokeStatusType } from "../../../lib/hub/spoke/mod.ts";
 import { within } from "../../deadline.ts";
 import { eventOf, ScriptedHub, timeOf } from "../scripted_hub.ts";
 

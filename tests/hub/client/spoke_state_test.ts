@@ -2,10 +2,10 @@
 /** The last event of each topic, as programs and pages follow it. */
 import assert from "node:assert/strict";
 import { BusError, FilterError } from "../../../mod.ts";
-import { DirectoryBus } from "../../../directory.ts";
-import { BATCH_PROTOCOL, Hub } from "../../../hub.ts";
-import { bundle } from "../../../release/bundle.ts";
-import { Spoke, type SpokeState } from "../../../spoke.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
+import { bundle } from "../../../tools/release/bundle.ts";
+import { Spoke, type SpokeState } from "../../../lib/hub/spoke/mod.ts";
 import { until, within } from "../../deadline.ts";
 import { temporaryDirectory } from "../../temporary.ts";
 import { browserPath, startBrowser } from "../browser.ts";
@@ -81,16 +81,16 @@ Deno.test("a state reports that a hub stores no events, and closes with its Spok
 
 if (browserPath === undefined) console.error("there is no browser here: the page that shows a state is not tested");
 Deno.test({
-  name: "the page in docs/hub.md shows the last event of each topic and follows them",
+  name: "the page in docs/reference/hub.md shows the last event of each topic and follows them",
   ignore: browserPath === undefined,
   async fn() {
-    const documentation = Deno.readTextFileSync(new URL("../../../docs/hub.md", import.meta.url));
+    const documentation = Deno.readTextFileSync(new URL("../../../docs/reference/hub.md", import.meta.url));
     const [, page] = /```html\n(.*?)```/s.exec(documentation) ?? assert.fail("there is no page");
     using directory = temporaryDirectory();
     await using bus = new DirectoryBus(directory.path);
     for (const color of ["red", "green"]) await bus.publish("light.north", color);
     const hub = new Hub(bus);
-    const script = await bundle("spoke.ts");
+    const script = await bundle("lib/hub/spoke/mod.ts");
     await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
       if (request.headers.has("upgrade")) {
         const { socket, response } = Deno.upgradeWebSocket(request, { protocol: BATCH_PROTOCOL });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createPubSub } from "@graphql-yoga/subscription";
 import { BusError, FilterError, openBus, TopicError } from "../../../mod.ts";
-import { Spoke, type SpokeEvent } from "../../../spoke.ts";
+import { Spoke, type SpokeEvent } from "../../../lib/hub/spoke/mod.ts";
 import { OLLIE, ollie, Running } from "../../cli/ollie.ts";
 import { until, within } from "../../deadline.ts";
 import { temporaryDirectory } from "../../temporary.ts";
@@ -245,7 +245,7 @@ Deno.test("two processes talk over a hub with GraphQL Yoga's createPubSub", asyn
     program,
     `
     import { createPubSub } from ${JSON.stringify(import.meta.resolve("@graphql-yoga/subscription"))};
-    import { Spoke } from ${JSON.stringify(new URL("../../../lib/hub/client/spoke.ts", import.meta.url).href)};
+    import { Spoke } from ${JSON.stringify(new URL("../../../lib/hub/spoke/spoke.ts", import.meta.url).href)};
     const spoke = new Spoke(Deno.args[0]);
     const pubSub = createPubSub<{ said: [room: string, { n: number }]; answered: [{ twice: number }] }>({ eventTarget: spoke });
     const questions = pubSub.subscribe("said", "kitchen");

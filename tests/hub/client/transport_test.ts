@@ -1,8 +1,8 @@
 /** A Spoke over channels that the program has opened. */
 import assert from "node:assert/strict";
-import { Hub } from "../../../hub.ts";
+import { Hub } from "../../../lib/hub/mod.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
-import { Spoke, type SpokeTransport } from "../../../spoke.ts";
+import { Spoke, type SpokeTransport } from "../../../lib/hub/spoke/mod.ts";
 import { until, within } from "../../deadline.ts";
 import { ScriptedHub, timeOf } from "../scripted_hub.ts";
 
@@ -32,7 +32,7 @@ Deno.test("a Spoke uses a MessagePort, or an object with one, such as a SharedWo
 });
 
 Deno.test("a Spoke uses a Worker with a hub, and does not terminate it", async () => {
-  const urls = ["../../../hub.ts", "../../../mod.ts"].map((path) => JSON.stringify(import.meta.resolve(path)));
+  const urls = ["../../../lib/hub/mod.ts", "../../../mod.ts"].map((path) => JSON.stringify(import.meta.resolve(path)));
   const program = `import { Hub } from ${urls[0]};
     import { MemoryBus } from ${urls[1]};
     self.postMessage("loaded");

@@ -1,7 +1,7 @@
 // Runs a hub in Bun, behind Bun.serve. Bun's server sockets have no listeners, so its handlers call the hub. Prints the
 // port.
 // @ts-nocheck: Bun's types are not among Deno's.
-import { MemoryBus } from "../../../lib/memory/memory_bus.ts";
+import { MemoryBus } from "../../../lib/backends/memory/memory_bus.ts";
 import { Hub } from "../../../lib/hub/hub.ts";
 import port from "./port.cjs";
 

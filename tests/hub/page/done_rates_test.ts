@@ -1,6 +1,6 @@
 /** The rate of acknowledged jobs, from counts at different times. */
 import assert from "node:assert/strict";
-import { DoneRates } from "../../../lib/hub/page/done_rates.ts";
+import { DoneRates } from "../../../lib/hub/dashboard/groups.ts";
 
 Deno.test("the rate is the mean of the last ten seconds", () => {
   const rates = new DoneRates();

@@ -1,11 +1,11 @@
 /** The pages of stored events that the dashboard reads from a hub. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../directory.ts";
-import { serveHub } from "../../../hub.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { serveHub } from "../../../lib/hub/mod.ts";
 import { parseHubAddress } from "../../../lib/hub/client/address.ts";
-import { type EventPage, History } from "../../../lib/hub/page/history.ts";
-import { parseSearch } from "../../../lib/hub/page/search.ts";
-import { type ReadStored, readStored } from "../../../lib/hub/page/stored_events.ts";
+import { type EventPage, History } from "../../../lib/hub/dashboard/events/history.ts";
+import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
+import { type ReadStored, readStored } from "../../../lib/hub/dashboard/events/stored.ts";
 import { temporaryDirectory } from "../../temporary.ts";
 
 const { signal: never } = new AbortController();
@@ -41,7 +41,7 @@ async function hubWith(count: number) {
 }
 
 /** Returns the numbers of a page's events: the first, the last, and how many there are. */
-function extent({ events }: EventPage): unknown[] {
+function range({ events }: EventPage): unknown[] {
   const numbers = events.map(({ line }) => Number(/"payload":"n(\d+)\."/.exec(line)?.[1]));
   return [numbers[0], numbers.at(-1), numbers.length];
 }
@@ -49,20 +49,20 @@ function extent({ events }: EventPage): unknown[] {
 Deno.test("pages follow each other in both directions without missing an event", async () => {
   await using hub = await hubWith(700);
   const history = hub.historyOf("", 100);
-  assert.deepEqual(extent(await turn(history, "later")), [100, 299, 200]);
-  assert.deepEqual(extent(await turn(history, "later")), [300, 499, 200]);
-  assert.deepEqual(extent(await turn(history, "earlier")), [100, 299, 200]);
+  assert.deepEqual(range(await turn(history, "later")), [100, 299, 200]);
+  assert.deepEqual(range(await turn(history, "later")), [300, 499, 200]);
+  assert.deepEqual(range(await turn(history, "earlier")), [100, 299, 200]);
   const first = await turn(history, "earlier");
-  assert.deepEqual([...extent(first), first.isEnd], [0, 99, 100, true]);
-  assert.deepEqual(extent(await turn(history, "later")), [100, 299, 200]);
+  assert.deepEqual([...range(first), first.isEnd], [0, 99, 100, true]);
+  assert.deepEqual(range(await turn(history, "later")), [100, 299, 200]);
 });
 
 Deno.test("a page has only matching events, however far apart they are", async () => {
   await using hub = await hubWith(700);
-  assert.deepEqual(extent(await turn(hub.historyOf("n69", 5), "later")), [69, 699, 11]);
+  assert.deepEqual(range(await turn(hub.historyOf("n69", 5), "later")), [69, 699, 11]);
   const history = hub.historyOf("TEN", 699);
   assert.deepEqual((await turn(history, "later")).events, []);
-  assert.deepEqual(extent(await turn(history, "earlier")), [0, 690, 70]);
+  assert.deepEqual(range(await turn(history, "earlier")), [0, 690, 70]);
 });
 
 Deno.test("a previous page is found where the hub omits events for other users", async () => {
@@ -70,17 +70,17 @@ Deno.test("a previous page is found where the hub omits events for other users",
   const history = hub.historyOf("n5.", 2099, (request, onEvent, signal) => {
     return hub.read(request, (event) => event.topic === "ten" || onEvent(event), signal);
   });
-  assert.deepEqual(extent(await turn(history, "earlier")), [5, 5, 1]);
+  assert.deepEqual(range(await turn(history, "earlier")), [5, 5, 1]);
 });
 
 Deno.test("the last page is followed by events that have been published since", async () => {
   await using hub = await hubWith(3);
   const history = hub.historyOf("", 1);
-  assert.deepEqual(extent(await turn(history, "later")), [1, 2, 2]);
+  assert.deepEqual(range(await turn(history, "later")), [1, 2, 2]);
   const none = await turn(history, "later");
   assert.deepEqual([none.events, none.isEnd], [[], true]);
   await hub.bus.publish("other", "n3.");
-  assert.deepEqual(extent(await turn(history, "later")), [3, 3, 1]);
+  assert.deepEqual(range(await turn(history, "later")), [3, 3, 1]);
 });
 
 Deno.test("a page that is no longer needed does not change the position", async () => {
@@ -92,7 +92,7 @@ Deno.test("a page that is no longer needed does not change the position", async 
       return onEvent(event);
     }, signal));
   await turn(history, "later", left.signal);
-  assert.deepEqual(extent(await turn(history, "later")), [0, 199, 200]);
+  assert.deepEqual(range(await turn(history, "later")), [0, 199, 200]);
 });
 
 Deno.test("the hub sends only events that contain the text of a search", async () => {
@@ -103,7 +103,7 @@ Deno.test("the hub sends only events that contain the text of a search", async (
       sent.push(event.line);
       return onEvent(event);
     }, signal));
-  assert.deepEqual(extent(await turn(history, "earlier")), [69, 698, 9]);
+  assert.deepEqual(range(await turn(history, "earlier")), [69, 698, 9]);
   assert.equal(sent.length, 9);
 });
 
@@ -118,5 +118,5 @@ Deno.test("a search reports how far it is, and continues there if it was stopped
   });
   const [{ events, isEnd, reached }] = pages;
   assert.deepEqual([pages.length, events, isEnd, reached], [1, [], false, hub.times[99]]);
-  assert.deepEqual(extent(await turn(history, "earlier")), [5, 5, 1]);
+  assert.deepEqual(range(await turn(history, "earlier")), [5, 5, 1]);
 });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { hashOf, viewOf } from "../../../lib/hub/page/link.ts";
+import { hashOf, viewOf } from "../../../lib/hub/dashboard/events/link.ts";
 
 Deno.test("a link keeps the search, the topic and the time", () => {
   const views = [

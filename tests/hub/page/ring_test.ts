@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Ring } from "../../../lib/hub/page/ring.ts";
+import { Ring } from "../../../lib/hub/dashboard/events/ring.ts";
 
 const event = (order: number, length = 1) => ({ order, topic: "a", time: "", line: "x".repeat(length) });
 const orders = (ring: Ring) => ring.list().map(({ order }) => order);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { FilterError } from "../../../filter.ts";
-import { envelopeOf, withPosition } from "../../../lib/hub/envelope.ts";
-import { parseSearch } from "../../../lib/hub/page/search.ts";
+import { FilterError } from "../../../lib/filter/mod.ts";
+import { envelopeOf, withPosition } from "../../../lib/hub/protocol/envelope.ts";
+import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
 
 const KEY = { id: "2026-12-01T08:00:00.000000000Z-at", time: "2026-12-01T08:00:00.000000000Z" };
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Seconds } from "../../../lib/hub/page/seconds.ts";
+import { Seconds } from "../../../lib/hub/dashboard/chart.ts";
 
 Deno.test("Seconds counts events by the second, without the current one", () => {
   const seconds = new Seconds(4, 100);

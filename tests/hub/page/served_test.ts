@@ -1,6 +1,6 @@
 /** The JavaScript that the hub serves to browsers. */
 import assert from "node:assert/strict";
-import { bundle, PAGE } from "../../../release/bundle.ts";
+import { bundle, PAGE } from "../../../tools/release/bundle.ts";
 
 Deno.test("the dashboard's script is the output of `deno task page`, apart from comments", async () => {
   const [served, fresh] = await Promise.all(
@@ -10,6 +10,6 @@ Deno.test("the dashboard's script is the output of `deno task page`, apart from 
 });
 
 Deno.test("the client alone is smaller than 50 KiB", async () => {
-  const { length } = await bundle("spoke.ts", "--minify");
+  const { length } = await bundle("lib/hub/spoke/mod.ts", "--minify");
   assert(length < 50 * 1024, `${length} characters`);
 });

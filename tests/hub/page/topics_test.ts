@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { timeAt } from "../../../lib/bus/time.ts";
-import { envelopeOf } from "../../../lib/hub/envelope.ts";
-import { parseSearch } from "../../../lib/hub/page/search.ts";
-import { firstOf, ORDERS, Topics } from "../../../lib/hub/page/topics.ts";
+import { timeAt } from "../../../lib/bus/event/time.ts";
+import { envelopeOf } from "../../../lib/hub/protocol/envelope.ts";
+import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
+import { firstOf, ORDERS, Topics } from "../../../lib/hub/dashboard/topics.ts";
 
 const ALL = parseSearch("");
 

@@ -1,4 +1,4 @@
-import { REJECT } from "../../../lib/bus/subscription.ts";
+import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
 import {
   BusError,
@@ -10,7 +10,7 @@ import {
   TopicError,
   UnreadableEventError,
 } from "../../../mod.ts";
-import { NinepBus } from "../../../ninep.ts";
+import { NinepBus } from "../../../lib/ninep/mod.ts";
 import { event, ScriptedBus } from "../scripted.ts";
 import { until, within } from "../../deadline.ts";
 import { serve } from "../transcript.ts";

@@ -1,9 +1,9 @@
 /**
  * A bus at a 9P server that stops and restarts: which errors subscribers and publishers receive, and which they do not.
  */
-import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription.ts";
+import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription/subscription.ts";
 import assert from "node:assert/strict";
-import { nextTurn } from "../../../lib/async/event_loop.ts";
+import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
 import {
   type Bus,
   BusError,
@@ -13,13 +13,13 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from "../../../mod.ts";
-import { DirectoryBus } from "../../../directory.ts";
-import { NinepBus, type ServedNinep, serveNinep } from "../../../ninep.ts";
-import { prune } from "../../../lib/directory/prune.ts";
-import type { File } from "../../../lib/ninep/file.ts";
-import { NinepError } from "../../../lib/ninep/error.ts";
-import { listenAt } from "../../../lib/ninep/listen.ts";
-import { NinepServer } from "../../../lib/ninep/server.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { NinepBus, type ServedNinep, serveNinep } from "../../../lib/ninep/mod.ts";
+import { prune } from "../../../lib/backends/directory/prune/prune.ts";
+import type { File } from "../../../lib/ninep/tree/file.ts";
+import { NinepError } from "../../../lib/ninep/protocol/error.ts";
+import { listenAt } from "../../../lib/ninep/server/listen.ts";
+import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { until, within } from "../../deadline.ts";
 import { event } from "../scripted.ts";
@@ -61,7 +61,7 @@ class Place implements AsyncDisposable {
   }
 }
 
-const BEGINNINGS: [string, SubscribeOptions["from"], string[]][] = [
+const START_PARAMETERS: [string, SubscribeOptions["from"], string[]][] = [
   ["now", "now", []],
   ["at the start", "start", ["0", "1"]],
   ["at a position", { after: undefined, seen: [] }, ["0", "1"]],
@@ -71,7 +71,7 @@ const BEGINNINGS: [string, SubscribeOptions["from"], string[]][] = [
   ["at a time", { since: "2001-01-01" }, ["0", "1"]],
 ];
 
-for (const [where, from, past] of BEGINNINGS) {
+for (const [where, from, past] of START_PARAMETERS) {
   Deno.test(`a subscription to a 9P server that begins ${where} resumes when the server is back`, async () => {
     await using place = await new Place().start();
     for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
@@ -274,7 +274,7 @@ for (const seen of [[], ["3", "4"]]) {
     await using events = bus.subscribe("n", { from, onGap: ({ until }) => gaps.push(until.id) });
     const ids = (await take(events, 3 - seen.length)).map(({ id }) => id);
     assert.deepEqual([ids, gaps], [["3", "4", "5"].slice(seen.length), ["1"]]);
-    await nextTurn();
+    await yieldToEventLoop();
   });
 }
 

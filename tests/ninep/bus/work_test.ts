@@ -1,7 +1,7 @@
 /** Work groups of a bus at a 9P server: workers, operators, and a server that restarts. */
 import assert from "node:assert/strict";
 import { BusError, type Job, type Jobs, MemoryBus, reply } from "../../../mod.ts";
-import { NinepBus, serveNinep } from "../../../ninep.ts";
+import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
 import { within } from "../../deadline.ts";
 import { temporaryDirectory } from "../../temporary.ts";
 import { serve } from "../transcript.ts";

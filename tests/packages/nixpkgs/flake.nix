@@ -1,4 +1,4 @@
-# A stand-in for Nixpkgs, made from the programs of this machine. It has only what release/templates/flake.nix uses.
+# A stand-in for Nixpkgs, made from the programs of this machine. It has only what tools/release/templates/flake.nix uses.
 {
   outputs = { self }:
     let

@@ -1,0 +1,273 @@
+/**
+ * The permissions of a client of a hub: its name, the filters for the topics that it may publish and subscribe to, and its work groups.
+ *
+ * @module
+ */
+import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
+import type { Job } from "../bus/job.ts";
+import type { Jobs } from "../bus/work.ts";
+import { compileFilters, filterCovers, filterList } from "../filter/filter.ts";
+
+/** Options of {@linkcode Access}. */
+export interface AccessOptions {
+  /** The name of the client. Only this client can subscribe to `direct:NAME`. */
+  readonly name?: string;
+  /**
+   * Filters of the topics that the client may publish.
+   *
+   * @default {[">"]}
+   */
+  readonly publish?: readonly string[];
+  /**
+   * Filters that the client may subscribe to.
+   *
+   * @default {[">"]}
+   */
+  readonly subscribe?: readonly string[];
+  /**
+   * Names of the work groups that the client may work in, list and change. `"*"` stands for every group. The client also needs the
+   * permission to subscribe to the filters of the group.
+   *
+   * @default {["*"]}
+   */
+  readonly work?: readonly string[];
+  /**
+   * Whether the client may link buses, and so report the buses that an event has been on.
+   *
+   * @default {false}
+   */
+  readonly link?: boolean;
+  /**
+   * When the permissions end, in milliseconds since 1970.
+   *
+   * @default never
+   */
+  readonly expires?: number;
+}
+
+/** Maximum number of filters that an error names. */
+const MAX_NAMED = 5;
+
+/** A topic or a filter for one client alone. */
+const DIRECT = /^direct:([^.]+)/;
+
+/** Returns the name of the only client that may read a topic; `undefined` if the topic is not for a single client. */
+export function recipientOf(topic: string): string | undefined {
+  return DIRECT.exec(topic)?.[1];
+}
+
+/**
+ * The permissions of one client.
+ *
+ * @example
+ * ```ts
+ * import { Access } from "@ollie/ollie/hub";
+ * import assert from "node:assert/strict";
+ *
+ * const alice = new Access({ name: "alice", subscribe: ["session.>"] });
+ * assert(alice.maySubscribe("session.*.state"));
+ * assert(alice.maySubscribe("direct:alice"));
+ * assert(!alice.maySubscribe("direct:bob"));
+ * ```
+ */
+export class Access {
+  /** The name of the client, if it is known. */
+  readonly name: string | undefined;
+  /** Whether the client may report the buses that an event has been on. */
+  readonly mayLink: boolean;
+  /** When the permissions end, in milliseconds since 1970; `undefined` if they do not. */
+  readonly expires: number | undefined;
+  readonly #mayPublish: (topic: string) => boolean;
+  readonly #subscribe: readonly string[];
+  readonly #maySubscribeTo: (topic: string) => boolean;
+  readonly #groups: readonly string[];
+
+  /**
+   * Checks and compiles the filters.
+   *
+   * @param options the name and the filters; without any, the client may do everything, with two exceptions: it may not
+   * link buses, and it may not see which others are connected
+   * @throws {FilterError} If one of the filters is invalid.
+   */
+  constructor({ name, publish = [">"], subscribe = [">"], work = ["*"], link = false, expires }: AccessOptions) {
+    this.name = name;
+    this.mayLink = link;
+    this.expires = expires;
+    this.#mayPublish = compileFilters(publish);
+    this.#subscribe = filterList(subscribe);
+    this.#maySubscribeTo = compileFilters(subscribe);
+    this.#groups = work;
+  }
+
+  /** Whether the client may publish on a topic. */
+  mayPublish(topic: string): boolean {
+    return this.#mayPublish(topic);
+  }
+
+  /** Whether the client may see which others are connected: if it may do everything, or one of the filters is `__presence` itself. */
+  get mayReadPresence(): boolean {
+    return this.#subscribe.includes(PRESENCE_TOPIC) || this.mayDoEverything;
+  }
+
+  /** Whether the client may do everything, also report the buses that an event has been on. */
+  get mayDoEverything(): boolean {
+    const isAll = [">", "*"].some((all) => this.#subscribe.includes(all)) && this.#mayPublish(PRESENCE_TOPIC);
+    return isAll && this.mayWork("*") && this.mayLink;
+  }
+
+  /** Whether the client may subscribe to a filter: one of the allowed filters must cover all of it. */
+  maySubscribe(filter: string): boolean {
+    if (filter === PRESENCE_TOPIC) return this.mayReadPresence;
+    const [, name = "*"] = DIRECT.exec(filter) ?? [];
+    if (name !== "*") return name === this.name;
+    return this.#subscribe.some((allowed) => filterCovers(allowed, filter));
+  }
+
+  /** Names the filters that the client may subscribe to, as the end of an error about one that it may not. */
+  insteadOf(filter: string): string {
+    // Presence and `direct:NAME` need other rights than a filter, so a list of filters would not help.
+    if (filter === PRESENCE_TOPIC || DIRECT.test(filter) || this.#subscribe.length === 0) return "";
+    const named = this.#subscribe.slice(0, MAX_NAMED).map((allowed) => JSON.stringify(allowed)).join(", ");
+    const others = this.#subscribe.length - MAX_NAMED;
+    return `, only to ${named}${others > 0 ? ` and ${others} more` : ""}`;
+  }
+
+  /** Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` of other clients. */
+  mayReceive(topic: string): boolean {
+    const name = recipientOf(topic);
+    return name === undefined || name === this.name;
+  }
+
+  /** Whether the client may work in a group, list it, and change its jobs. */
+  mayWork(group: string): boolean {
+    return this.#groups.includes("*") || this.#groups.includes(group);
+  }
+
+  /** Filters that match every event that the client may read, and perhaps others. */
+  get readable(): readonly string[] {
+    return [...this.common, ...this.direct];
+  }
+
+  /** Those of them that are not for this client alone. They may also match the `direct:NAME` of others. */
+  get common(): readonly string[] {
+    return this.#subscribe;
+  }
+
+  /** Those that match the events for this client alone. */
+  get direct(): readonly string[] {
+    return this.name === undefined ? [] : [`direct:${this.name}`, `direct:${this.name}.>`];
+  }
+
+  /** Whether the client may read an event: one of the allowed filters matches it. */
+  mayRead(topic: string): boolean {
+    const name = recipientOf(topic);
+    return name === undefined ? this.#maySubscribeTo(topic) : name === this.name;
+  }
+}
+
+/**
+ * Returns a deduplication id that no other client has. Otherwise, a client could send the deduplication id of another
+ * one. It would so suppress an event, or learn the id that this event has on the bus.
+ *
+ * @param access the permissions of the client; `undefined` if the hub tells no clients apart
+ * @param id as the client sent it, if it did
+ */
+export function ownDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
+  // A name has no space.
+  return id === undefined || access === undefined ? id : `${access.name ?? ""} ${id}`;
+}
+
+/**
+ * Finds the permissions of a client by its token.
+ *
+ * A file of tokens implements it, and so do the keys of
+ * an identity provider.
+ */
+export interface TokenVerifier {
+  /**
+   * Returns the permissions of a token.
+   *
+   * @param token the token of a client
+   * @returns `undefined` if the token is unknown or has expired
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  accessOf(token: string): Promise<Access | undefined>;
+}
+
+/**
+ * Combines several verifiers. Each is asked until one knows the token.
+ *
+ * @param verifiers the verifiers, in order
+ * @returns a verifier with the tokens of all
+ */
+export function firstOf(verifiers: readonly TokenVerifier[]): TokenVerifier {
+  return {
+    async accessOf(token) {
+      for (const verifier of verifiers) {
+        const access = await verifier.accessOf(token);
+        if (access !== undefined) return access;
+      }
+      return undefined;
+    },
+  };
+}
+
+/**
+ * The hub gives back a job that the client may not read. After this time, in milliseconds, a worker can have the job
+ * again. The time doubles with each such job in a row: perhaps no other worker may read them either.
+ */
+const FORBIDDEN_MS = { first: 10, most: 10_000 };
+
+/**
+ * Finds out why a client may not join a work group. The filters of the client show which events the jobs have, since a
+ * group accepts a worker only if it names the filters of the group.
+ *
+ * @param access the permissions of the client; everything if it is `undefined`
+ * @param group name of the group
+ * @param filters that the client names; `undefined` stands for those that the group has
+ * @returns the reason, in words that can follow the client's name; `undefined` if the client may join
+ */
+export function joinRefusal(
+  access: Access | undefined,
+  group: string,
+  filters: readonly string[] | undefined,
+): string | undefined {
+  if (access === undefined) return undefined;
+  if (!access.mayWork(group)) return `may not work in the group ${JSON.stringify(group)}`;
+  if (filters === undefined && !access.maySubscribe(">")) {
+    return "may not read every event: name the filter of the group";
+  }
+  const forbidden = filters?.find((filter) => !access.maySubscribe(filter));
+  return forbidden === undefined ? undefined : `may not subscribe to ${JSON.stringify(forbidden)}`;
+}
+
+/**
+ * Returns the name that a worker has for the operator.
+ *
+ * @param access the permissions of the client
+ * @param name what it is called besides the client's name
+ */
+export function workerName(access: Access | undefined, name: string): string {
+  return access?.name === undefined ? name : `${access.name} ${name}`;
+}
+
+/**
+ * Returns the next job whose event the client may read. Others stay for the other workers: a filter such as `>` also matches the
+ * `direct:NAME` of another client.
+ *
+ * @param jobs of the client
+ * @param accessNow returns the present permissions of the client, which may change while it waits; everything if they are
+ * `undefined`
+ * @returns `undefined` if the worker was cancelled
+ * @throws {BusError} If the worker cannot continue.
+ */
+export async function nextReadableJob(
+  jobs: Jobs,
+  accessNow: () => Access | undefined,
+): Promise<Job | undefined> {
+  for (let delayMs = FORBIDDEN_MS.first;; delayMs = Math.min(2 * delayMs, FORBIDDEN_MS.most)) {
+    const { value: job } = await jobs.next();
+    if (job === undefined || (accessNow()?.mayRead(job.topic) ?? true)) return job;
+    await job.release(delayMs);
+  }
+}

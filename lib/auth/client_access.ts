@@ -1,0 +1,216 @@
+/**
+ * The permissions of the clients that send HTTP requests: finds them by token, refuses what they do not allow, and
+ * follows their changes.
+ *
+ * @module
+ */
+import { MAX_TIMER_MS, type Timer } from "../bus/event/time.ts";
+import { HttpError } from "../http/head.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { Access, type TokenVerifier } from "./access.ts";
+import { cookieOf, tokenOf } from "./credentials.ts";
+
+/**
+ * Receives the new permissions of a client, and ends what the client may not keep open.
+ *
+ * @param access the permissions; `undefined` if there are none any more
+ * @param reason why there are none
+ * @returns a promise that resolves once that has ended, if it takes a while
+ */
+export type AccessListener = (access: Access | undefined, reason?: string) => Promise<void> | void;
+
+/** The token of a request, its permissions, and where they were found. */
+interface Login {
+  readonly token: string;
+  readonly access: Access;
+  readonly verifier: TokenVerifier;
+}
+
+/** Something that a client keeps open, such as a WebSocket. */
+interface Kept {
+  readonly token: string;
+  /** The name of the client. */
+  readonly name: string | undefined;
+  readonly listener: AccessListener;
+  timer: Timer | undefined;
+}
+
+/** Finds the permissions of clients, and follows those of clients that keep something open. */
+export class ClientAccess {
+  #verifier: TokenVerifier | undefined;
+  readonly #anonymous: Access | undefined;
+  readonly #logins = new WeakMap<Request, Login>();
+  readonly #kept = new Set<Kept>();
+
+  /**
+   * @param verifier knows the tokens of the clients; without it, every client may do everything
+   * @param anonymous whether clients without a token are let in although there are tokens
+   */
+  constructor(verifier: TokenVerifier | undefined, anonymous: boolean) {
+    this.#verifier = verifier;
+    this.#anonymous = anonymous ? new Access({}) : undefined;
+  }
+
+  /**
+   * Finds the permissions of the client that sent a request. Call it again when the body has arrived: that may take hours, and the
+   * permissions may have changed since. If they have not, the second call takes no time.
+   *
+   * @returns `undefined` stands for all
+   * @throws {HttpError} If the client needs a token and has none, or the hub does not know it.
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  async of(request: Request): Promise<Access | undefined> {
+    const verifier = this.#verifier;
+    if (verifier === undefined) return undefined;
+    const login = this.#logins.get(request);
+    if (login?.verifier === verifier && (login.access.expires ?? Infinity) > Date.now()) return login.access;
+    const sent = tokenOf(request);
+    const token = sent ?? cookieOf(request);
+    const access = token === undefined ? undefined : await verifier.accessOf(token);
+    if (token !== undefined && access !== undefined) {
+      this.#logins.set(request, { token, access, verifier });
+      return access;
+    }
+    // A browser may send the cookie of a token that was revoked long ago.
+    if (sent === undefined && this.#anonymous !== undefined) return this.#anonymous;
+    const reason = token === undefined
+      ? "this hub requires a token; send it as Authorization: Bearer TOKEN"
+      : "this hub does not know that token, or it has expired; ask its operator for one";
+    throw new HttpError(401, reason, { "www-authenticate": "Bearer" });
+  }
+
+  /**
+   * Follows the permissions of a client for as long as it keeps something open.
+   *
+   * @param request one that {@linkcode of} has accepted
+   * @param listener is called when the permissions change or end
+   * @returns a function to call when the client has closed what it kept open
+   */
+  keep(request: Request, listener: AccessListener): () => void {
+    const login = this.#logins.get(request);
+    if (login === undefined) return () => {};
+    const { token, access, verifier } = login;
+    const kept: Kept = { token, name: access.name, listener, timer: undefined };
+    this.#kept.add(kept);
+    this.#awaitExpiry(kept, access);
+    // The tokens may have changed since the client sent its request.
+    if (verifier !== this.#verifier) this.#check(kept);
+    return () => this.#forget(kept);
+  }
+
+  /** Replaces the tokens. Resolves once the new tokens have been checked for everything that clients keep open. */
+  async change(verifier: TokenVerifier): Promise<void> {
+    this.#verifier = verifier;
+    const checks: Promise<void>[] = [];
+    for (const kept of this.#kept) {
+      if (isTurnOver()) await yieldToEventLoop();
+      // A check that waits for the keys of an identity provider must not delay the others.
+      checks.push(this.#check(kept));
+    }
+    await Promise.all(checks);
+  }
+
+  async #check(kept: Kept): Promise<void> {
+    const verifier = this.#verifier;
+    let access: Access | undefined;
+    try {
+      access = await verifier?.accessOf(kept.token);
+      // Thousands of checks can end at once, and a client can have thousands of filters.
+      if (isTurnOver()) await yieldToEventLoop();
+    } catch {
+      // Change nothing: a token that cannot be checked now may still be valid.
+      return;
+    }
+    // If the tokens have changed meanwhile, the answer is out of date, and another check is under way.
+    if (!this.#kept.has(kept) || verifier !== this.#verifier) return;
+    if (access === undefined) return this.#end(kept, "the token is not valid any more");
+    // The name decides which `direct:NAME` the client may read, and which jobs and subscriptions belong to it.
+    if (access.name !== kept.name) return this.#end(kept, "the token has another name now");
+    this.#awaitExpiry(kept, access);
+    await kept.listener(access);
+  }
+
+  #awaitExpiry(kept: Kept, access: Access): void {
+    const { expires } = access;
+    clearTimeout(kept.timer);
+    if (expires === undefined) return;
+    kept.timer = setTimeout(() => {
+      if (expires > Date.now()) this.#awaitExpiry(kept, access);
+      else this.#end(kept, "the token has expired");
+    }, Math.min(expires - Date.now(), MAX_TIMER_MS));
+  }
+
+  #end(kept: Kept, reason: string): void {
+    this.#forget(kept);
+    kept.listener(undefined, reason);
+  }
+
+  #forget(kept: Kept): void {
+    clearTimeout(kept.timer);
+    this.#kept.delete(kept);
+  }
+}
+
+/**
+ * Checks that a client may publish on a topic.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMayPublish(access: Access | undefined, topic: string): void {
+  if (access?.mayPublish(topic) === false) {
+    throw new HttpError(403, `${nameOf(access)} may not publish ${JSON.stringify(topic)}`);
+  }
+}
+
+/**
+ * Checks that a client may subscribe to a filter.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMaySubscribe(access: Access | undefined, filter: string): void {
+  if (access?.maySubscribe(filter) === false) {
+    const others = access.insteadOf(filter);
+    throw new HttpError(403, `${nameOf(access)} may not subscribe to ${JSON.stringify(filter)}${others}`);
+  }
+}
+
+/**
+ * Checks that a client may read the metrics. They count events of all topics.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMayReadMetrics(access: Access | undefined): void {
+  if (access?.maySubscribe(">") === false) {
+    throw new HttpError(403, `${nameOf(access)} may not read metrics: this needs the permission to subscribe to ">"`);
+  }
+}
+
+/**
+ * Checks that a client may see which others are connected.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMayReadPresence(access: Access | undefined): void {
+  if (access?.mayReadPresence === false) {
+    throw new HttpError(
+      403,
+      `${nameOf(access)} may not list connections: this needs all permissions, or sub=__presence`,
+    );
+  }
+}
+
+/**
+ * Checks that a client may use a work group.
+ *
+ * @throws {HttpError} If it may not.
+ */
+export function checkMayWork(access: Access | undefined, group: string): void {
+  if (access?.mayWork(group) === false) {
+    throw new HttpError(403, `${nameOf(access)} may not work in the group ${JSON.stringify(group)}`);
+  }
+}
+
+/** Names a client in an error. */
+export function nameOf({ name }: Access): string {
+  return name ?? "a client without a token";
+}

@@ -1,0 +1,173 @@
+/**
+ * Tokens of an identity provider: JSON Web Tokens, checked with the provider's public keys.
+ *
+ * The claim `sub` is the name of the client. Another claim has its permissions, as the words of a line in a file of
+ * tokens.
+ *
+ * @see https://www.rfc-editor.org/rfc/rfc7519
+ * @module
+ */
+import { BusError } from "../bus/errors.ts";
+import { messageOf } from "../internal/errors.ts";
+import { Access, type TokenVerifier } from "./access.ts";
+import {
+  createLocalJWKSet,
+  createRemoteJWKSet,
+  customFetch,
+  errors,
+  type JSONWebKeySet,
+  type JWTPayload,
+  jwtVerify,
+  type JWTVerifyGetKey,
+} from "./jose.ts";
+import { parsePermissions, TokensError } from "./tokens.ts";
+
+/** Options of {@linkcode JwtTokens}. */
+export interface JwtOptions {
+  /**
+   * A JSON Web Key Set with the keys, as text or as its URL. The hub reads a URL again when a token names an unknown
+   * key.
+   */
+  readonly keys: { readonly text: string } | { readonly url: string };
+  /** The audience that a token must name. So the hub refuses tokens for other services. */
+  readonly audience: string;
+  /** The issuer that a token must name, if any. */
+  readonly issuer?: string;
+  /** Name of the claim with the permissions. */
+  readonly claim: string;
+  /** Is called with the reason when a token is refused, or when the keys cannot be read. */
+  readonly onRefused?: (reason: string) => void;
+}
+
+/** Maximum number of remembered tokens. Checking a token takes much longer than finding it. */
+const MAX_KNOWN = 10_000;
+
+/** Maximum bytes of the keys at a URL. */
+const MAX_KEYS_BYTES = 1024 * 1024;
+
+/** How long the hub waits after it could not read the keys, in milliseconds. Otherwise it would ask again for each invented token. */
+const RETRY_MS = 1000;
+
+/** The form of a signed token. */
+const JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/;
+
+/** Codes of errors in reading the keys. They say nothing about the token. */
+const NO_KEYS: readonly string[] = [errors.JWKSTimeout.code, errors.JWKSInvalid.code, errors.JOSEError.code];
+
+/** Checks JSON Web Tokens. */
+export class JwtTokens implements TokenVerifier {
+  readonly #options: JwtOptions;
+  readonly #keys: JWTVerifyGetKey;
+  readonly #known = new Map<string, Access>();
+  /** When the hub may read the keys again after a failure, on the clock of `performance.now()`. */
+  #retryAt = -Infinity;
+  /**
+   * Returns the remembered tokens, the oldest first. Every removal uses this one iterator. A `Map` keeps the places of
+   * removed tokens for a while, and a new iterator would have to skip thousands of them for each new token.
+   */
+  readonly #oldest = this.#known.keys();
+
+  /**
+   * @param options the keys, and the required claims
+   * @throws {TokensError} If the text is not a key set.
+   */
+  constructor(options: JwtOptions) {
+    this.#options = options;
+    this.#keys = "url" in options.keys
+      ? createRemoteJWKSet(new URL(options.keys.url), {
+        [customFetch]: (url: string, options: RequestInit) => {
+          if (performance.now() < this.#retryAt) return Promise.reject(new Error("the last attempt has just failed"));
+          return fetchKeys(url, options);
+        },
+      })
+      : createLocalJWKSet(parseKeys(options.keys.text));
+  }
+
+  async accessOf(token: string): Promise<Access | undefined> {
+    if (!JWT.test(token)) return undefined;
+    const known = this.#known.get(token);
+    if (known !== undefined) return (known.expires ?? 0) > Date.now() ? known : undefined;
+    const access = await this.#verify(token);
+    if (access === undefined) return undefined;
+    this.#known.set(token, access);
+    if (this.#known.size > MAX_KNOWN) this.#known.delete(this.#oldest.next().value ?? "");
+    return access;
+  }
+
+  async #verify(token: string): Promise<Access | undefined> {
+    const { audience, issuer, claim, onRefused } = this.#options;
+    try {
+      const { payload } = await jwtVerify(token, this.#keys, { audience, issuer, requiredClaims: ["exp", "sub"] });
+      return accessIn(payload, claim);
+    } catch (error) {
+      if (!(error instanceof TokensError || error instanceof errors.JOSEError) || isWithoutKeys(error)) {
+        if (performance.now() >= this.#retryAt) this.#retryAt = performance.now() + RETRY_MS;
+        onRefused?.(`cannot read the keys: ${messageOf(error)}`);
+        // Do not send the reason to the client, since the URL of the keys may contain a secret.
+        throw new BusError("cannot check the token now: the hub cannot read the keys; retry later", { cause: error });
+      }
+      onRefused?.(error.message);
+      return undefined;
+    }
+  }
+}
+
+function isWithoutKeys(error: Error): boolean {
+  return error instanceof errors.JOSEError && NO_KEYS.includes(error.code);
+}
+
+/** Fetches keys. The library would read an endless answer for five seconds, and keep more than a gigabyte. */
+async function fetchKeys(url: string, options: RequestInit): Promise<Response> {
+  const response = await fetch(url, options);
+  if (response.status !== 200) {
+    // The library does not read this body, and an unread one keeps its connection open.
+    await response.body?.cancel();
+    return new Response(null, { status: response.status });
+  }
+  let bytes = 0;
+  const limit = new TransformStream<Uint8Array<ArrayBuffer>, Uint8Array<ArrayBuffer>>({
+    transform(chunk, controller) {
+      bytes += chunk.length;
+      if (bytes > MAX_KEYS_BYTES) throw new Error(`the answer is longer than ${MAX_KEYS_BYTES} bytes`);
+      controller.enqueue(chunk);
+    },
+  });
+  return new Response(response.body?.pipeThrough(limit), response);
+}
+
+function parseKeys(text: string): JSONWebKeySet {
+  try {
+    const keys: JSONWebKeySet = JSON.parse(text);
+    // Check the form now, since the library checks it only with the first token.
+    createLocalJWKSet(keys);
+    return keys;
+  } catch (error) {
+    throw new TokensError(`this is not a JSON Web Key Set: ${messageOf(error)}`);
+  }
+}
+
+/**
+ * Reads the permissions in a token. A token without permissions is refused, since a provider also has users of other
+ * services.
+ *
+ * @throws {TokensError} If there are none, or one cannot be read.
+ */
+function accessIn(payload: JWTPayload, claim: string): Access {
+  const { sub, exp = 0, [claim]: value } = payload;
+  if (typeof sub !== "string" || sub === "") throw new TokensError('the claim "sub" is not the name of a client');
+  const words = (Array.isArray(value) ? value.map(String) : String(value ?? "").split(/\s+/)).filter((word) =>
+    word !== ""
+  );
+  if (words.length === 0) throw new TokensError(`the claim ${JSON.stringify(claim)} is missing or empty`);
+  return new Access({ name: nameOf(sub), expires: exp * 1000, ...parsePermissions(words) });
+}
+
+/** Returns the name of a client as a part of a topic. Characters that such a name cannot have are percent-encoded. */
+function nameOf(subject: string): string {
+  const utf8 = new TextEncoder();
+  return subject.replace(
+    /[^\w@~+-]/gu,
+    (character) =>
+      Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join(""),
+  );
+}

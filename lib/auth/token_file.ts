@@ -1,0 +1,101 @@
+/**
+ * Changes a file of tokens. Other processes read either the old file or the new one, also after a crash. Comments and
+ * other lines do not change.
+ *
+ * @module
+ */
+import { moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../internal/files/locked_file.ts";
+import { followOwnLink } from "../internal/files/own_link.ts";
+import { directoryOf, syncDirectory } from "../internal/files/paths.ts";
+import { hashOf, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
+
+/** Random bytes in a token: 192 bits, and 32 characters. */
+const TOKEN_BYTES = 24;
+
+/** The first line of a new file. A hub refuses an empty file, since a program may have failed to write it. */
+const HEADER = "# Tokens for ollie hub --tokens. ollie token adds, lists and revokes them.\n";
+
+/**
+ * The permissions that a changed file keeps. The hub may run as another user. If it could not read the new file, it
+ * would keep accepting revoked tokens.
+ */
+const KEPT_MODE = 0o664;
+
+/**
+ * Lists the tokens in a file.
+ *
+ * @param text the content of the file
+ * @throws {TokensError} If a line has an error.
+ */
+export async function listTokens(text: string): Promise<TokenLine[]> {
+  return (await parseTokenLines(text.split("\n"))).filter((token) => token !== undefined);
+}
+
+/**
+ * Creates a token, and adds its hash to a file. A new file has mode 600.
+ *
+ * @param path the file, which is created if it is missing
+ * @param name the name of the client
+ * @param words the permissions, such as `pub=color`
+ * @returns the token, which no file contains
+ * @throws {TokensError} If the name or a permission is wrong, or the file has an error.
+ */
+export async function addToken(path: string, name: string, words: readonly string[]): Promise<string> {
+  const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toBase64().replaceAll("+", "-").replaceAll(
+    "/",
+    "_",
+  );
+  const split = [name, ...words].find((word) => !/^\S+$/.test(word));
+  // The text after a space would become another permission.
+  if (split !== undefined) throw new TokensError(`${JSON.stringify(split)} is not one word; write it without spaces`);
+  const line = [`sha256:${await hashOf(token)}`, name, ...words].join(" ");
+  await parseTokenLine(line);
+  await rewrite(path, async (text = HEADER) => {
+    await listTokens(text);
+    return `${text}${text === "" || text.endsWith("\n") ? "" : "\n"}${line}\n`;
+  });
+  return token;
+}
+
+/**
+ * Removes tokens from a file.
+ *
+ * @param path the file
+ * @param which the name of a client, all of whose tokens are removed, or the id of a token
+ * @returns the tokens that were removed
+ * @throws {TokensError} If the file has an error.
+ * @throws {Deno.errors.NotFound} If there is no file.
+ */
+export async function revokeTokens(path: string, which: string): Promise<readonly TokenLine[]> {
+  const revoked: TokenLine[] = [];
+  await rewrite(path, async (text) => {
+    if (text === undefined) throw new Deno.errors.NotFound("no such file or directory");
+    const lines = text.split("\n");
+    const tokens = await parseTokenLines(lines);
+    const hasName = tokens.some((token) => token?.access.name === which);
+    return lines.filter((_, index) => {
+      const token = tokens[index];
+      if (token === undefined || (hasName ? token.access.name : token.id) !== which) return true;
+      revoked.push(token);
+      return false;
+    }).join("\n");
+  });
+  return revoked;
+}
+
+async function rewrite(path: string, change: (text: string | undefined) => Promise<string>): Promise<void> {
+  const target = followOwnLink(path);
+  using file = await openLocked(target);
+  const old = file?.statSync();
+  const before = file && readLocked(file);
+  const text = await change(before);
+  if (text === before) return;
+  using _ = replaceLocked(target, text.trim() === "" ? HEADER : text, (from, to) => {
+    Deno.chmodSync(from, old === undefined ? 0o600 : (old.mode ?? 0) & KEPT_MODE);
+    if (old === undefined) return moveWhereNoneIs(from, to);
+    const { uid, gid } = Deno.statSync(from);
+    if (old.uid !== uid || old.gid !== gid) Deno.chownSync(from, old.uid, old.gid);
+    Deno.renameSync(from, to);
+  });
+  syncDirectory(directoryOf(target));
+}

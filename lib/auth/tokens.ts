@@ -1,0 +1,233 @@
+/**
+ * The tokens that clients send to a hub, and their permissions.
+ *
+ * @module
+ */
+import { BusError } from "../bus/errors.ts";
+import { canonicalTime } from "../bus/event/parse_time.ts";
+import { millisecondsOf } from "../bus/event/time.ts";
+import { checkGroupName } from "../bus/work.ts";
+import { checkFilter, FilterError } from "../filter/filter.ts";
+import { Access, type AccessOptions, type TokenVerifier } from "./access.ts";
+
+/**
+ * The tokens that a hub knows. It compares their hashes, so the time that this takes reveals nothing about them.
+ *
+ * @example
+ * ```ts
+ * import { Tokens } from "@ollie/ollie/hub";
+ * import assert from "node:assert/strict";
+ *
+ * const tokens = await Tokens.parse(`
+ * s3cret alice
+ * t0ken  bob   sub=session.>
+ * `);
+ * const bob = await tokens.accessOf("t0ken");
+ * assert.equal(bob?.maySubscribe("session.*.state"), true);
+ * assert.equal(bob?.mayPublish("session.abc123.state"), false);
+ * assert.equal(await tokens.accessOf("guess"), undefined);
+ * ```
+ */
+export class Tokens implements TokenVerifier {
+  readonly #access: ReadonlyMap<string, Access>;
+
+  private constructor(access: ReadonlyMap<string, Access>) {
+    this.#access = access;
+  }
+
+  /**
+   * Parses a file of tokens. A line is `TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link]
+   * [expires=TIME]`. Without a permission, the token allows everything. `ollie token` writes `sha256:` and a hash for
+   * TOKEN. Empty lines and lines that begin with `#` count as comments.
+   *
+   * @param text the content of the file
+   * @throws {TokensError} If a line has another form, or the text is blank, since a program may have failed to write
+   * it.
+   */
+  static async parse(text: string): Promise<Tokens> {
+    if (text.trim() === "") {
+      throw new TokensError(
+        "the file is empty; add a token with ollie token add, or write a comment, which begins with #",
+      );
+    }
+    const tokens = await parseTokenLines(text.split("\n"));
+    const access = tokens.flatMap((token) => token === undefined ? [] : [[token.hash, token.access] as const]);
+    return new Tokens(new Map(access));
+  }
+
+  /** Number of tokens, including those that have expired. */
+  get size(): number {
+    return this.#access.size;
+  }
+
+  /**
+   * Looks up a token.
+   *
+   * @param token the token of a client
+   * @returns its permissions; `undefined` if the token is unknown or has expired
+   */
+  async accessOf(token: string): Promise<Access | undefined> {
+    const access = this.#access.get(await hashOf(token));
+    return (access?.expires ?? Infinity) > Date.now() ? access : undefined;
+  }
+}
+
+/** A file of tokens has an error. The message names the line and the reason. */
+export class TokensError extends Error {
+  /** `"TokensError"`. */
+  override name = "TokensError";
+}
+
+/** The form of a line, for errors. */
+const TOKEN_LINE = "TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link] [expires=TIME]";
+
+/** The characters that both a header and a subprotocol can hold: those of an RFC 7230 token. */
+const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
+
+/** A hashed token. A plain token has no colon. */
+const HASHED = /^sha256:([0-9a-f]{64})$/;
+
+/**
+ * A parsed line.
+ *
+ * [sub=FILTER]... [work=GROUP]... [link] [expires=TIME]`.
+ *
+ * TOKEN is the token itself, or `sha256:` and its SHA-256 in hexadecimal digits. A plain SHA-256 is enough for the
+ * tokens that `ollie token` makes: they have 192 random bits, which cannot be guessed. A slow hash would only protect
+ * passwords.
+ */
+export interface TokenLine {
+  /** The SHA-256 of the token, in hexadecimal digits. */
+  readonly hash: string;
+  /** The beginning of the hash, by which `ollie token revoke` finds one token of several with the same name. */
+  readonly id: string;
+  /** The name of the client, and its permissions. */
+  readonly access: Access;
+  /** The words after the name. */
+  readonly words: readonly string[];
+}
+
+/**
+ * Parses the lines of a file.
+ *
+ * @param lines without their newlines
+ * @returns a token for each line; `undefined` stands for one that is empty or a comment
+ * @throws {TokensError} If a line has another form, or two have the same token.
+ */
+export async function parseTokenLines(lines: readonly string[]): Promise<(TokenLine | undefined)[]> {
+  const parsed: (TokenLine | undefined)[] = [];
+  const hashes = new Set<string>();
+  for (const [index, line] of lines.entries()) {
+    try {
+      const token = await parseTokenLine(line);
+      parsed.push(token);
+      if (token === undefined) continue;
+      if (hashes.has(token.hash)) throw new TokensError("an earlier line has the same token; remove one");
+      hashes.add(token.hash);
+    } catch (error) {
+      throw error instanceof TokensError ? new TokensError(`line ${index + 1}: ${error.message}`) : error;
+    }
+  }
+  return parsed;
+}
+
+/**
+ * Parses a line.
+ *
+ * @param line the line, without its newline
+ * @returns `undefined` if the line is empty or a comment
+ * @throws {TokensError} If the line has another form. The message does not name the line.
+ */
+export async function parseTokenLine(line: string): Promise<TokenLine | undefined> {
+  const [token, name, ...words] = line.split(/\s+/).filter((word) => word !== "");
+  if (token === undefined || token.startsWith("#")) return undefined;
+  const [, hashed] = HASHED.exec(token) ?? [];
+  if (hashed === undefined && !TOKEN.test(token)) {
+    throw new TokensError("a token has only letters, digits and -._~!#$%&'*+^`|");
+  }
+  if (name === undefined || name.includes("=")) {
+    throw new TokensError(`the name after the token is missing; write ${TOKEN_LINE}`);
+  }
+  if (/[.:*>]/.test(name)) {
+    throw new TokensError(`the name ${JSON.stringify(name)} has one of .:*>; use another name`);
+  }
+  const hash = hashed ?? await hashOf(token);
+  return { hash, id: hash.slice(0, 8), access: accessOf(name, words), words };
+}
+
+/** Reads the words after a name. Without other words than `expires=TIME`, the client may do everything. */
+function accessOf(name: string, words: readonly string[]): Access {
+  const times = words.filter((word) => word.startsWith("expires="));
+  if (times.length > 1) throw new TokensError("there are two times at which the token expires; remove one");
+  const expires = times.map((word) => parseExpiry(word.slice("expires=".length))).at(0);
+  const permissions = words.filter((word) => !times.includes(word));
+  return new Access({ name, expires, ...permissions.length === 0 ? { link: true } : parsePermissions(permissions) });
+}
+
+function parseExpiry(text: string): number {
+  const time = canonicalTime(text);
+  if (time === undefined) {
+    throw new TokensError(`${JSON.stringify(text)} is not a time; write one such as 2027-12-24T18:00Z`);
+  }
+  return millisecondsOf(time);
+}
+
+/**
+ * Reads permissions, such as `pub=color`. The client may do nothing else.
+ *
+ * @throws {TokensError} If a word is not a permission.
+ */
+export function parsePermissions(
+  words: readonly string[],
+): Pick<AccessOptions, "publish" | "subscribe" | "work" | "link"> {
+  const filters = (kind: string) => valuesOf(kind, words).map((filter) => checkedFilter(kind, filter));
+  const other = words.find((word) => word !== "link" && !/^(pub|sub|work)=/.test(word));
+  if (other !== undefined) {
+    throw new TokensError(
+      `${JSON.stringify(other)} is not a permission; write pub=FILTER, sub=FILTER, work=GROUP or link`,
+    );
+  }
+  return {
+    publish: filters("pub"),
+    subscribe: filters("sub"),
+    work: valuesOf("work", words).map(checkedGroup),
+    link: words.includes("link"),
+  };
+}
+
+/** Returns the texts after `KIND=` in the words of a kind. */
+function valuesOf(kind: string, words: readonly string[]): string[] {
+  return words.filter((word) => word.startsWith(`${kind}=`)).map((word) => word.slice(kind.length + 1));
+}
+
+function checkedFilter(kind: string, filter: string): string {
+  if (filter.includes(",")) {
+    throw new TokensError(`${JSON.stringify(`${kind}=${filter}`)} has a comma; write ${kind}= once for each filter`);
+  }
+  try {
+    checkFilter(filter);
+    return filter;
+  } catch (error) {
+    throw error instanceof FilterError ? new TokensError(error.message) : error;
+  }
+}
+
+function checkedGroup(group: string): string {
+  try {
+    if (group !== "*") checkGroupName(group);
+    return group;
+  } catch (error) {
+    throw error instanceof BusError ? new TokensError(error.message) : error;
+  }
+}
+
+/**
+ * Hashes a token.
+ *
+ * @param token in the form in which a client sends it
+ * @returns its SHA-256 in hexadecimal digits
+ */
+export async function hashOf(token: string): Promise<string> {
+  const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(token));
+  return Array.from(new Uint8Array(hash), (byte) => byte.toString(16).padStart(2, "0")).join("");
+}

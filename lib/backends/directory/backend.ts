@@ -1,0 +1,41 @@
+/**
+ * Describes the directory backend, for `lib/backends/registry.ts`.
+ *
+ * @module
+ */
+import type { Backend } from "../../bus/backend.ts";
+import { BusError } from "../../bus/errors.ts";
+
+/** A directory as a bus. */
+export const directory: Backend = {
+  name: "directory",
+  summary: "a directory, which needs nothing running",
+  addresses: ["PATH", "dir:PATH"],
+  pattern: /^dir:|^(?![A-Za-z][A-Za-z0-9+.-]+:)/,
+  description:
+    `An event is a file in PATH/events. The directory is made when the first event is published, and keeps all events until
+they are removed, for example by ollie prune. A PATH that looks like another address is written dir:PATH.
+
+Only a directory takes the options --sync and --retain.`,
+  needsDeno: true,
+  isShared: true,
+  options: {},
+  examples: [
+    ["echo red | ollie pub /tmp/a color", "publish an event"],
+    ["ollie sub -m /tmp/a", "print all events and wait for more"],
+  ],
+  access: (address) => ({ directories: [directoryPath(address)] }),
+  open: async (address) => new (await import("./directory_bus.ts")).DirectoryBus(directoryPath(address)),
+};
+
+/**
+ * Returns the path of a directory.
+ *
+ * @param address `PATH` or `dir:PATH`
+ * @throws {BusError} If the path is empty.
+ */
+export function directoryPath(address: string): string {
+  const path = address.replace(/^dir:/, "");
+  if (path === "") throw new BusError("the path of the bus is empty: for the current directory, write .");
+  return path;
+}

@@ -1,0 +1,220 @@
+/**
+ * Reads events from their files, synchronously. A small file takes 9 µs, and 40 µs asynchronously, through another thread.
+ *
+ * Other users may write to a bus's directory. So only plain files are read. A link could lead to a file that only this process may read,
+ * and a named pipe would block it.
+ *
+ * @module
+ */
+import { BusError, OversizedEventError, UnreadableEventError } from "../../bus/errors.ts";
+import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../bus/event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
+import { isVia, MAX_HOPS } from "../../bus/identity.ts";
+import { queuedBytes } from "../../bus/subscription/subscription.ts";
+import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
+import { unlessMissing } from "../../internal/files/paths.ts";
+import {
+  isSharedDirectory,
+  NotPlainError,
+  openPlain,
+  readPlain,
+  readPlainText,
+  TooLargeError,
+} from "../../internal/files/plain_file.ts";
+import { checkPart } from "./layout.ts";
+import { isLinked, mayHaveHeaders, parseName } from "./names/name.ts";
+
+/** Time between two checks of the directory's permissions, in milliseconds. */
+const LOOK_MS = 1000;
+
+/** Maximum bytes of a file in `via/`: an identity of 32 digits and a newline for each bus. */
+const MAX_VIA_BYTES = MAX_HOPS * 33;
+
+/** Maximum bytes of a file in `headers/`. JSON in UTF-8 takes three bytes for a character at most, and six more for each header. */
+const MAX_HEADERS_BYTES = 8 * MAX_HEADER_CHARACTERS;
+
+const NO_BYTES = new Uint8Array();
+
+/** The event files of one directory. */
+export class EventFiles {
+  readonly #bus: string;
+  /** The last event. Subscribers that wait for the same event read it one after another. */
+  #last: BusEvent | undefined;
+  #sharing = false;
+  /** When to check the permissions again, on the clock of `performance.now()`. */
+  #lookAt = 0;
+
+  /** @param bus the directory of the bus */
+  constructor(bus: string) {
+    this.#bus = bus;
+  }
+
+  /**
+   * Reads an event.
+   *
+   * @param name the name of its file
+   * @returns the event, which callers share; `"gone"` if the file is missing; `"none"` for a directory, or for a
+   * name that is not an event's
+   * @throws {UnreadableEventError} If the file cannot be read, or is larger than a payload may be.
+   * @throws {BusError} If this process has too many open files. Another call may succeed.
+   */
+  read(name: string): BusEvent | "gone" | "none" {
+    if (this.#last?.id === name) return this.#last;
+    const path = `${this.#bus}/events/${name}`;
+    const parsed = parseName(name);
+    if (parsed === undefined) return "none";
+    const head = { id: name, ...parsed };
+    try {
+      const isShared = this.#isShared();
+      // Read these first, since prune removes them after the event.
+      const { via, headers } = this.readBeside(name);
+      const payload = readPlain(path, isShared, MAX_PAYLOAD_BYTES);
+      return this.#last = new BusEvent({ ...head, payload, via, headers });
+    } catch (error) {
+      if (error instanceof TooLargeError) throw new OversizedEventError(this.#bus, head, error.bytes);
+      // Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
+      if (error instanceof Deno.errors.NotFound) return name.includes("\ufffd") ? "none" : "gone";
+      if (error instanceof NotPlainError && error.isDirectory) return "none";
+      const message = `cannot read the event ${JSON.stringify(name)} in ${this.#bus}: ${reasonOf(error, this.#bus)}`;
+      if (isOutOfFiles(error)) throw new BusError(message, { cause: error });
+      throw new UnreadableEventError(message, { cause: error, event: head });
+    }
+  }
+
+  /**
+   * Reads the files that accompany an event.
+   *
+   * @param name the name of its file
+   */
+  readBeside(name: string): Pick<EventParts, "via" | "headers"> {
+    return {
+      via: isLinked(name) ? this.#viaOf(name) : undefined,
+      headers: mayHaveHeaders(name) ? this.#headersOf(name) : undefined,
+    };
+  }
+
+  /** Does what {@linkcode read} does, but the event has no payload and no headers. */
+  readHead(name: string): BusEvent | "gone" | "none" {
+    const parsed = parseName(name);
+    if (parsed === undefined) return "none";
+    const info = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`));
+    if (info === undefined) return name.includes("\ufffd") ? "none" : "gone";
+    return info.isDirectory ? "none" : new BusEvent({ id: name, ...parsed, payload: NO_BYTES });
+  }
+
+  /** Whether other users may write to the directory. */
+  #isShared(): boolean {
+    const now = performance.now();
+    if (now >= this.#lookAt) {
+      this.#sharing = isSharedDirectory(checkPart(this.#bus, "events"));
+      this.#lookAt = now + LOOK_MS;
+    }
+    return this.#sharing;
+  }
+
+  /**
+   * Returns the buses that an event has been on. Returns `undefined` if there is no record: another program may have
+   * named its event like a linked one.
+   */
+  #viaOf(name: string): readonly string[] | undefined {
+    const path = `${this.#bus}/via/${name}`;
+    const text = unlessMissing(() => {
+      try {
+        return readPlainText(path, MAX_VIA_BYTES);
+      } catch (error) {
+        if (error instanceof TooLargeError) return "";
+        throw error instanceof NotPlainError ? new Error(`${path} is not a file: ${error.message}`) : error;
+      }
+    });
+    const via = text?.trim().split("\n");
+    return isVia(via) ? via : undefined;
+  }
+
+  /** Returns the headers of an event. A file that is missing, damaged or not plain must not hide the event. */
+  #headersOf(name: string): EventHeaders | undefined {
+    const path = `${this.#bus}/headers/${name}`;
+    try {
+      // Most linked events have no headers.
+      if (unlessMissing(() => Deno.lstatSync(path)) === undefined) return undefined;
+      checkPart(this.#bus, "headers");
+      const headers: unknown = JSON.parse(
+        new TextDecoder().decode(readPlain(path, this.#isShared(), MAX_HEADERS_BYTES)),
+      );
+      return isHeaders(headers) ? headers : undefined;
+    } catch (error) {
+      if (isOutOfFiles(error)) throw error;
+      return undefined;
+    }
+  }
+}
+
+/** Time for which an event is kept, in milliseconds. Its file may be removed meanwhile. */
+const KEEP_MS = 1000;
+
+/** Maximum bytes of the events that are kept, besides the last one. Each counts as its payload and 256 bytes. */
+const MAX_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Events that several subscriptions read at about the same time. After a server was restarted, all its clients resume
+ * at
+ * once. To read each file for each of them took most of the time, and on a busy bus they never caught up.
+ */
+export class SharedEvents {
+  readonly #read: EventFiles["read"];
+  readonly #events = new Map<string, BusEvent>();
+  #bytes = 0;
+  /** When to forget all events, on the clock of `performance.now()`. */
+  #forgetAt = 0;
+
+  /** @param read reads an event from its file */
+  constructor(read: EventFiles["read"]) {
+    this.#read = read;
+  }
+
+  /** Does what {@linkcode EventFiles.read} does. */
+  read(name: string): ReturnType<EventFiles["read"]> {
+    const now = performance.now();
+    if (now >= this.#forgetAt || this.#bytes > MAX_BYTES) {
+      this.#events.clear();
+      this.#bytes = 0;
+      this.#forgetAt = now + KEEP_MS;
+    }
+    const known = this.#events.get(name);
+    if (known !== undefined) return known;
+    const event = this.#read(name);
+    if (typeof event !== "string") {
+      this.#events.set(name, event);
+      this.#bytes += queuedBytes(event);
+    }
+    return event;
+  }
+}
+
+/** Bytes of a piece. */
+const PIECE_BYTES = 256 * 1024;
+
+/**
+ * Reads a payload in pieces.
+ *
+ * The file may be larger than a payload in memory may be.
+ *
+ * @param bus the directory
+ * @param id the event's id, which is the name of its file
+ * @returns the pieces; the caller may keep and change them
+ * @throws {UnreadableEventError} If the file is missing or cannot be read.
+ */
+export function* payloadPieces(bus: string, id: string): Generator<Uint8Array> {
+  try {
+    using file = openPlain(`${bus}/events/${id}`);
+    for (;;) {
+      const piece = new Uint8Array(PIECE_BYTES);
+      const bytes = file.readSync(piece);
+      if (bytes === null) return;
+      yield piece.subarray(0, bytes);
+    }
+  } catch (error) {
+    throw new UnreadableEventError(`cannot read the event ${JSON.stringify(id)} in ${bus}: ${reasonOf(error, bus)}`, {
+      cause: error,
+    });
+  }
+}

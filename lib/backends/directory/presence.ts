@@ -1,0 +1,32 @@
+/**
+ * Whether a directory is a bus. A subscriber does not create one, but waits for it.
+ *
+ * @module
+ */
+import { BusError } from "../../bus/errors.ts";
+import { reasonOf } from "../../internal/errors.ts";
+import { unlessMissing } from "../../internal/files/paths.ts";
+import { makePart } from "./layout.ts";
+
+/**
+ * Whether a directory is a bus.
+ *
+ * @param path the directory
+ */
+export function isBus(path: string): boolean {
+  return unlessMissing(() => Deno.statSync(`${path}/events`))?.isDirectory === true;
+}
+
+/**
+ * Creates a bus in a directory, unless there is one.
+ *
+ * @param path the directory, which is created if it is missing
+ * @throws {BusError} If the bus cannot be created.
+ */
+export function makeBus(path: string): void {
+  try {
+    if (!isBus(path)) makePart(path, "events");
+  } catch (error) {
+    throw new BusError(`cannot make the bus ${path}: ${reasonOf(error, path)}`, { cause: error });
+  }
+}

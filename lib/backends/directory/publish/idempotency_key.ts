@@ -1,0 +1,107 @@
+/**
+ * The files in `DIR/keys/`: one for each deduplication id of the last minutes, with the name of the event that was published with it.
+ *
+ * A process locks the file while it publishes, so another one with the same id waits. The system unlocks the file of a killed process. The
+ * name gets a newline once the event is published. Without one, `events/` shows how far the killed process came.
+ *
+ * @module
+ */
+import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
+import { formatTime, millisecondsOf } from "../../../bus/event/time.ts";
+import { writeAllSync } from "../../../internal/bytes.ts";
+import { readLocked } from "../../../internal/files/locked_file.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
+import { openLockFile } from "../lock_file.ts";
+import { timeOf } from "../names/name.ts";
+import { makePart } from "../layout.ts";
+
+/** Time in which an event is published once, in milliseconds. It is the default of JetStream, too. */
+const WINDOW_MS = 120_000;
+
+/** Maximum bytes of a file: a name and a newline. */
+const MAX_BYTES = 256;
+
+/** The locked file of one deduplication id. */
+export class IdempotencyKey implements Disposable {
+  readonly #file: Deno.FsFile;
+
+  private constructor(file: Deno.FsFile) {
+    this.#file = file;
+  }
+
+  /**
+   * Opens and locks the file, which is created if it is missing.
+   *
+   * @param bus the directory of the bus
+   * @param deduplicationId any text
+   * @throws {Deno.errors.Busy} If another process holds the lock for long.
+   */
+  static async open(bus: string, deduplicationId: string): Promise<IdempotencyKey> {
+    const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(deduplicationId));
+    const digits = Array.from(new Uint8Array(hash, 0, 16), (byte) => byte.toString(16).padStart(2, "0"));
+    const path = `${bus}/keys/${digits.join("")}`;
+    makePart(bus, "keys");
+    return new IdempotencyKey(await openLockFile(path));
+  }
+
+  /**
+   * Returns the event that was published with the deduplication id lately.
+   *
+   * @param now the present time, in nanoseconds since 1970
+   * @param isPublished whether an event is in the directory
+   */
+  published(now: bigint, isPublished: (name: string) => boolean): string | undefined {
+    const text = this.#file.statSync().size > MAX_BYTES ? "" : readLocked(this.#file);
+    const [name, ...rest] = text.split("\n");
+    const age = millisecondsOf(formatTime(now)) - millisecondsOf(timeOf(name));
+    // The age is NaN if the file is new, or does not hold a name.
+    return Math.abs(age) < WINDOW_MS && (rest.length > 0 || isPublished(name)) ? name : undefined;
+  }
+
+  /** Records the name of an event that is about to be published. */
+  begin(name: string): void {
+    this.#file.truncateSync(0);
+    this.#file.seekSync(0, Deno.SeekMode.Start);
+    writeAllSync(this.#file, name);
+  }
+
+  /** Records that the event is published. */
+  end(): void {
+    writeAllSync(this.#file, "\n");
+  }
+
+  /** Unlocks the file. */
+  [Symbol.dispose](): void {
+    this.#file.close();
+  }
+}
+
+/** Creates a file, unless it exists. Returns whether it is new. */
+function create(path: string): boolean {
+  try {
+    Deno.openSync(path, { write: true, createNew: true }).close();
+    return true;
+  } catch (error) {
+    if (error instanceof Deno.errors.AlreadyExists) return false;
+    throw error;
+  }
+}
+
+/**
+ * Removes the files that no publisher needs any more. Of all processes, the first one in each minute does so.
+ *
+ * @param bus the directory of the bus
+ */
+export async function removeOldKeys(bus: string): Promise<void> {
+  const directory = `${bus}/keys`;
+  try {
+    if (!create(`${directory}/${new Date().toISOString().slice(0, 16)}`)) return;
+    for await (const { name } of Deno.readDir(directory)) {
+      const modified = unlessMissing(() => Deno.lstatSync(`${directory}/${name}`))?.mtime?.getTime() ?? Infinity;
+      if (Date.now() - modified > 2 * WINDOW_MS) Deno.removeSync(`${directory}/${name}`);
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+  } catch {
+    // The event has been published. Other users' files may stay: their publishers or prune remove them.
+  }
+}

@@ -1,0 +1,34 @@
+/**
+ * Describes the memory backend, for `lib/backends/registry.ts`.
+ *
+ * @module
+ */
+import type { Backend } from "../../bus/backend.ts";
+import { BusError } from "../../bus/errors.ts";
+
+/** A bus within one process. */
+export const memory: Backend = {
+  name: "memory",
+  summary: "a bus in the memory of one process",
+  addresses: ["mem:"],
+  pattern: /^mem:/,
+  description:
+    `The bus keeps no events and ends with its process. Other processes reach it only if ollie hub or ollie serve9p
+serves it.`,
+  needsDeno: false,
+  isShared: false,
+  options: {},
+  examples: [["ollie hub mem:", "serve a new bus to this machine"]],
+  access(address) {
+    checkAddress(address);
+    return {};
+  },
+  async open(address) {
+    checkAddress(address);
+    return new (await import("./memory_bus.ts")).MemoryBus();
+  },
+};
+
+function checkAddress(address: string): void {
+  if (address !== "mem:") throw new BusError(`${JSON.stringify(address)} is not a bus: write mem: alone`);
+}

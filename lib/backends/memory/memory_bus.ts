@@ -1,0 +1,248 @@
+/**
+ * The bus `mem:`, which exists as long as its process, and does not store events. Each subscriber has a queue, and its
+ * subscription fails if the queue overflows, so that no event is lost silently.
+ *
+ * @module
+ */
+import { AbstractBus } from "../../bus/abstract_bus.ts";
+import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { DelayedEvents } from "../../bus/delayed.ts";
+import { BusError } from "../../bus/errors.ts";
+import { BusEvent, type EventHead, type EventParts } from "../../bus/event/event.ts";
+import { checkedHeaders } from "../../bus/event/headers.ts";
+import { dueTime } from "../../bus/event/parse_time.ts";
+import { checkedPayload } from "../../bus/event/payload.ts";
+import {
+  type Clock,
+  formatTime,
+  increasing,
+  MAX_TIMER_MS,
+  millisecondsOf,
+  systemClock,
+  type Timer,
+} from "../../bus/event/time.ts";
+import { checkTopic } from "../../bus/event/topic.ts";
+import { newIdentity } from "../../bus/identity.ts";
+import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
+import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
+import { FilterTree } from "../../filter/filter.ts";
+import { notifyInTurns, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { StoredGroups } from "../../work/groups.ts";
+import { MemoryGroups } from "./memory_groups.ts";
+
+/** Options of a {@linkcode MemoryBus}. */
+export interface MemoryBusOptions {
+  /**
+   * Maximum bytes queued for one subscriber, and of all delayed events. Each event counts as its payload and 256 bytes.
+   * All subscribers and work groups together may have 16 times as many. Beyond that, those with the most bytes lose
+   * their events, and get a {@linkcode SlowConsumerError}.
+   *
+   * @default {16_777_216}
+   */
+  readonly maxQueueBytes?: number;
+  /**
+   * Returns the time of publication.
+   *
+   * @default the system's clock
+   */
+  readonly clock?: Clock;
+}
+
+/**
+ * A bus within one process.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new MemoryBus();
+ * await using colors = bus.subscribe("color");
+ * await bus.publish("color", "red");
+ * const { value } = await colors.next();
+ * assert.equal(value?.text(), "red");
+ * ```
+ */
+export class MemoryBus extends AbstractBus {
+  readonly #matching = new FilterTree<QueuedSubscription>();
+  readonly #open = new Set<QueuedSubscription>();
+  readonly #backlog: Backlog;
+  readonly #clock: Clock;
+  readonly #identity = newIdentity();
+  readonly #groups: MemoryGroups;
+  /** The work groups. They exist as long as the bus, also without workers. */
+  readonly groups: WorkGroups;
+  /** The delayed events. They are cancelled when the bus closes. */
+  readonly later: DelayedEvents;
+  readonly #delayed: MemoryDelayedEvents;
+  #published = 0;
+
+  /**
+   * Makes a bus that is separate from all others.
+   *
+   * @param options of the bus
+   */
+  constructor(options: MemoryBusOptions = {}) {
+    super();
+    this.#backlog = new Backlog(options.maxQueueBytes);
+    this.#groups = new MemoryGroups(this.#backlog, (filters) => this.subscribe(filters));
+    this.groups = new StoredGroups(this.#groups);
+    this.#clock = increasing(options.clock ?? systemClock);
+    this.later = this.#delayed = new MemoryDelayedEvents(this.#backlog.maxQueueBytes);
+  }
+
+  /** Delivers an event to the subscribers of its topic. They share one copy of the payload. */
+  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    checkTopic(topic);
+    const bytes = checkedPayload(topic, payload);
+    const parts = {
+      topic,
+      payload: bytes === payload ? new Uint8Array(bytes) : bytes,
+      via: options?.via,
+      headers: checkedHeaders(topic, options?.headers),
+    };
+    const due = options === undefined ? undefined : dueTime(topic, options);
+    if (due === undefined) {
+      const published = this.#deliver(parts);
+      // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.
+      if (this.#backlog.isLong) await yieldToEventLoop();
+      return published;
+    }
+    const { id, time } = this.#delayed.add(topic, bytes.length, due, () => this.#deliver(parts));
+    return { id, time };
+  }
+
+  #deliver(parts: Omit<EventParts, "id" | "time">): Published {
+    const event = new BusEvent({ ...parts, id: String(++this.#published), time: formatTime(this.#clock()) });
+    const queued = new QueuedEvent(event);
+    notifyInTurns(this.#matching.match(event.topic), (subscription, turn) => subscription.deliver(queued, turn));
+    return { id: event.id, time: event.time };
+  }
+
+  /**
+   * Subscribes to events published from now on. If a subscriber's queue overflows, `next()` rejects with a {@linkcode SlowConsumerError}
+   * after the last queued event.
+   *
+   * @throws {BusError} If `from` asks for stored events, which this bus does not keep.
+   */
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    if (options.from !== undefined && options.from !== "now") {
+      throw new BusError(
+        "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory",
+      );
+    }
+    const subscription = new QueuedSubscription(this.#backlog, options, () => {
+      for (const filter of filters) this.#matching.delete(filter, subscription);
+      this.#open.delete(subscription);
+    });
+    for (const filter of filters) this.#matching.add(filter, subscription);
+    this.#open.add(subscription);
+    subscription.begin();
+    if (options.signal?.aborted) subscription.end();
+    return subscription;
+  }
+
+  /** Adds a worker to a work group. */
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+    if (options.from === "start") {
+      throw new BusError(
+        `cannot begin the group ${group} with stored events: a mem: bus keeps none; begin from now, or use a directory`,
+      );
+    }
+    return this.#groups.work(group, filters, options);
+  }
+
+  /** Returns the identity, which each bus of this class has for itself. */
+  override identity(): Promise<string> {
+    return Promise.resolve(this.#identity);
+  }
+
+  /** Cancels every subscription and every worker. */
+  override async close(): Promise<void> {
+    this.#delayed.close();
+    await this.#groups.close();
+    for (const subscription of this.#open) subscription.end();
+  }
+}
+
+interface Waiting {
+  readonly event: EventHead;
+  readonly bytes: number;
+  timer: Timer | undefined;
+}
+
+/** The delayed events of one bus. */
+class MemoryDelayedEvents implements DelayedEvents {
+  readonly #waiting = new Map<string, Waiting>();
+  readonly #maxBytes: number;
+  #bytes = 0;
+  #count = 0;
+
+  /** @param maxBytes maximum bytes of all events together. Each counts as its payload and 256 bytes */
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /**
+   * Adds an event.
+   *
+   * @param topic of the event
+   * @param length of its payload in bytes
+   * @param time when it is due, in the form of `formatTime`
+   * @param publish publishes it
+   * @throws {BusError} If too many bytes wait.
+   */
+  add(topic: string, length: number, time: string, publish: () => void): EventHead {
+    const bytes = length + EVENT_BYTES;
+    if (this.#bytes + bytes > this.#maxBytes) {
+      throw new BusError(
+        `cannot publish ${
+          JSON.stringify(topic)
+        } later: ${this.#waiting.size} events (${this.#bytes} bytes) wait already; ` +
+          "use a directory, or raise maxQueueBytes",
+      );
+    }
+    const event = { id: `later-${++this.#count}`, time, topic };
+    const waiting: Waiting = { event, bytes, timer: undefined };
+    this.#waiting.set(event.id, waiting);
+    this.#bytes += bytes;
+    this.#await(waiting, publish);
+    return event;
+  }
+
+  list(): Promise<readonly EventHead[]> {
+    const events = Array.from(this.#waiting.values(), ({ event }) => event);
+    return Promise.resolve(events.sort((a, b) => a.time < b.time ? -1 : a.time > b.time ? 1 : 0));
+  }
+
+  cancel(id: string): Promise<boolean> {
+    return Promise.resolve(this.#remove(id));
+  }
+
+  /** Cancels all of them. */
+  close(): void {
+    for (const id of this.#waiting.keys()) this.#remove(id);
+  }
+
+  #await(waiting: Waiting, publish: () => void): void {
+    const { id, time } = waiting.event;
+    // The system's clock may have been set back while the timer ran. If so, the event is not due yet, and waits for
+    // another timer.
+    const rest = millisecondsOf(time) - Date.now();
+    if (rest <= 0) {
+      this.#remove(id);
+      publish();
+    } else {
+      waiting.timer = setTimeout(() => this.#await(waiting, publish), Math.min(rest, MAX_TIMER_MS));
+    }
+  }
+
+  #remove(id: string): boolean {
+    const waiting = this.#waiting.get(id);
+    if (waiting === undefined) return false;
+    clearTimeout(waiting.timer);
+    this.#bytes -= waiting.bytes;
+    return this.#waiting.delete(id);
+  }
+}

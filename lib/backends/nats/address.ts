@@ -1,0 +1,100 @@
+/**
+ * Parses the address of a NATS bus: the servers, the login and the prefix.
+ *
+ * @module
+ */
+import { decodeLogin, quoteAddress } from "../../bus/address.ts";
+import { BusError } from "../../bus/errors.ts";
+
+/** The parts of a NATS bus's address. */
+export interface NatsAddress {
+  /** The servers as `HOST:PORT`. The client connects to any of them. */
+  readonly servers: readonly string[];
+  /** Whether to connect only with TLS. */
+  readonly tls: boolean;
+  /** The prefix of the bus's subjects. */
+  readonly prefix: string;
+  /** The login, if the address has one. */
+  readonly login: Login | undefined;
+  /** The address without the login, for messages. */
+  readonly shown: string;
+}
+
+/** A user with a password, or a token. */
+export type Login = { readonly user: string; readonly pass: string } | { readonly token: string };
+
+/** The pattern of an address. The login ends at the last `@`, since it may contain one that is not written as `%40`. */
+const ADDRESS = /^(nats|tls):\/\/(?:(.*)@)?([^/@]*)(?:\/(.*))?$/is;
+
+const DEFAULT_PORT = 4222;
+
+/** Maximum length of a prefix in bytes. With a topic after it, it must fit in a subject. */
+const MAX_PREFIX_BYTES = 200;
+
+/**
+ * Parses the address of a NATS bus.
+ *
+ * @param address `nats://[USER:PASSWORD@]HOST[:PORT][,HOST…]/PREFIX`, or `tls://`; a token may replace the login
+ * @throws {BusError} If the text is not such an address. The message does not contain the login.
+ *
+ * @example
+ * ```ts
+ * import { parseNatsAddress } from "./address.ts";
+ * import assert from "node:assert/strict";
+ *
+ * const { servers, prefix, shown } = parseNatsAddress("nats://ollie:secret@a,b:4223/events");
+ * assert.deepEqual(servers, ["a:4222", "b:4223"]);
+ * assert.equal(prefix, "events");
+ * assert.equal(shown, "nats://a:4222,b:4223/events");
+ * ```
+ */
+export function parseNatsAddress(address: string): NatsAddress {
+  const [, scheme, login, hosts, prefix = ""] = ADDRESS.exec(address) ?? [];
+  if (scheme === undefined) throw notAnAddress(address, "it does not begin with nats:// or tls:// and a host");
+  const servers = hosts.split(",").map((host) => serverOf(host) ?? "");
+  if (servers.includes("")) throw notAnAddress(address, `${JSON.stringify(hosts)} is not a list of hosts`);
+  if (prefix === "") throw notAnAddress(address, "it has no prefix for its subjects");
+  if (/[?#]/.test(prefix)) throw notAnAddress(address, "nothing may follow the prefix (name the stream with --stream)");
+  if (!isPrefix(prefix)) {
+    throw notAnAddress(
+      address,
+      `${
+        JSON.stringify(prefix)
+      } is not a prefix: a prefix is made of words joined by dots, without white space, /, * and >, is at ` +
+        `most ${MAX_PREFIX_BYTES} bytes long, and begins with neither $ nor _`,
+    );
+  }
+  return {
+    servers,
+    tls: scheme.toLowerCase() === "tls",
+    prefix,
+    login: login === undefined ? undefined : loginOf(login),
+    shown: `${scheme.toLowerCase()}://${servers.join(",")}/${prefix}`,
+  };
+}
+
+/** Returns `HOST:PORT`; `undefined` if the text is not a host with or without a port. */
+function serverOf(host: string): string | undefined {
+  const [, name, digits = String(DEFAULT_PORT)] = /^([\w.-]+|\[[0-9a-f:.]+\])(?::(\d+))?$/i.exec(host) ?? [];
+  const port = Number(digits);
+  return name === undefined || port < 1 || port > 65_535 ? undefined : `${name}:${port}`;
+}
+
+function isPrefix(text: string): boolean {
+  const words = text.split(".");
+  // deno-lint-ignore no-control-regex
+  if (/[\s\0-\x1f\x7f-\x9f/]/.test(text) || /^[$_]/.test(text) || !text.isWellFormed()) return false;
+  return words.every((word) => word !== "" && !/[*>]/.test(word)) &&
+    new TextEncoder().encode(text).length <= MAX_PREFIX_BYTES;
+}
+
+function loginOf(text: string): Login {
+  const [, user, pass] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
+  return pass === undefined ? { token: decodeLogin(user) } : { user: decodeLogin(user), pass: decodeLogin(pass) };
+}
+
+function notAnAddress(address: string, reason: string): BusError {
+  return new BusError(
+    `${quoteAddress(address)} is not the address of a NATS bus: ${reason}; write nats://HOST:PORT/PREFIX`,
+  );
+}

@@ -1,0 +1,56 @@
+/**
+ * Describes the NATS backend, for `lib/backends/registry.ts`.
+ *
+ * @module
+ */
+import type { Backend } from "../../bus/backend.ts";
+import type { NatsOptions } from "./options.ts";
+
+/** NATS as a bus. */
+export const nats: Backend<NatsOptions> = {
+  name: "nats",
+  summary: "a NATS server or cluster",
+  addresses: ["nats://HOST:PORT/PREFIX", "tls://HOST:PORT/PREFIX"],
+  pattern: /^(nats|tls):/i,
+  description:
+    `A topic is a subject below PREFIX. With several HOSTs, separated by commas, ollie uses any that answers. USER:PASSWORD@ may
+stand before the first. tls:// refuses a server that does not speak TLS.
+
+NATS keeps events only in a JetStream stream. Without --stream, only new events can be read.
+
+Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-creds are for TO, and --from-stream and --from-creds
+for FROM.`,
+  needsDeno: true,
+  isShared: true,
+  options: {
+    stream: {
+      flag: "stream",
+      value: "NAME",
+      help: "keep the events in this JetStream stream, and read them from there",
+      fromFlag: "from-stream",
+    },
+    createStream: { flag: "create-stream", help: "make the stream if it is missing", requires: "stream" },
+    credentials: {
+      flag: "nats-creds",
+      value: "FILE",
+      help: "show the credentials in FILE to the server (default: $NATS_CREDS)",
+      variable: "NATS_CREDS",
+      fromFlag: "from-creds",
+    },
+  },
+  examples: [
+    ["ollie sub -m nats://127.0.0.1/app", "print new events"],
+    [
+      "ollie pub --stream EVENTS --create-stream -d red nats://127.0.0.1/app color",
+      "publish an event that the stream EVENTS keeps",
+    ],
+  ],
+  access: async (address) => ({ hosts: (await import("./address.ts")).parseNatsAddress(address).servers }),
+  async open(address, options) {
+    // `nats_bus.ts` brings packages, so only a program that opens such a bus loads it. If its name stood in the import,
+    // Deno and bundlers would always load it.
+    const url = new URL("./nats_bus.ts", import.meta.url).href;
+    const { NatsBus }: typeof import("./nats_bus.ts") = await import(url);
+    return new NatsBus(address, options);
+  },
+};

@@ -1,0 +1,37 @@
+/**
+ * Errors of the NATS client, as the end of a sentence for the user.
+ *
+ * @module
+ */
+import { distrustOf, reasonOf } from "../../internal/errors.ts";
+import { errors } from "./library.ts";
+
+/**
+ * Returns the reason in an error of the NATS client.
+ *
+ * @param error the value that was thrown
+ */
+export function natsReason(error: unknown): string {
+  if (error instanceof errors.AuthorizationError) return "it refuses this login, or requires one";
+  if (error instanceof errors.UserAuthenticationExpiredError) return "the credentials have expired";
+  if (error instanceof errors.TimeoutError) return "it does not answer";
+  if (error instanceof Deno.errors.NotCapable) return "Deno does not allow it: it takes --allow-net";
+  const reason = reasonOf(error);
+  if (reason === "unable to parse credentials") return "the credentials are not in the format of a credentials file";
+  return distrustOf(reason) ?? reason;
+}
+
+/** Whether the server does not permit something. The client wraps such an error if it is the answer to a request. */
+export function isForbidden(error: unknown): boolean {
+  return error instanceof errors.PermissionViolationError || (error instanceof Error && isForbidden(error.cause));
+}
+
+/**
+ * Returns the reason in an error of a request to JetStream.
+ *
+ * @param error the value that was thrown
+ */
+export function jetStreamReason(error: unknown): string {
+  const reason = natsReason(error);
+  return /jetstream (is )?not enabled/i.test(reason) ? "the server has no JetStream; start it with -js" : reason;
+}

@@ -1,0 +1,78 @@
+/**
+ * The ids of events in a stream: `SEQUENCE-STREAM`. The second part identifies the stream by its time of creation. If a stream is removed
+ * and created again, its sequence numbers begin again, and ids of the old one must not match.
+ *
+ * @module
+ */
+import { BusError } from "../../bus/errors.ts";
+import type { EventKey } from "../../bus/event/event.ts";
+import { formatTime } from "../../bus/event/time.ts";
+import type { Position } from "../../bus/position/position.ts";
+
+const EVENT_ID = /^(\d{1,16})-([0-9a-z]{1,16})$/;
+
+/** The parts of an event's id. */
+export interface EventIdParts {
+  /** The number of the event in its stream. */
+  readonly sequence: number;
+  /** The id of the stream, from {@linkcode streamIdOf}. */
+  readonly streamId: string;
+}
+
+/** Formats the id of an event. */
+export function formatEventId({ sequence, streamId }: EventIdParts): string {
+  return `${sequence}-${streamId}`;
+}
+
+/**
+ * Parses the id of an event.
+ *
+ * @throws {BusError} If the text is not the id of an event in a stream.
+ */
+export function parseEventId(id: string): EventIdParts {
+  const [, digits, streamId] = EVENT_ID.exec(id) ?? [];
+  if (digits === undefined) {
+    throw new BusError(
+      `${JSON.stringify(id)} is not the id of an event in a stream: such an id looks like 42-dfxqz1h3k0w0`,
+    );
+  }
+  return { sequence: Number(digits), streamId };
+}
+
+/**
+ * Returns the id of a stream.
+ *
+ * @param created when the stream was created, as the server writes it
+ */
+export function streamIdOf(created: string): string {
+  return nanosecondsOf(created).toString(36);
+}
+
+/** Returns the events that a position names. */
+export function eventsIn(position: Position | undefined): EventKey[] {
+  const { after, seen = [], gone } = position ?? {};
+  return [after, ...seen, gone].filter((event) => event !== undefined);
+}
+
+// Times as a NATS server writes them: with up to nine digits after the point, and in any time zone.
+
+/**
+ * Converts a server's time to the format of events.
+ *
+ * @param text such as `2026-05-08T12:34:56.1234Z`
+ * @returns such as `2026-05-08T12:34:56.123400000Z`
+ */
+export function normalTime(text: string): string {
+  return formatTime(nanosecondsOf(text));
+}
+
+/**
+ * Parses a server's time.
+ *
+ * @returns nanoseconds since 1970-01-01T00:00:00Z; 0 for an earlier time, which a server writes for "never"
+ */
+export function nanosecondsOf(text: string): bigint {
+  const [, second, fraction = "", zone] = /^([^.]+?)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
+  const milliseconds = Math.max(0, Date.parse(`${second}${zone}`) || 0);
+  return BigInt(milliseconds) * 1_000_000n + BigInt(fraction.padEnd(9, "0").slice(0, 9) || 0);
+}

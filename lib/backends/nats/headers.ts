@@ -1,0 +1,217 @@
+/**
+ * The headers of an event on NATS.
+ *
+ * Each publisher of Ollie sends a message id, `Nats-Msg-Id: TIME-PUBLISHER`. By it, a stream recognizes an event that
+ * is sent again. The message id also holds the time of publication. Without a stream, the message id is the event's id.
+ * A link publishes into a
+ * stream with another message id, which its next run will use, too. An event from another program is dated when NATS
+ * stores it.
+ *
+ * `Ollie-Time` holds the time of publication where the message id does not, and that of the original if the event is a copy. A copy is dated
+ * anew: NATS finds events by when it stored them, and a subscriber resumes by the times of events, which must be nearly in order.
+ *
+ * `Ollie-Via` lists the buses that an event has been on, separated by spaces. NATS' permissions are for subjects. So every client that may
+ * publish is trusted with this header.
+ *
+ * All other headers are those of the event, unless their names begin with `Nats-` or `Ollie-`. A header with `Nats-`
+ * can be a command to NATS.
+ *
+ * @module
+ */
+import { RefusedEventError } from "../../bus/errors.ts";
+import type { EventHeaders } from "../../bus/event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
+import { millisecondsOf } from "../../bus/event/time.ts";
+import { parseVia } from "../../bus/identity.ts";
+import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
+
+/** The header by which a stream recognizes a repeated event. */
+export const MESSAGE_ID = "Nats-Msg-Id";
+const TIME = "Ollie-Time";
+const VIA = "Ollie-Via";
+/** The names that are not those of an event's headers. */
+const RESERVED = /^(nats|ollie)-/i;
+
+const SHEET_BYTES = 8192;
+
+const utf8 = new TextEncoder();
+
+/** The value of `Ollie-Time`. */
+const TIMES = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z)(?: (\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z))?$/;
+/** A message id of Ollie's publishers, such as `2026-05-08T12:34:56.123456789Z-k3x9q2`. */
+const DATED_ID = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z-./;
+const TIME_LENGTH = "2026-05-08T12:34:56.123456789Z".length;
+
+/** The headers of a message that concern its event. */
+export interface MessageHeaders {
+  /** The time of publication on this bus. */
+  readonly time?: string;
+  /** The time of the original, if the event is a copy. */
+  readonly originalTime?: string;
+  /** The buses that the event has been on. */
+  readonly via?: readonly string[];
+  /** The event's own headers. */
+  readonly headers?: EventHeaders;
+}
+
+/**
+ * Encodes the headers of a message.
+ *
+ * @param messageId ASCII text without a newline; it begins with the time, unless `time` is given
+ * @param members the other headers
+ * @throws {RefusedEventError} If a header of the event has a name that NATS or Ollie uses.
+ */
+export function encodeHeaders(messageId: string, { time, originalTime, via, headers }: MessageHeaders): Uint8Array {
+  let text = `NATS/1.0\r\n${MESSAGE_ID}: ${messageId}\r\n`;
+  if (time !== undefined) text += `${TIME}: ${originalTime === undefined ? time : `${time} ${originalTime}`}\r\n`;
+  if (via !== undefined) text += `${VIA}: ${via.join(" ")}\r\n`;
+  if (headers === undefined) return asciiBytes(`${text}\r\n`);
+  for (const [name, value] of Object.entries(headers)) {
+    if (RESERVED.test(name)) {
+      throw new RefusedEventError(
+        `cannot publish the header ${name} to NATS: nats- and ollie- begin reserved names; give it another name`,
+      );
+    }
+    text += `${name}: ${value}\r\n`;
+  }
+  return utf8.encode(`${text}\r\n`);
+}
+
+/**
+ * Returns a message id by which a stream recognizes an event from an earlier run of its publisher.
+ *
+ * @param deduplicationId the id that the publisher uses in each run
+ */
+export function repeatableMessageId(deduplicationId: string): string {
+  return encodeURIComponent(deduplicationId.toWellFormed());
+}
+
+/**
+ * Wraps encoded headers for the NATS client, which only calls their `encode()`. Its own headers take three times as
+ * long to create.
+ */
+export function asHeaders(bytes: Uint8Array): MsgHdrs {
+  return { encode: () => bytes } as unknown as MsgHdrs;
+}
+
+/** Memory for the next few headers. Allocating an array for each would take longer than filling it. */
+let sheet = new Uint8Array(0);
+let written = 0;
+
+function asciiBytes(text: string): Uint8Array {
+  if (written + text.length > sheet.length) {
+    sheet = new Uint8Array(Math.max(SHEET_BYTES, text.length));
+    written = 0;
+  }
+  const bytes = sheet.subarray(written, written += text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
+}
+
+/** The headers of a message from any program. */
+export interface ReceivedHeaders extends MessageHeaders {
+  /** The message id, if one of Ollie's publishers has dated it. */
+  readonly messageId: string | undefined;
+}
+
+/**
+ * Reads the headers of a message from any program.
+ *
+ * @param lines all headers of the message
+ */
+export function readHeaders(lines: readonly HeaderLine[]): ReceivedHeaders {
+  let messageId, times, via, own: HeaderLine[] | undefined;
+  for (const line of lines) {
+    const [name, value] = line;
+    if (name === MESSAGE_ID) messageId ??= value;
+    else if (name === VIA) via ??= value;
+    else if (name === TIME) times ??= value;
+    else if (!RESERVED.test(name)) (own ??= []).push(line);
+  }
+  const isDated = messageId !== undefined && DATED_ID.test(messageId) && isTime(messageId.slice(0, TIME_LENGTH));
+  const [, time, originalTime] = TIMES.exec(times ?? "") ?? [];
+  return {
+    messageId: isDated ? messageId : undefined,
+    time: isDated ? messageId?.slice(0, TIME_LENGTH) : isTime(time) ? time : undefined,
+    originalTime: isTime(originalTime) ? originalTime : undefined,
+    via: via === undefined ? undefined : parseVia(via),
+    headers: own && eventHeaders(own),
+  };
+}
+
+/** The second that was checked last. Most events are from the same one. */
+let lastSecond = "";
+
+/** Whether a text of the right form is a time. Another program may write the 99th month. */
+function isTime(text: string | undefined): boolean {
+  if (text === undefined) return false;
+  const second = text.slice(0, "2026-05-08T12:34:56".length);
+  if (second !== lastSecond && !(millisecondsOf(text) >= 0)) return false;
+  lastSecond = second;
+  return true;
+}
+
+/**
+ * Returns the headers of an event. To NATS, `Content-Type` and `content-type` are two names. Headers that no event can have are left out, and
+ * so are all if they are too long together.
+ */
+function eventHeaders(own: readonly HeaderLine[]): EventHeaders | undefined {
+  const found = new Map<string, string[]>();
+  let characters = 0;
+  for (const [name, value] of own) {
+    const key = name.toLowerCase();
+    if (!isHeaders({ [key]: value })) continue;
+    characters += name.length + value.length;
+    // Do not look at the rest of a megabyte of headers.
+    if (characters > MAX_HEADER_CHARACTERS) return undefined;
+    const values = found.get(key);
+    if (values === undefined) found.set(key, [value]);
+    else values.push(value);
+  }
+  const headers = Object.fromEntries(Array.from(found, ([name, values]) => [name, values.join(", ")]));
+  return found.size > 0 && isHeaders(headers) ? headers : undefined;
+}
+
+// Reads the headers of a message in NATS' format. The NATS client would do this, too. But it looks for each name among
+// all names before it: a message of 1 MB can have 100,000 headers, which would take the client ten minutes.
+
+/** A header. A message can have several with the same name. */
+export type HeaderLine = readonly [name: string, value: string];
+
+const decoder = new TextDecoder();
+
+/**
+ * Returns the headers of a message from a subscription.
+ *
+ * @param message the message, as the client creates it
+ */
+export function headersOf(message: Msg): HeaderLine[] {
+  // Number of bytes of the headers; negative if there are none.
+  const length = message instanceof MsgImpl ? message._msg.hdr : 0;
+  return length > 0 && message instanceof MsgImpl ? parseHeaders(message._rdata.subarray(0, length)) : [];
+}
+
+/**
+ * Returns the headers of a message that a stream was asked for.
+ *
+ * @param message the message, as the client creates it
+ */
+export function headersOfStored(message: StoredMsg): HeaderLine[] {
+  // The client's type lacks the server's answer, which has the headers in base64.
+  const { smr } = message as StoredMsg & { readonly smr: { readonly message: { readonly hdrs?: string } } };
+  return parseHeaders(Uint8Array.fromBase64(smr.message.hdrs ?? ""));
+}
+
+/**
+ * Parses headers.
+ *
+ * @param bytes the first line, with the version, and a line for each header
+ */
+export function parseHeaders(bytes: Uint8Array): HeaderLine[] {
+  const headers: HeaderLine[] = [];
+  for (const line of decoder.decode(bytes).split("\r\n").slice(1)) {
+    const end = line.indexOf(":");
+    if (end > 0) headers.push([line.slice(0, end), line.slice(end + 1).trim()]);
+  }
+  return headers;
+}

@@ -1,0 +1,16 @@
+/**
+ * A bus on NATS: {@linkcode NatsBus}. `openBus("nats://…")` of the main module loads it, too, but by an import that
+ * bundlers and `deno compile` do not see. So a program that is bundled or compiled imports it from here. It brings the
+ * NATS client, which no other module of Ollie loads.
+ *
+ * ```ts ignore
+ * import { NatsBus } from "@ollie/ollie/nats";
+ *
+ * await using bus = new NatsBus("nats://nats.example/app", { stream: "EVENTS", createStream: true });
+ * await bus.publish("color", "red");
+ * ```
+ *
+ * @module
+ */
+export { NatsBus } from "./nats_bus.ts";
+export type { NatsOptions } from "./options.ts";

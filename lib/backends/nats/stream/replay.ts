@@ -1,0 +1,273 @@
+/**
+ * Reads the stored events of a stream in batches, for one reader, until it has caught up.
+ *
+ * @module
+ */
+import { BusError, type GapError } from "../../../bus/errors.ts";
+import type { BusEvent } from "../../../bus/event/event.ts";
+import { removedGap, removedIn } from "./gap.ts";
+import type { Msg } from "../library.ts";
+import { natsReason } from "../error_reason.ts";
+import type { ConnectionListener } from "../server_connection.ts";
+import { readMessage, type StreamMessage } from "../message.ts";
+import type { ConsumerStart, Stream } from "./stream.ts";
+
+/** Maximum number of events in a batch, and their maximum bytes unless a single event is longer. */
+const BATCH = 2000;
+const BATCH_BYTES = 1024 * 1024;
+/** Number of events in the first batch, where its bytes cannot be limited. */
+const FIRST_BATCH = 64;
+/** Maximum number of new consumers in a row that check whether the stream has no more events. */
+const MAX_RECOUNTS = 3;
+/** Maximum time without an event in a batch, in milliseconds. The check may take twice as long. */
+const STALL_MS = 2500;
+
+/** Some stored events. */
+export interface Batch {
+  /** The events in order, and gap errors in place of removed events. */
+  readonly arrivals: readonly (BusEvent | GapError)[];
+  /** The sequence up to which all matching events have been read. */
+  readonly last: number;
+  /** Whether there were no more events to read at the time. */
+  readonly isLast: boolean;
+}
+
+/** A JetStream consumer that delivers events on request. */
+interface PullConsumer {
+  readonly name: string;
+  /** Number of events that it had when it was created. */
+  readonly pending: number;
+  /** The sequence that it begins after, as far as the server reports it. */
+  readonly start: number;
+  /** Whether no events have been requested yet. */
+  isNew: boolean;
+  /** Number of events that it has delivered. */
+  delivered: number;
+}
+
+/** Reads the stored events of a stream. */
+export class StreamReplay {
+  readonly #stream: Stream;
+  readonly #subjects: readonly string[];
+  readonly #from: ConsumerStart;
+  /** Whether it reads all events after a sequence, so that a missing one has been removed. */
+  readonly #isWhole: boolean;
+  readonly #headersOnly: boolean;
+  /** The sequence up to which events have been read; 0 if that is not known yet. */
+  #last: number;
+  /** Whether the stream had further events after that one. If none comes, the stream has removed them. */
+  #hasMore: boolean;
+  #consumer: PullConsumer | undefined;
+  /** Number of new consumers since the last event. */
+  #recounts = 0;
+  /** Number of events to ask for at a time, where the bytes of a batch cannot be limited. */
+  #latestBatch = FIRST_BATCH;
+  #closed = false;
+  /** Cancels the current request. */
+  #abort: (() => void) | undefined;
+
+  /**
+   * Sends no request yet.
+   *
+   * @param stream the stream
+   * @param subjects the subjects of the events
+   * @param from the first event to read
+   * @param headersOnly whether to leave out payloads
+   */
+  constructor(stream: Stream, subjects: readonly string[], from: ConsumerStart, headersOnly = false) {
+    this.#stream = stream;
+    this.#subjects = subjects;
+    this.#from = from;
+    this.#headersOnly = headersOnly;
+    this.#isWhole = from !== "latest" && "after" in from;
+    this.#last = from !== "latest" && "after" in from ? from.after : 0;
+    this.#hasMore = from !== "latest" && "after" in from && from.hasMore === true;
+  }
+
+  /**
+   * Reads the next batch. While the server is away, it retries.
+   *
+   * @param until the sequence of the last event to read; there is no batch after it
+   * @throws {BusError} If the stream is gone, or the replay was closed.
+   */
+  async read(until = Infinity): Promise<Batch> {
+    return await this.#insist(async () => {
+      try {
+        return await this.#readBatch(until);
+      } catch (error) {
+        this.#consumer = undefined;
+        throw error;
+      }
+    });
+  }
+
+  /** Returns the number of events to come. The subjects may match more events than the filters. */
+  async pending(): Promise<number> {
+    return (this.#consumer ??= await this.#insist(() => this.#consume())).pending;
+  }
+
+  /** Returns the sequence of the event before the first one to come, or a lower one. */
+  async start(): Promise<number> {
+    return (this.#consumer ??= await this.#insist(() => this.#consume())).start;
+  }
+
+  /** Cancels the current request and removes the consumer. */
+  close(): void {
+    this.#closed = true;
+    this.#abort?.();
+    if (this.#consumer !== undefined && this.#stream.connection.isUp) this.#stream.removeConsumer(this.#consumer.name);
+    this.#consumer = undefined;
+  }
+
+  #insist<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
+    return this.#stream.insist(() => this.#stream.inTurn(ask), () => !this.#closed);
+  }
+
+  async #readBatch(until: number): Promise<Batch> {
+    const consumer = this.#consumer ??= await this.#consume();
+    const after = this.#last;
+    if (consumer.isNew) this.#hasMore ||= consumer.pending > 0;
+    const pulled = consumer.isNew && consumer.pending === 0 ? [] : await this.#pull(consumer);
+    consumer.isNew = false;
+    const { sequence = 0, pending = 0 } = pulled.at(-1) ?? {};
+    const bytes = pulled.reduce((sum, { event }) => sum + event.payload.length, 1);
+    this.#latestBatch = Math.min(BATCH, Math.ceil(BATCH_BYTES * pulled.length / bytes) || FIRST_BATCH);
+    const messages: StreamMessage[] = [];
+    let last = after;
+    for (const message of pulled) {
+      // After a reconnect, a consumer of the last events delivers some again. NATS 2.9 delivers the event after a removed one twice.
+      if (message.sequence <= last || message.sequence > until) continue;
+      messages.push(message);
+      last = message.sequence;
+    }
+    const arrivals: (BusEvent | GapError)[] = messages.map(({ event }) => event);
+    const sequences = messages.map(({ sequence }) => sequence);
+    if (pulled.length === 0 && this.#hasMore) sequences.push(until + 1);
+    const removed = this.#isWhole ? await this.#markRemoved(after, sequences, arrivals) : 0;
+    this.#last = Math.max(after, removed, Math.min(sequence, until));
+    this.#hasMore = pending > 0;
+    if (messages.length > 0) this.#recounts = 0;
+    const isLast = sequence >= until || (pending === 0 && !this.#mayLack(consumer));
+    return { arrivals, last: this.#last, isLast };
+  }
+
+  /**
+   * Whether a consumer may lack stored events although the server reports no more. If a new event replaces another one,
+   * the server subtracts the old one at once, and adds the new one a moment later. A new consumer counts the events
+   * again.
+   */
+  #mayLack({ name, pending, delivered }: PullConsumer): boolean {
+    if (delivered >= pending || this.#recounts === MAX_RECOUNTS) return false;
+    this.#recounts++;
+    this.#stream.removeConsumer(name);
+    this.#consumer = undefined;
+    return true;
+  }
+
+  async #consume(): Promise<PullConsumer> {
+    const name = `ollie-${crypto.randomUUID()}`;
+    const stream = this.#stream;
+    // A consumer of the last events needs a subject.
+    const config = this.#from === "latest"
+      ? stream.consumer("latest", this.#subjects)
+      : stream.consumer(this.#last > 0 ? { after: this.#last } : this.#from, stream.briefSubjects(this.#subjects));
+    const { num_pending, delivered } = await stream.manager.consumers.add(stream.name, {
+      ...config,
+      name,
+      ...this.#headersOnly ? { headers_only: true } : {},
+    });
+    return { name, pending: num_pending, start: delivered?.stream_seq ?? 0, isNew: true, delivered: 0 };
+  }
+
+  /**
+   * Inserts a gap error if the sequence has jumps and the stream has removed events there. A batch can have several such
+   * jumps, if the stream removes events while the server sends them. Returns the last removed event; 0 if there is none.
+   */
+  async #markRemoved(
+    after: number,
+    sequences: readonly number[],
+    arrivals: (BusEvent | GapError)[],
+  ): Promise<number> {
+    const jumps = sequences.map((before, at) => ({ at, after: sequences[at - 1] ?? after, before }))
+      .filter(({ after, before }) => before > after + 1);
+    if (jumps.length === 0) return 0;
+    const removed = removedIn(jumps, await this.#stream.info());
+    if (removed === undefined) return 0;
+    arrivals.splice(jumps[0].at, 0, removedGap(this.#stream, removed));
+    return removed.until;
+  }
+
+  /** Requests the available events, up to a batch. */
+  #pull(consumer: PullConsumer): Promise<StreamMessage[]> {
+    const { connection, name, manager } = this.#stream;
+    const { promise, resolve, reject } = Promise.withResolvers<StreamMessage[]>();
+    const messages: StreamMessage[] = [];
+    const subject = `${manager.getOptions().apiPrefix}.CONSUMER.MSG.NEXT.${name}.${consumer.name}`;
+    let asked = BATCH;
+    const ask = (batch: number, limit: object) => {
+      asked = batch;
+      const request = JSON.stringify({ batch, no_wait: true, ...limit });
+      connection.nats.publish(subject, request, { reply: inbox.getSubject() });
+    };
+    const receive = (message: Msg) => {
+      const read = readMessage(this.#stream, message);
+      if (read === undefined) {
+        const end = endOf(message);
+        if (end instanceof Error) reject(end);
+        // A single event may be longer than the limit of a batch.
+        else if (end === "full" && messages.length === 0) ask(1, {});
+        else if (end !== "none") resolve(messages);
+        return;
+      }
+      if (read.delivered !== ++consumer.delivered) return reject(new Error("an event did not arrive"));
+      messages.push(read);
+      if (messages.length === asked || read.pending === 0) resolve(messages);
+    };
+    let isLate = false;
+    const timer = setInterval(() => {
+      if (isLate) messages.length > 0 ? resolve(messages) : reject(new Error("the server does not answer"));
+      isLate = true;
+    }, STALL_MS);
+    const inbox = connection.nats.subscribe(`_INBOX.${crypto.randomUUID()}`, {
+      callback: (error, message) => {
+        isLate = false;
+        if (error === null) receive(message);
+        else reject(new BusError(`${connection.address} does not send events: ${natsReason(error)}`));
+      },
+    });
+    this.#abort = () => reject(new Error("it was cancelled"));
+    const user: ConnectionListener = {
+      down: () => reject(new Error("the connection has ended")),
+      up() {},
+      lost: reject,
+    };
+    connection.add(user);
+    // NATS 2.9 loses the event that exceeds `max_bytes` if it is the last one of its subject.
+    if (this.#from === "latest") ask(this.#latestBatch, {});
+    else ask(BATCH, { max_bytes: BATCH_BYTES });
+    return promise.finally(() => {
+      clearInterval(timer);
+      inbox.unsubscribe();
+      connection.delete(user);
+    });
+  }
+}
+
+/**
+ * Returns why a batch has ended: no more events, or no more room. Returns `"none"` if it has not ended, and an error if
+ * the request failed.
+ */
+function endOf({ headers }: Msg): "end" | "full" | "none" | Error {
+  const description = headers?.description ?? "";
+  switch (headers?.code) {
+    case 100:
+      return "none";
+    case 404:
+    case 408:
+      return "end";
+    case 409:
+      if (/maxbytes/i.test(description)) return "full";
+      if (/batch completed/i.test(description)) return "end";
+  }
+  return new Error(description || "the consumer was deleted");
+}

@@ -1,0 +1,90 @@
+/**
+ * A second stream of a bus, with records of Ollie, such as delayed events: one message for each. The first record
+ * creates the stream, so a bus without records has none. If an operator removes it, the next record creates it again.
+ *
+ * @module
+ */
+import { NatsPublisher } from "../publisher.ts";
+import { isMissing, Stream } from "./stream.ts";
+
+/** Maximum bytes of messages that the server has not answered. */
+const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
+
+/** The stream and its publisher. */
+export interface OpenSideStream {
+  readonly stream: Stream;
+  readonly publisher: NatsPublisher;
+}
+
+/** The second stream of a bus. */
+export class SideStream {
+  /** The prefix of its subjects. No bus has such a prefix. */
+  readonly prefix: string;
+  readonly #bus: Stream;
+  readonly #name: string;
+  #opened: OpenSideStream | undefined;
+  /**
+   * The running calls of {@linkcode open}, by their argument. Ten thousand messages at the same time share one of them.
+   */
+  readonly #opening = new Map<boolean, Promise<OpenSideStream | undefined>>();
+
+  /**
+   * @param bus the stream of the bus
+   * @param purpose the last word of its name
+   */
+  constructor(bus: Stream, purpose: string) {
+    this.#bus = bus;
+    this.#name = `${bus.name}-${purpose}`;
+    this.prefix = `_ollie.${purpose}.${bus.name}`;
+  }
+
+  /**
+   * Opens the stream.
+   *
+   * @param create whether to create it if it is missing
+   * @returns `undefined` if it is missing
+   * @throws {BusError} If the server refuses it.
+   */
+  open(create: boolean): Promise<OpenSideStream | undefined> {
+    const opening = this.#opening.get(create) ?? this.#open(create).finally(() => this.#opening.delete(create));
+    this.#opening.set(create, opening);
+    return opening;
+  }
+
+  async #open(create: boolean): Promise<OpenSideStream | undefined> {
+    if (this.#opened !== undefined && !await this.#isRemoved(this.#opened.stream)) return this.#opened;
+    const { connection, manager, name } = this.#bus;
+    const config = create
+      ? { max_msgs_per_subject: 1, num_replicas: (await manager.streams.info(name)).config.num_replicas }
+      : undefined;
+    try {
+      const stream = await Stream.open(connection, this.prefix, { name: this.#name, create, config });
+      return this.#opened ??= { stream, publisher: new NatsPublisher(connection, stream, MAX_QUEUE_BYTES) };
+    } catch (error) {
+      if (!create && error instanceof Error && isMissing(error.cause)) return undefined;
+      throw error;
+    }
+  }
+
+  /** Whether an operator has removed the stream. While the server is away, this returns false. */
+  async #isRemoved(stream: Stream): Promise<boolean> {
+    if (!this.#bus.connection.isUp) return false;
+    try {
+      await stream.info();
+      return false;
+    } catch (error) {
+      return isMissing(error);
+    }
+  }
+
+  /** Resolves when the server has stored all messages. */
+  async settled(): Promise<void> {
+    await Promise.allSettled(this.#opening.values());
+    await this.#opened?.publisher.settled();
+  }
+
+  /** Closes the publisher. */
+  close(): void {
+    this.#opened?.publisher.close();
+  }
+}

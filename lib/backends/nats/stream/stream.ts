@@ -1,0 +1,296 @@
+/**
+ * The JetStream stream that stores the events of a bus.
+ *
+ * @module
+ */
+import { BusError } from "../../../bus/errors.ts";
+import { Semaphore } from "../../../internal/async/semaphore.ts";
+import { isForbidden, jetStreamReason } from "../error_reason.ts";
+import { normalTime, streamIdOf } from "../event_id.ts";
+import {
+  AckPolicy,
+  type ConsumerConfig,
+  DeliverPolicy,
+  errors,
+  JetStreamApiError,
+  type JetStreamManager,
+  jetstreamManager,
+  RetentionPolicy,
+  StorageType,
+  type StreamConfig,
+  type StreamInfo,
+} from "../library.ts";
+import type { ServerConnection } from "../server_connection.ts";
+import { covers, subjectsOf, topicOfSubject } from "../subject.ts";
+
+/** The name of a stream, and whether to create it. */
+export interface StreamChoice {
+  /** Its name. */
+  readonly name: string;
+  /** Whether to create the stream if it is missing. */
+  readonly create: boolean;
+  /** Further options of a new stream. */
+  readonly config?: Partial<StreamConfig>;
+}
+
+/** The events that a stream holds. */
+export interface StreamState {
+  /** The sequence of its first event. If the stream is empty, it is one more than `last`. */
+  readonly first: number;
+  /** When the first event was stored; if the stream is empty, the same as `lastTime`. */
+  readonly firstTime: string;
+  /** The sequence of its last event; 0 if there never was one. */
+  readonly last: number;
+  /** When the last event was stored. */
+  readonly lastTime: string;
+}
+
+/** A stream, and the events that a reader wants of it. */
+export interface StreamReader {
+  /** The stream. */
+  readonly stream: Stream;
+  /** The filters. */
+  readonly filters: readonly string[];
+  /** Whether a topic matches one of them. */
+  readonly matches: (topic: string) => boolean;
+  /** Whether the reader still waits, so that a request is retried while the server is away. */
+  readonly isWanted: () => boolean;
+}
+
+/**
+ * The first event that a consumer delivers: the one after a sequence, the first one stored since a time, or the last one
+ * of each subject. `hasMore` means that there was an event after the sequence.
+ */
+export type ConsumerStart =
+  | { readonly after: number; readonly hasMore?: boolean }
+  | { readonly since: string }
+  | "latest";
+
+/** Maximum number of replay requests at the same time. After an outage, a thousand subscriptions may resume at once. */
+const MAX_READS = 32;
+
+const NANOSECONDS_A_SECOND = 1e9;
+/** Time after the last request until the server removes a consumer, in seconds. */
+const CONSUMER_SECONDS = 30;
+/** Time until a failed request is retried, in milliseconds. */
+const RETRY_MS = 250;
+/** JetStream's error code for a missing stream. */
+const STREAM_NOT_FOUND = 10_059;
+/** JetStream's error code for a missing consumer. */
+export const CONSUMER_NOT_FOUND = 10_014;
+
+/** A stream on one connection. */
+export class Stream {
+  /** Its name. */
+  readonly name: string;
+  /** The connection to the server. */
+  readonly connection: ServerConnection;
+  /** The prefix of the bus's subjects. */
+  readonly prefix: string;
+  /** JetStream's management requests. */
+  readonly manager: JetStreamManager;
+  #id = "";
+  #duplicateWindowMs = 0;
+  /** Whether the stream holds only events of this bus. */
+  #isOwn = false;
+  readonly #reads = new Semaphore(MAX_READS);
+
+  private constructor(connection: ServerConnection, manager: JetStreamManager, name: string, prefix: string) {
+    this.connection = connection;
+    this.manager = manager;
+    this.name = name;
+    this.prefix = prefix;
+  }
+
+  /**
+   * Finds the stream, or creates one that stores all events in files, without limits.
+   *
+   * @throws {BusError} If the stream is missing, or does not store the subjects of this bus.
+   */
+  static async open(connection: ServerConnection, prefix: string, choice: StreamChoice): Promise<Stream> {
+    const { name } = choice;
+    const where = `the stream ${JSON.stringify(name)} at ${connection.address}`;
+    try {
+      const manager = await jetstreamManager(connection.nats, { checkAPI: false });
+      const stream = new Stream(connection, manager, name, prefix);
+      const info = await stream.#find(choice);
+      stream.#learn(info);
+      const subjects = info.config.subjects ?? [];
+      if (!subjects.some((subject) => covers(subject, `${prefix}.>`))) {
+        throw new BusError(
+          `cannot use ${where}: it stores ${
+            subjects.join(" and ") || "no subjects"
+          }, not ${prefix}.>; name another one`,
+        );
+      }
+      return stream;
+    } catch (error) {
+      if (error instanceof BusError) throw error;
+      if (isMissing(error)) {
+        throw new BusError(`${where} does not exist; create it with --create-stream`, { cause: error });
+      }
+      throw new BusError(`cannot use ${where}: ${jetStreamReason(error)}`, { cause: error });
+    }
+  }
+
+  /** The id of the stream in the ids of its events. */
+  get id(): string {
+    return this.#id;
+  }
+
+  /** Time for which the stream recognizes an event that is sent again, in milliseconds. */
+  get duplicateWindowMs(): number {
+    return this.#duplicateWindowMs;
+  }
+
+  /**
+   * Returns the events that the stream holds. Updates {@linkcode id}, which changes if the stream was replaced.
+   *
+   * @throws {Error} If the request fails.
+   */
+  async info(): Promise<StreamState> {
+    return this.#learn(await this.manager.streams.info(this.name));
+  }
+
+  /**
+   * Returns the topics that the stream has events of.
+   *
+   * @param subjects the subjects of the events to count
+   * @throws {Error} If the request fails.
+   */
+  async topics(subjects: readonly string[]): Promise<readonly string[]> {
+    const infos = await Promise.all(
+      subjects.map((subject) => this.manager.streams.info(this.name, { subjects_filter: subject })),
+    );
+    return infos.flatMap(({ state }) => Object.keys(state.subjects ?? {}))
+      .map((subject) => topicOfSubject(this.prefix, subject));
+  }
+
+  /**
+   * Returns the subjects for a consumer that is soon removed. The list is empty, which means no filter, if the consumer
+   * receives all events of the stream. With a wildcard, NATS first counts the matching events, and then answers: after
+   * 3 s for 140,000 events in the middle of a stream, instead of 20 ms.
+   */
+  briefSubjects(subjects: readonly string[]): readonly string[] {
+    return this.#isOwn && subjects[0] === `${this.prefix}.>` ? [] : subjects;
+  }
+
+  /** Returns the subjects of a consumer that receives all events for some filters. */
+  subjectsOf(filters: readonly string[]): string[] {
+    // Older servers accept only one subject for a consumer.
+    return subjectsOf(this.prefix, filters, this.#takesManySubjects() ? undefined : 1);
+  }
+
+  /**
+   * Returns the options of all consumers except those of work groups. They deliver each event once, in order, and do
+   * not use the server's disk.
+   *
+   * @param start where they begin
+   * @param subjects the subjects of the events; none stands for all events of the stream
+   */
+  consumer(start: ConsumerStart, subjects: readonly string[]): Partial<ConsumerConfig> {
+    return {
+      ack_policy: AckPolicy.None,
+      ...deliveryFrom(start),
+      mem_storage: true,
+      num_replicas: 1,
+      inactive_threshold: CONSUMER_SECONDS * NANOSECONDS_A_SECOND,
+      ...subjects.length > 1 ? { filter_subjects: [...subjects] } : { filter_subject: subjects[0] },
+    };
+  }
+
+  /** Removes a consumer. A failure does not matter, since the server removes an unused consumer later. */
+  removeConsumer(name: string): void {
+    this.manager.consumers.delete(this.name, name).catch(() => {});
+  }
+
+  /**
+   * Sends a request, and retries it while the server is away or not ready.
+   *
+   * @param ask sends the request
+   * @param isWanted whether to retry
+   * @throws {BusError} If the server refuses the request, or it is not wanted any more.
+   */
+  async insist<Answer>(ask: () => Promise<Answer>, isWanted: () => boolean): Promise<Answer> {
+    for (;;) {
+      try {
+        return await ask();
+      } catch (error) {
+        if (error instanceof BusError) throw error;
+        const where = `the stream ${JSON.stringify(this.name)} at ${this.connection.address}`;
+        if (isMissing(error)) throw new BusError(`${where} has been removed`, { cause: error });
+        if (isFinal(error) || !isWanted()) {
+          throw new BusError(`cannot read ${where}: ${jetStreamReason(error)}`, { cause: error });
+        }
+        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      }
+    }
+  }
+
+  /** Runs a large request when fewer than {@linkcode MAX_READS} others are running. */
+  inTurn<Result>(read: () => Promise<Result>): Promise<Result> {
+    return this.#reads.run(read);
+  }
+
+  async #find({ create, config }: StreamChoice): Promise<StreamInfo> {
+    const { streams } = this.manager;
+    try {
+      return await streams.info(this.name);
+    } catch (error) {
+      if (!create || !isMissing(error)) throw error;
+    }
+    try {
+      return await streams.add({
+        name: this.name,
+        subjects: [`${this.prefix}.>`],
+        storage: StorageType.File,
+        retention: RetentionPolicy.Limits,
+        ...config,
+      });
+    } catch (error) {
+      // Another process may have created the stream at the same moment.
+      return await streams.info(this.name).catch(() => {
+        throw error;
+      });
+    }
+  }
+
+  #learn({ created, config, state }: StreamInfo): StreamState {
+    // The times are always text, but some releases of the client declare them as dates.
+    this.#id = streamIdOf(`${created}`);
+    this.#duplicateWindowMs = config.duplicate_window / 1e6;
+    const { subjects = [], sources = [], mirror } = config;
+    this.#isOwn = sources.length === 0 && mirror === undefined &&
+      subjects.every((subject) => covers(`${this.prefix}.>`, subject));
+    const { first_seq, first_ts, last_seq, last_ts, messages } = state;
+    return {
+      // A stream that was never used has 0 here.
+      first: Math.max(first_seq, 1),
+      firstTime: normalTime(`${messages === 0 ? last_ts : first_ts}`),
+      last: last_seq,
+      lastTime: normalTime(`${last_ts}`),
+    };
+  }
+
+  #takesManySubjects(): boolean {
+    const [major = 0, minor = 0] = (this.connection.nats.info?.version ?? "").split(".").map(Number);
+    return major > 2 || (major === 2 && minor >= 10);
+  }
+}
+
+function deliveryFrom(start: ConsumerStart): Partial<ConsumerConfig> {
+  if (start === "latest") return { deliver_policy: DeliverPolicy.LastPerSubject };
+  if ("since" in start) return { deliver_policy: DeliverPolicy.StartTime, opt_start_time: start.since };
+  return { deliver_policy: DeliverPolicy.StartSequence, opt_start_seq: start.after + 1 };
+}
+
+/** Whether a retry would fail, too. */
+export function isFinal(error: unknown): boolean {
+  if (isForbidden(error) || error instanceof errors.ClosedConnectionError) return true;
+  return error instanceof JetStreamApiError && error.status < 500 && error.code !== CONSUMER_NOT_FOUND;
+}
+
+/** Whether an error says that there is no such stream. */
+export function isMissing(error: unknown): boolean {
+  return error instanceof JetStreamApiError && error.code === STREAM_NOT_FOUND;
+}

@@ -1,0 +1,134 @@
+/**
+ * Converts topics and filters to NATS subjects. Both are segments joined by dots, and `*` and `>` have the same meaning. So most need no
+ * escapes: the topic `session.abc123.state` is the subject `PREFIX.session.abc123.state`.
+ *
+ * @see https://docs.nats.io/nats-concepts/subjects
+ * @module
+ */
+
+/** Characters that a subject cannot contain, or that have another meaning there. `%` begins an escape. */
+// deno-lint-ignore no-control-regex
+const NOT_IN_SUBJECT = /[%*>\s\0-\x1f\x7f-\x9f]/g;
+
+/** The pattern of nearly all topics. They need no escapes. */
+const PLAIN = /^[\w.:-]+$/;
+
+/** Maximum length of a subject to subscribe to, in bytes. A server closes the connection after a line of more than 4096 bytes. */
+const MAX_SUBJECT_BYTES = 1000;
+
+/** Maximum number of subjects of a subscription. A server compares each event with each of them. */
+const MAX_SUBJECTS = 16;
+
+/** Maximum number of filters that are compared with each other. The time grows with the square. */
+const MAX_COMPARED = 256;
+
+const utf8 = new TextEncoder();
+
+/**
+ * Returns the subject of a topic.
+ *
+ * @param prefix the prefix of the bus's subjects
+ * @param topic a valid topic
+ *
+ * @example
+ * ```ts
+ * import { subjectOf } from "./subject.ts";
+ * import assert from "node:assert/strict";
+ *
+ * assert.equal(subjectOf("ollie", "rate.50%"), "ollie.rate.50%25");
+ * ```
+ */
+export function subjectOf(prefix: string, topic: string): string {
+  return `${prefix}.${encoded(topic)}`;
+}
+
+/**
+ * Returns the topic of a subject. Other programs may have chosen it.
+ *
+ * @param prefix the prefix of the bus's subjects
+ * @param subject a subject that begins with the prefix and a dot
+ */
+export function topicOfSubject(prefix: string, subject: string): string {
+  const rest = subject.slice(prefix.length + 1);
+  if (!rest.includes("%")) return rest;
+  // Decode only the escapes that subjectOf() writes. Other programs may use similar text.
+  return rest.replace(/%(25|2A|3E)/g, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+}
+
+/**
+ * Returns subjects that include all events for some filters, and few others. No event matches two of these subjects.
+ *
+ * @param prefix the prefix of the bus's subjects
+ * @param filters valid filters
+ * @param atMost maximum number of subjects
+ */
+export function subjectsOf(prefix: string, filters: readonly string[], atMost = MAX_SUBJECTS): string[] {
+  const every = `${prefix}.>`;
+  const all = new Set(filters.map((filter) => subjectOfFilter(prefix, filter)));
+  if (all.size > MAX_COMPARED) return [every];
+  // An event must not arrive twice, and a server refuses overlapping subjects of a consumer.
+  const subjects = [...all].filter((subject) => ![...all].some((wide) => wide !== subject && covers(wide, subject)));
+  const clash = subjects.some((one, at) => subjects.slice(at + 1).some((other) => overlap(one, other)));
+  return clash || subjects.length > atMost ? [every] : subjects;
+}
+
+/**
+ * Returns a subject that includes all events for a filter, and few others.
+ *
+ * @param prefix the prefix of the bus's subjects
+ * @param filter a valid filter
+ */
+export function subjectOfFilter(prefix: string, filter: string): string {
+  if (filter === "*") return `${prefix}.>`;
+  const tokens = filter.split(".").map((segment, at, { length }) => {
+    // A subject cannot select ids. The subscription drops the events that do not match.
+    if (segment === "*" || (segment.length > 2 && segment.endsWith(":*"))) return "*";
+    return segment === ">" && at === length - 1 ? ">" : encoded(segment);
+  });
+  const subject = `${prefix}.${tokens.join(".")}`;
+  return utf8.encode(subject).length > MAX_SUBJECT_BYTES ? `${prefix}.>` : subject;
+}
+
+/**
+ * Whether a subject includes all subjects of another.
+ *
+ * @param wide a subject with or without wildcards
+ * @param narrow another one
+ */
+export function covers(wide: string, narrow: string): boolean {
+  const tokens = narrow.split(".");
+  const patterns = wide.split(".");
+  for (const [at, pattern] of patterns.entries()) {
+    if (at >= tokens.length) return false;
+    if (pattern === ">") return true;
+    if (tokens[at] === ">" || (pattern !== "*" && pattern !== tokens[at])) return false;
+  }
+  return patterns.length === tokens.length;
+}
+
+/** Whether an event can have both subjects. */
+function overlap(one: string, other: string): boolean {
+  const tokens = other.split(".");
+  const patterns = one.split(".");
+  for (const [at, pattern] of patterns.entries()) {
+    if (at >= tokens.length) return false;
+    if (pattern === ">" || tokens[at] === ">") return true;
+    if (pattern !== "*" && tokens[at] !== "*" && pattern !== tokens[at]) return false;
+  }
+  return patterns.length === tokens.length;
+}
+
+function encoded(text: string): string {
+  if (PLAIN.test(text)) return text;
+  return text.replace(
+    NOT_IN_SUBJECT,
+    (character) =>
+      Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join(""),
+  );
+}
+
+/** Returns a name of at most 13 letters and digits. */
+export function randomName(): string {
+  const [high, low] = crypto.getRandomValues(new Uint32Array(2));
+  return ((BigInt(high) << 32n) | BigInt(low)).toString(36);
+}

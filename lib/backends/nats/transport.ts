@@ -1,0 +1,221 @@
+/**
+ * Connects the NATS client to a server over TCP, and TLS if the server or the address requires it.
+ *
+ * The client's own transport for Node checks the certificate of a server with an IP address against the name `localhost`.
+ * So it refuses the right certificate, and accepts a wrong one. A cluster announces its servers by such addresses.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../internal/async/timers.ts";
+import { concatenated } from "../../internal/bytes.ts";
+import {
+  checkOptions,
+  type ConnectionOptions,
+  type Deferred,
+  deferred,
+  type NatsConnection,
+  NatsConnectionImpl,
+  ProtocolHandler,
+  type Server,
+  type Transport,
+} from "./library.ts";
+
+/** Maximum bytes of one read. An event in memory may keep the whole chunk. */
+const CHUNK_BYTES = 16 * 1024;
+/** Maximum time for sending the last frames when a connection is closed, in milliseconds. */
+const CLOSE_MS = 500;
+/** The first line from a server. */
+const INFO = /^INFO\s+([^\r\n]+)\r\n/;
+/** Maximum length of that line in bytes. It lists all servers of a cluster. */
+const MAX_INFO_BYTES = 1024 * 1024;
+
+/** The fields of that line that matter here. */
+interface ServerInfo {
+  readonly tls_required?: boolean;
+  readonly tls_available?: boolean;
+}
+
+/** A connection to one server. */
+export class DenoTransport implements Transport {
+  /** The client's language, which it sends to the server. */
+  readonly lang = "deno";
+  /** The version of that. */
+  readonly version = Deno.version.deno;
+  /** The reason why the connection was closed, if known. */
+  closeError: Error | undefined;
+  readonly #closed = Promise.withResolvers<void | Error>();
+  readonly #buffer = new Uint8Array(CHUNK_BYTES);
+  #connection: Deno.Conn | undefined;
+  #isEncrypted = false;
+  #isClosed = false;
+  /** Chunks that were read while connecting. The client reads them first. */
+  #read: Uint8Array[] = [];
+  #frames: Uint8Array[] = [];
+  #sending: Promise<void> | undefined;
+  #isConnected = false;
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  isEncrypted(): boolean {
+    return this.#isEncrypted;
+  }
+
+  async connect({ hostname, port }: Server, options: ConnectionOptions): Promise<void> {
+    try {
+      const connection = await Deno.connect({ hostname, port });
+      this.#keep(connection);
+      connection.setNoDelay();
+      const info = await this.#readInfo();
+      // The client's own check. Its rule is to encrypt whenever the server supports it.
+      checkOptions(info as Parameters<typeof checkOptions>[0], options);
+      if (info.tls_required || info.tls_available) {
+        const encrypted = await Deno.startTls(connection, { hostname });
+        this.#keep(encrypted);
+        await encrypted.handshake();
+        this.#isEncrypted = true;
+      }
+      this.#isConnected = true;
+    } catch (error) {
+      this.discard();
+      throw error;
+    }
+  }
+
+  async *[Symbol.asyncIterator](): AsyncIterableIterator<Uint8Array> {
+    try {
+      yield* this.#read.splice(0);
+      for (let chunk; (chunk = await this.#readChunk()) !== undefined;) yield chunk;
+    } catch (error) {
+      this.#end(error instanceof Error ? error : undefined);
+    } finally {
+      // The client stops reading if it cannot parse a chunk, but would notice only after 20 s that no answers come.
+      this.#end();
+    }
+  }
+
+  send(frame: Uint8Array): void {
+    if (this.#isClosed) return;
+    this.#frames.push(frame);
+    this.#sending ??= this.#sendAll();
+  }
+
+  async close(error?: Error): Promise<void> {
+    if (error === undefined && this.#sending !== undefined) await waitAtMost(CLOSE_MS, this.#sending);
+    this.#end(error);
+  }
+
+  disconnect(): void {
+    this.close();
+  }
+
+  closed(): Promise<void | Error> {
+    return this.#closed.promise;
+  }
+
+  /** Closes the connection without notifying the client. */
+  discard(): void {
+    this.#isClosed = true;
+    try {
+      this.#connection?.close();
+    } catch {
+      // The connection is closed already.
+    }
+    this.#connection = undefined;
+  }
+
+  /** Stores the connection, unless this was closed meanwhile. */
+  #keep(connection: Deno.Conn): void {
+    if (this.#isClosed) {
+      connection.close();
+      throw new Error("the attempt was cancelled");
+    }
+    this.#connection = connection;
+  }
+
+  async #readInfo(): Promise<ServerInfo> {
+    for (let length = 0; length < MAX_INFO_BYTES;) {
+      const chunk = await this.#readChunk();
+      if (chunk === undefined) throw new Error("the server has closed the connection");
+      this.#read.push(chunk);
+      length += chunk.length;
+      const said = new TextDecoder().decode(concatenated(this.#read));
+      const [, json] = INFO.exec(said) ?? [];
+      if (json !== undefined) return JSON.parse(json);
+      if (said.length >= 4 && !said.startsWith("INFO")) break;
+    }
+    throw new Error("it is not a NATS server");
+  }
+
+  async #readChunk(): Promise<Uint8Array | undefined> {
+    const count = await this.#connection?.read(this.#buffer) ?? null;
+    // The client keeps parts of the chunk, so it needs a copy.
+    return count === null ? undefined : this.#buffer.slice(0, count);
+  }
+
+  async #sendAll(): Promise<void> {
+    try {
+      while (this.#frames.length > 0) {
+        const bytes = concatenated(this.#frames.splice(0));
+        for (let sent = 0; sent < bytes.length && this.#connection !== undefined;) {
+          sent += await this.#connection.write(bytes.subarray(sent));
+        }
+      }
+    } catch {
+      // Reading fails, too, which notifies the client.
+    } finally {
+      this.#sending = undefined;
+    }
+  }
+
+  #end(error?: Error): void {
+    if (this.#isClosed) return;
+    this.closeError = error;
+    this.discard();
+    // The client waits for the end only after it has connected.
+    if (this.#isConnected) this.#closed.resolve(error);
+  }
+}
+
+/**
+ * Connects to a server.
+ *
+ * The client creates a transport each time that it connects, by a factory that the whole process shares. If Ollie set
+ * this factory, connections that the program makes itself would reconnect with Ollie's transport. The reverse would
+ * happen, too, since `connect` and `wsconnect` of nats.js set the factory. No option sets a factory for one connection.
+ * So this module leaves the factory alone, and replaces the one step of one connection that calls it. `library.ts`
+ * lists the releases of the client that have this step.
+ *
+ * @param options options of the client
+ * @param newTransport creates a transport; called for each attempt to connect
+ * @throws {Error} If no server can be reached.
+ */
+export async function connect(options: ConnectionOptions, newTransport: () => Transport): Promise<NatsConnection> {
+  // The constructor is private, since the client chooses the transport itself. With `resolve: false`, the transport looks up host names.
+  // The process may have set a function for that, which is not for this connection.
+  const connection: NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [{ ...options, resolve: false }]);
+  const handler = new ProtocolHandler(connection.options, connection);
+  Object.defineProperty(handler, "prepare", { value: () => prepare(handler, newTransport()) });
+  await handler.dialLoop();
+  connection.protocol = handler;
+  return connection;
+}
+
+/** Replaces the client's step of the same name. Returns a promise for the server's first answer. */
+function prepare(handler: ProtocolHandler, transport: Transport): Deferred<void> {
+  handler.transport?.discard();
+  handler.info = undefined;
+  handler.resetOutbound();
+  const answered = deferred<void>();
+  // The promise may be rejected before the client awaits it.
+  answered.catch(() => {});
+  handler.pongs.unshift(answered);
+  handler.connectError = (error) => answered.reject(error);
+  handler.transport = transport;
+  transport.closed().then(async () => {
+    handler.connected = false;
+    if (!handler.isClosed()) await handler.disconnected(transport.closeError ?? handler.lastError);
+  });
+  return answered;
+}

@@ -1,0 +1,220 @@
+/**
+ * One delivery of a job to a worker: keeps the job while the worker handles it, and passes the answer on to JetStream.
+ *
+ * JetStream gives a job to another worker if it hears nothing for the group's ack-wait. So a worker that cannot reach the server for that long
+ * must assume that it has lost the job.
+ *
+ * @module
+ */
+import { BusError } from "../../../bus/errors.ts";
+import type { BusEvent } from "../../../bus/event/event.ts";
+import type { JobAnswer, JobOwner } from "../../../bus/job.ts";
+import { delayAfterFailure, type WorkOptions } from "../../../bus/work.ts";
+import type { GroupConsumer } from "./group_consumer.ts";
+import type { JobRecord, JobRecords } from "./job_records.ts";
+
+/**
+ * Time for which a dead job waits for its operator, in milliseconds, and the longest time until another attempt. The job stays with the
+ * consumer, so that an operator can have it delivered again. JetStream counts in nanoseconds, and a hundred years fit.
+ */
+const NEVER_MS = 100 * 365 * 86_400_000;
+
+/** Time after a reconnection until JetStream should answer, in milliseconds. */
+const RETURN_MS = 10_000;
+
+/** One group, as a worker or an operator uses it. */
+export interface Workplace {
+  /** The consumer that delivers the jobs. */
+  readonly group: GroupConsumer;
+  /** The records of the jobs that workers have tried in vain. */
+  readonly records: JobRecords;
+}
+
+/** A message from the consumer, and the state of its job. */
+export interface Delivery {
+  /** The event. */
+  readonly event: BusEvent;
+  /** Its number in the stream. */
+  readonly sequence: number;
+  /** The subject for the answer to the delivery. */
+  readonly subject: string;
+  /** Number of deliveries so far, with this one. */
+  readonly deliveries: number;
+  /** Number of attempts that have failed. */
+  readonly failures: number;
+  /** The last record of the job, if it has one. */
+  readonly record: JobRecord | undefined;
+}
+
+/** A job that a worker has. */
+export class DeliveredJob implements JobOwner {
+  /** Since when the worker has it, in milliseconds since 1970. */
+  readonly since = Date.now();
+  readonly delivery: Delivery;
+  readonly #place: Workplace;
+  readonly #options: WorkOptions;
+  readonly #onEnd: () => void;
+  readonly #lost = new AbortController();
+  /** Until when no other worker can have it, in milliseconds since 1970. */
+  #until: number;
+  /** An answer is repeated at least until then, in milliseconds since 1970. */
+  #patience = 0;
+  #answering: Promise<void> | undefined;
+  /** Whether it was given back. An extension would then replace the time until its next attempt. */
+  #isBack = false;
+
+  /**
+   * @param place the group
+   * @param delivery the message
+   * @param heard when the worker last ran its timer, in milliseconds since 1970. The server has sent the message after
+   * that
+   * @param options of the worker
+   * @param onEnd is called when the worker does not have the job any more
+   */
+  constructor(
+    place: Workplace,
+    delivery: Delivery,
+    heard: number,
+    options: WorkOptions,
+    onEnd: (job: DeliveredJob) => void,
+  ) {
+    this.delivery = delivery;
+    this.#place = place;
+    this.#options = options;
+    this.#onEnd = () => onEnd(this);
+    this.#until = heard + place.group.ackWaitMs;
+  }
+
+  get group(): string {
+    return this.#place.group.group;
+  }
+
+  get attempt(): number {
+    return this.delivery.failures + 1;
+  }
+
+  get signal(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  /** Whether another worker can have it by a time, in milliseconds since 1970. */
+  isLostBy(time: number): boolean {
+    return time >= this.#until;
+  }
+
+  async extend(): Promise<void> {
+    if (this.signal.aborted || this.#isBack) throw this.#notOurs("extend");
+    const now = Date.now();
+    await this.#send("+WPI");
+    this.#until = now + this.#place.group.ackWaitMs;
+  }
+
+  answer(answer: JobAnswer): Promise<void> {
+    // Accept "done" even if the job was lost: a late answer is better than having the event handled again.
+    if (this.signal.aborted && (answer.type !== "done" || this.#answering !== undefined)) {
+      return Promise.reject(this.#notOurs(`answer with "${answer.type}"`));
+    }
+    const answered = this.#answer(answer);
+    this.#answering = answered.then(this.#onEnd, () => {
+      this.#answering = undefined;
+    });
+    return answered;
+  }
+
+  /** Records that the job is dead, without a further attempt. */
+  async bury(reason: string | undefined): Promise<void> {
+    await this.#putBack({ failures: this.delivery.failures, delayMs: undefined, reason });
+  }
+
+  /** Takes the job from the worker, because another one may have it. */
+  lose(): void {
+    this.#lost.abort();
+    this.#onEnd();
+  }
+
+  /** Takes the job from the worker, and gives it back unless the worker is answering it. Resolves even if that fails. */
+  async giveBack(): Promise<void> {
+    const answering = this.#answering ??= this.#answer({ type: "release" }).then(this.#onEnd, this.#onEnd);
+    this.#lost.abort();
+    await answering;
+  }
+
+  async #answer(answer: JobAnswer): Promise<void> {
+    const { subject, sequence, failures, record } = this.delivery;
+    switch (answer.type) {
+      case "done":
+        await this.#place.group.acknowledge(subject, { sequence, since: this.since }, () => this.#isAnswerable());
+        // Such a record would only show an operator a job that is done.
+        if (record !== undefined) await this.#place.records.remove(this.group, sequence).catch(() => {});
+        return;
+      case "release":
+        return await this.#putBack({ failures, delayMs: answer.delayMs ?? 0, reason: record?.reason });
+      case "retry": {
+        const delayMs = delayAfterFailure(failures + 1, this.#options);
+        return await this.#putBack({
+          failures: failures + 1,
+          delayMs: delayMs === undefined ? undefined : answer.delayMs ?? delayMs,
+          reason: answer.reason,
+        });
+      }
+      case "fail":
+        return await this.#putBack({ failures: failures + 1, delayMs: undefined, reason: answer.reason });
+    }
+  }
+
+  /** Records the failures, then gives the job back. It is dead if `delayMs` is `undefined`. */
+  async #putBack(
+    { failures, delayMs, reason }: { failures: number; delayMs: number | undefined; reason: string | undefined },
+  ): Promise<void> {
+    const { event: { id, time, topic }, deliveries } = this.delivery;
+    const since = Date.now();
+    const isDead = delayMs === undefined;
+    const waitMs = Math.min(delayMs ?? NEVER_MS, NEVER_MS);
+    const record: JobRecord = {
+      id,
+      time,
+      topic,
+      state: isDead ? "dead" : failures > 0 || delayMs > 0 ? "retrying" : "waiting",
+      deliveries,
+      failures,
+      ...reason ? { reason } : {},
+      since,
+      due: since + waitMs,
+    };
+    const { records } = this.#place;
+    await Promise.all([records.write(this.group, record), records.unhandled(this.group).add(1)]);
+    // The record is enough: without the message below, JetStream gives the job to a worker after the ack-wait. A late
+    // message would take the job from that worker.
+    if (this.isLostBy(Date.now())) return;
+    this.#isBack = true;
+    await this.#send(notNow(waitMs)).catch(() => {});
+  }
+
+  /** Whether the server may still confirm that the event is handled. This stays true while the server is away. */
+  #isAnswerable(): boolean {
+    const now = Date.now();
+    if (!this.#place.group.stream.connection.isUp) this.#patience = now + RETURN_MS;
+    return now < Math.max(this.#until, this.#patience);
+  }
+
+  #send(text: string): Promise<void> {
+    return this.#place.group.answer(this.delivery.subject, text);
+  }
+
+  #notOurs(action: string): BusError {
+    return new BusError(
+      `cannot ${action} the job ${
+        JSON.stringify(this.delivery.event.id)
+      } of the group ${this.group}: it is not this worker's any more`,
+    );
+  }
+}
+
+/**
+ * Returns JetStream's answer for a job that has not been handled.
+ *
+ * @param delayMs time until a worker may have it again, in milliseconds
+ */
+export function notNow(delayMs: number): string {
+  return delayMs > 0 ? `-NAK ${JSON.stringify({ delay: Math.round(delayMs * 1e6) })}` : "-NAK";
+}

@@ -1,0 +1,224 @@
+/**
+ * The JetStream consumer that hands out the jobs of a work group. All workers of the group share it, on all machines. It remembers which events
+ * have been handled, and gives a job to another worker if its worker has been silent for a while.
+ *
+ * @module
+ */
+import { BusError, checkGroupFilters } from "../../../bus/errors.ts";
+import { compileFilters } from "../../../filter/filter.ts";
+import { natsReason } from "../error_reason.ts";
+import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
+import type { ConnectionListener } from "../server_connection.ts";
+import { CONSUMER_NOT_FOUND, isFinal, type Stream } from "../stream/stream.ts";
+
+/**
+ * Prefix of the names of consumers that are work groups. Other consumers of the stream may belong to other programs.
+ */
+const NAME_PREFIX = "work-";
+
+/**
+ * Time without a sign of a worker after which another one receives its jobs, in milliseconds. It is longer than a
+ * server takes to restart, and longer than a worker should run without a pause.
+ */
+const ACK_WAIT_MS = 30_000;
+
+/** Maximum number of requests for jobs that wait at the server. Each worker has one or a few. */
+const MAX_REQUESTS = 8192;
+
+/** Maximum time for the server's confirmation of an answer, in milliseconds. */
+const CONFIRM_MS = 5000;
+/** Time until an answer is sent again, in milliseconds. */
+const RETRY_MS = 250;
+
+/** Why a request fails while there is no connection. */
+const DOWN = "the connection has ended";
+
+/** Describes the consumer to the user of other tools, and holds the filters: subjects cannot express all of them. */
+const DESCRIPTION = /^Ollie's work group on (\S+) for (\[.*\])$/;
+
+/** The consumer of one work group. */
+export class GroupConsumer {
+  /** The stream. */
+  readonly stream: Stream;
+  /** Name of the group. */
+  readonly group: string;
+  /** The events of the group. */
+  readonly filters: readonly string[];
+  /** Whether a topic matches one of the filters. */
+  readonly matches: (topic: string) => boolean;
+  /** Time without a sign of a worker after which another one receives its jobs, in milliseconds. An operator may have changed it. */
+  readonly ackWaitMs: number;
+
+  private constructor(stream: Stream, group: string, filters: readonly string[], { config }: ConsumerInfo) {
+    this.stream = stream;
+    this.group = group;
+    this.filters = filters;
+    this.matches = compileFilters(filters);
+    this.ackWaitMs = (config.ack_wait ?? ACK_WAIT_MS * 1e6) / 1e6;
+  }
+
+  /**
+   * Returns the group of a consumer.
+   *
+   * @param stream the stream of the bus
+   * @param info the consumer
+   * @returns `undefined` if it is not a work group of this bus
+   */
+  static from(stream: Stream, info: ConsumerInfo): GroupConsumer | undefined {
+    const [, prefix, filters] = DESCRIPTION.exec(info.config.description ?? "") ?? [];
+    if (prefix !== stream.prefix || !info.name.startsWith(NAME_PREFIX)) return undefined;
+    return new GroupConsumer(stream, info.name.slice(NAME_PREFIX.length), JSON.parse(filters), info);
+  }
+
+  /**
+   * Finds a group, or creates it.
+   *
+   * @param stream the stream of the bus
+   * @param group its name
+   * @param filters its events; `undefined` stands for those that it has, and for all events if it is new
+   * @param from the events that a new group begins with
+   * @throws {BusError} If the group has other filters, or JetStream refuses it.
+   */
+  static async join(
+    stream: Stream,
+    group: string,
+    filters: readonly string[] | undefined,
+    from: "start" | "now" = "start",
+  ): Promise<GroupConsumer> {
+    const info = await consumerInfo(stream, group) ?? await create(stream, group, filters ?? [">"], from);
+    const found = GroupConsumer.from(stream, info);
+    if (found === undefined) {
+      throw new BusError(
+        `cannot work on the group ${group}: the stream ${
+          JSON.stringify(stream.name)
+        } has a consumer ${info.name} for ` +
+          "another program or another prefix; use another name",
+      );
+    }
+    checkGroupFilters(group, filters, found.filters);
+    return found;
+  }
+
+  /** Name of the consumer. */
+  get name(): string {
+    return consumerName(this.group);
+  }
+
+  /** Returns the present state of the consumer; `undefined` if it was deleted. */
+  info(): Promise<ConsumerInfo | undefined> {
+    return consumerInfo(this.stream, this.group);
+  }
+
+  /**
+   * Answers a delivery, and waits for the server's confirmation.
+   *
+   * @param subject where the delivery is answered
+   * @param text one of JetStream's answers
+   * @throws {BusError} If the server has not confirmed it.
+   */
+  async answer(subject: string, text: string): Promise<void> {
+    try {
+      await this.#request(subject, text);
+    } catch (error) {
+      throw this.#failed(error);
+    }
+  }
+
+  /**
+   * Acknowledges a job, and waits for the server's confirmation. While the server does not answer, the message is sent again.
+   *
+   * @param subject where the delivery is answered
+   * @param job the number of the event in the stream, and when it was delivered, in milliseconds since 1970
+   * @param isWanted whether to send it again
+   * @throws {BusError} If the server has not confirmed it.
+   */
+  async acknowledge(
+    subject: string,
+    { sequence, since }: { readonly sequence: number; readonly since: number },
+    isWanted: () => boolean,
+  ): Promise<void> {
+    for (let isDoubtful = since <= this.stream.connection.upSince;; isDoubtful = true) {
+      try {
+        // A server that was killed may have forgotten the delivery. It confirms nothing then, and delivers the job again.
+        if (isDoubtful && await this.#hasForgotten(sequence)) return;
+        return await this.#request(subject, "+ACK");
+      } catch (error) {
+        if (isFinal(error) || !isWanted()) throw this.#failed(error);
+        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      }
+    }
+  }
+
+  async #hasForgotten(sequence: number): Promise<boolean> {
+    // The client would keep the request, and wait for its answer in vain.
+    if (!this.stream.connection.isUp) throw new Error(DOWN);
+    const info = await this.info();
+    return info !== undefined && info.delivered.stream_seq < sequence;
+  }
+
+  #failed(error: unknown): BusError {
+    const reason = error instanceof errors.NoRespondersError ? "the group has been deleted" : natsReason(error);
+    return new BusError(`cannot answer a job of the group ${this.group}: ${reason}`, { cause: error });
+  }
+
+  /** Sends a request. Rejects when the connection ends, since the answer would not come. */
+  async #request(subject: string, text: string): Promise<void> {
+    const { connection } = this.stream;
+    const { promise: ended, reject } = Promise.withResolvers<never>();
+    const listener: ConnectionListener = { down: () => reject(new Error(DOWN)), up() {}, lost: reject };
+    if (!connection.isUp) throw new Error(DOWN);
+    connection.add(listener);
+    try {
+      await Promise.race([connection.nats.request(subject, text, { timeout: CONFIRM_MS }), ended]);
+    } finally {
+      connection.delete(listener);
+    }
+  }
+}
+
+function consumerName(group: string): string {
+  return `${NAME_PREFIX}${group}`;
+}
+
+/**
+ * Returns the state of the consumer of a group.
+ *
+ * @returns `undefined` if there is none
+ */
+export async function consumerInfo({ manager, name }: Stream, group: string): Promise<ConsumerInfo | undefined> {
+  try {
+    return await manager.consumers.info(name, consumerName(group));
+  } catch (error) {
+    if (error instanceof JetStreamApiError && error.code === CONSUMER_NOT_FOUND) return undefined;
+    throw error;
+  }
+}
+
+async function create(
+  stream: Stream,
+  group: string,
+  filters: readonly string[],
+  from: "start" | "now",
+): Promise<ConsumerInfo> {
+  const subjects = stream.subjectsOf(filters);
+  try {
+    return await stream.manager.consumers.add(stream.name, {
+      durable_name: consumerName(group),
+      description: `Ollie's work group on ${stream.prefix} for ${JSON.stringify(filters)}`,
+      ack_policy: AckPolicy.Explicit,
+      ack_wait: ACK_WAIT_MS * 1e6,
+      deliver_policy: from === "now" ? DeliverPolicy.New : DeliverPolicy.All,
+      // Jobs that wait for their next attempt count, too, and must not stop the others.
+      max_ack_pending: -1,
+      // JetStream would drop a job after its last attempt without a word.
+      max_deliver: -1,
+      max_waiting: MAX_REQUESTS,
+      ...subjects.length > 1 ? { filter_subjects: subjects } : { filter_subject: subjects[0] },
+    });
+  } catch (error) {
+    // Another worker may have created the group at the same moment.
+    const info = await consumerInfo(stream, group);
+    if (info !== undefined) return info;
+    throw error;
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Opens the bus at an address.
+ *
+ * @module
+ */
+import { BACKENDS, type BusOptions, findBackend, prefixesOf } from "./registry.ts";
+import { withoutLogin } from "../bus/address.ts";
+import type { Bus } from "../bus/bus.ts";
+import { BusError } from "../bus/errors.ts";
+
+/**
+ * Opens the bus at an address.
+ *
+ * | address | backend | where it runs |
+ * | --- | --- | --- |
+ * | a path, or `dir:PATH` | a directory | Deno |
+ * | `mem:` | a new bus within this process | anywhere |
+ * | `unix:PATH`, `tcp:HOST:PORT` | the files of a 9P server, such as `ollie serve9p` | Deno |
+ * | `ws://HOST:PORT`, `wss://HOST` | a hub, such as `ollie hub`; its token may stand before the host, as in `ws://:TOKEN@HOST` | anywhere |
+ * | `iroh://SECRET@ENDPOINT` | a hub without a public address, such as `ollie hub --iroh` | Deno |
+ * | `nats://HOST:PORT/PREFIX`, `tls://…` | NATS, below a prefix; `USER:PASSWORD@` may stand before the host | Deno |
+ * | `redis://HOST:PORT/KEY`, `rediss://…` | a stream of Redis or Valkey; `USER:PASSWORD@` may stand before the host | Deno |
+ *
+ * @param address the bus's address
+ * @param options options that are not in the address
+ * @returns the bus, which has not connected or created anything yet
+ * @throws {BusError} If no backend has such addresses, or if it does not run here.
+ *
+ * @example
+ * ```ts
+ * import { openBus } from "@ollie/ollie";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = await openBus("mem:");
+ * await using events = bus.subscribe(">");
+ * await bus.publish("color", "red");
+ * for await (const event of events) {
+ *   assert.equal(event.topic, "color");
+ *   break;
+ * }
+ * ```
+ */
+export async function openBus(address: string, options: BusOptions = {}): Promise<Bus> {
+  const backend = findBackend(address);
+  if (backend.needsDeno && !("Deno" in globalThis)) {
+    const others = BACKENDS.filter(({ needsDeno }) => !needsDeno).flatMap(prefixesOf);
+    throw new BusError(
+      `cannot open ${JSON.stringify(withoutLogin(address))}: such a bus needs Deno; other runtimes have ${
+        others.join(", ")
+      }`,
+    );
+  }
+  return await backend.open(address, options);
+}

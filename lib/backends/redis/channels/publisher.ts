@@ -1,0 +1,70 @@
+/**
+ * Publishes events on the channels of Redis. While the server is away, events are queued, and sent again if their
+ * acknowledgement was lost.
+ *
+ * @module
+ */
+import type { Published, PublishOptions } from "../../../bus/bus.ts";
+import { RefusedEventError } from "../../../bus/errors.ts";
+import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
+import { channelText } from "./text.ts";
+import type { RedisServer } from "../redis_server.ts";
+import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
+
+const clock = increasing(systemClock);
+
+/** Publishes on the channels of one server. */
+export class ChannelPublisher {
+  readonly #server: RedisServer;
+  readonly #events: UnacknowledgedEvents;
+
+  /**
+   * @param server the server
+   * @param maxBytes maximum bytes in the queue; each event counts as its payload and 256 bytes
+   * @param patienceMs maximum time until an event is acknowledged, in milliseconds `@default {120_000}`
+   */
+  constructor(server: RedisServer, maxBytes: number, patienceMs?: number) {
+    this.#server = server;
+    this.#events = new UnacknowledgedEvents(server, maxBytes, patienceMs);
+  }
+
+  /**
+   * Publishes one event on the channel of its topic.
+   *
+   * @param topic a valid topic
+   * @param payload the payload
+   * @param options of the event
+   * @throws {RefusedEventError} If the event has headers, or has been on another bus: a message has no place for them.
+   * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
+   */
+  publish(topic: string, payload: Uint8Array, { headers, via }: PublishOptions = {}): Promise<Published> {
+    if (headers !== undefined || via !== undefined) {
+      throw new RefusedEventError(
+        `cannot publish ${JSON.stringify(topic)} to ${this.#server.address.shown}: a channel carries neither headers ` +
+          "nor the list of buses that an event has been on; use a stream, as in redis://HOST/KEY, with --channels",
+      );
+    }
+    const event = this.#events.add(payload);
+    this.#send(event, topic, payload);
+    return event.result.promise;
+  }
+
+  /** Resolves when the queue is empty. */
+  settled(): Promise<void> {
+    return this.#events.settled();
+  }
+
+  /** Sends an event, again and again while the server is away. */
+  async #send(event: UnacknowledgedEvent, topic: string, payload: Uint8Array): Promise<void> {
+    try {
+      await this.#server.run(
+        (connection) => connection.send(["PUBLISH", topic, channelText(payload)]),
+        () => this.#events.has(event),
+      );
+      const time = formatTime(clock());
+      this.#events.resolve(event, { id: `${time}-unmarked`, time });
+    } catch (error) {
+      this.#events.reject(event, error);
+    }
+  }
+}

@@ -1,0 +1,301 @@
+/**
+ * The channels of Redis as a bus that keeps no events. A topic is a channel, and a payload is JSON, as in GraphQL
+ * Yoga's event target.
+ *
+ * @module
+ */
+import { BusError } from "../../../bus/errors.ts";
+import { BusEvent } from "../../../bus/event/event.ts";
+import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
+import { checkTopic } from "../../../bus/event/topic.ts";
+import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
+import { LiveSource } from "../../../bus/subscription/live_source.ts";
+import { isLiteral } from "../../../filter/filter.ts";
+import type { RedisAddress } from "../address.ts";
+import { ConnectionLostError, type RedisConnection } from "../connection.ts";
+import { isForbidden } from "../error_reason.ts";
+import { RedisServer } from "../redis_server.ts";
+import { itemsOf, RedisError, type Reply, textOf } from "../resp.ts";
+import { payloadOfMessage } from "./text.ts";
+
+/** Time between two pings, in milliseconds, which show that the server is there. */
+const PING_MS = 5000;
+
+const clock = increasing(systemClock);
+
+/** Receives the messages of the channels that some subscriptions want, on a connection of its own. */
+export class ChannelReader extends LiveSource {
+  readonly #server: RedisServer;
+  readonly #interest: ChannelInterest;
+  /** The channel of the last message. */
+  #channel: string | undefined;
+  /** The patterns by which the last event has come; `""` stands for the channel itself. */
+  readonly #sources = new Set<string>();
+
+  /**
+   * Begins.
+   *
+   * @param address the server
+   * @param onEnd is called once when it has ended
+   * @param unusedMs how long to receive a channel that no subscription wants any more, in milliseconds
+   */
+  constructor(address: RedisAddress, onEnd: () => void, unusedMs?: number) {
+    super(address.shown, onEnd);
+    this.#server = new RedisServer(address);
+    this.#interest = new ChannelInterest(address.shown, unusedMs);
+    this.#run().catch((error) => {
+      this.#interest.fail(error);
+      this.fail(error);
+    });
+  }
+
+  /** Resolves when it has connected for the first time, and rejects with a {@linkcode BusError} if the server refuses that. */
+  get connected(): Promise<unknown> {
+    return this.#interest.connected;
+  }
+
+  override want(filter: string): Promise<void> | undefined {
+    return this.#interest.want(channelName(filter));
+  }
+
+  override unwant(filter: string): void {
+    this.#interest.unwant(channelName(filter));
+  }
+
+  protected override release(): void {
+    this.#interest.end();
+    this.#server.close();
+  }
+
+  /** Subscribes, and subscribes again whenever the connection was lost. */
+  async #run(): Promise<void> {
+    let isFirst = true;
+    await this.#server.run(async (connection) => {
+      // The last connection may have ended between two copies of an event.
+      this.#channel = undefined;
+      if (isFirst) {
+        isFirst = false;
+        this.#interest.begin(connection);
+      } else {
+        // Ignore the events that come before the gap is reported. The gap includes them.
+        connection.onReceive = isMessage;
+        await this.#interest.renew(connection);
+        this.reportGap();
+      }
+      connection.onReceive = (received) => this.#receive(received);
+      const pings = setInterval(() => connection.send(["PING"]).catch(() => {}), PING_MS);
+      try {
+        await connection.lost;
+      } finally {
+        clearInterval(pings);
+      }
+    });
+  }
+
+  /** Reads `["message", channel, message]` or `["pmessage", pattern, channel, message]`. Returns whether it is one. */
+  #receive(received: Reply): boolean {
+    if (!isMessage(received)) {
+      // The server may have subscribed to another pattern.
+      this.#channel = undefined;
+      return false;
+    }
+    const items = itemsOf(received);
+    const topic = textOf(items.at(-2));
+    const message = items.at(-1);
+    const isRepeated = this.#isRepeated(topic, items.length === 4 ? textOf(items[1]) : "");
+    if (isRepeated || !(message instanceof Uint8Array) || !isTopic(topic)) return true;
+    const time = formatTime(clock());
+    this.deliver(new BusEvent({ id: `${time}-unmarked`, time, topic, payload: payloadOfMessage(message) }));
+    return true;
+  }
+
+  /**
+   * Whether a message is a copy of the last event. Redis sends an event once for its channel, if that is wanted, and
+   * once for each matching pattern. These copies come in a row. So a second copy from the same pattern is the next
+   * event of the channel.
+   */
+  #isRepeated(channel: string, source: string): boolean {
+    const isRepeated = channel === this.#channel && !this.#sources.has(source);
+    if (!isRepeated) this.#sources.clear();
+    this.#channel = channel;
+    this.#sources.add(source);
+    return isRepeated;
+  }
+}
+
+/** Whether the server has sent a message of a channel, and not a reply. */
+function isMessage(received: Reply): boolean {
+  const [kind] = itemsOf(received);
+  return kind instanceof Uint8Array && /^p?message$/.test(textOf(kind));
+}
+
+/** Other programs use channels for other things. */
+function isTopic(channel: string): boolean {
+  try {
+    checkTopic(channel);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** The pattern that includes all channels. */
+const ALL = "*";
+
+/**
+ * Maximum numbers of channels and patterns. For further ones, the server sends all events. Each channel takes 0.2 KB of
+ * the server's memory. The server compares each event with the patterns of all clients. With 20 patterns, that takes as
+ * long as sending the event.
+ */
+const MAX = { channels: 100_000, patterns: 20 };
+
+/** A channel or pattern that is wanted, or was a moment ago. */
+interface WantedChannel extends Wanted {
+  /** What the server is asked for: the channel or pattern itself, or {@linkcode ALL} if there were too many. */
+  readonly source: string;
+}
+
+/**
+ * The channels and patterns that a bus wants from Redis. The server sends no other events.
+ */
+class ChannelInterest extends Interest<WantedChannel> {
+  readonly #address: string;
+  readonly #first = Promise.withResolvers<RedisConnection>();
+  #connection = this.#first.promise;
+  /** The numbers of channels and patterns that the server knows. */
+  readonly #known = { channels: 0, patterns: 0 };
+
+  /**
+   * @param address the address of the bus, for messages
+   * @param unusedMs how long to keep a channel that no reader wants, in milliseconds
+   */
+  constructor(address: string, unusedMs?: number) {
+    super(unusedMs);
+    this.#address = address;
+    this.#connection.catch(() => {});
+  }
+
+  /** Resolves when there is a first connection. Rejects if there will be none. */
+  get connected(): Promise<unknown> {
+    return this.#first.promise;
+  }
+
+  /** Subscribes to all that has been wanted before the first connection. */
+  begin(connection: RedisConnection): void {
+    this.#first.resolve(connection);
+  }
+
+  /** Gives up the wait for the first connection. */
+  fail(error: unknown): void {
+    this.#first.reject(error);
+  }
+
+  /**
+   * Subscribes again, on another connection.
+   *
+   * @throws {ConnectionLostError} If it is lost, too.
+   * @throws {BusError} If the server refuses what it has accepted before.
+   */
+  async renew(connection: RedisConnection): Promise<void> {
+    this.#connection = Promise.resolve(connection);
+    const known = [...this.wanted].filter(([name, { source, refusal }]) => source === name && refusal === undefined);
+    await Promise.all(known.map(([name]) => this.#ask(connection, name)));
+  }
+
+  protected override add(name: string): WantedChannel {
+    const kind = kindOf(name);
+    if (name !== ALL && this.#known[kind] >= MAX[kind]) {
+      return { readers: 0, started: this.want(ALL), refusal: undefined, source: ALL };
+    }
+    this.#known[kind]++;
+    return { readers: 0, started: this.#subscribe(name), refusal: undefined, source: name };
+  }
+
+  protected override dropUnused(name: string): void {
+    const wanted = this.forget(name);
+    if (wanted?.source === name) this.#unsubscribe(name);
+    else if (wanted !== undefined) this.unwant(wanted.source);
+  }
+
+  async #subscribe(name: string): Promise<void> {
+    const connection = await this.#connection;
+    try {
+      await this.#ask(connection, name);
+    } catch (error) {
+      if (!(error instanceof ConnectionLostError)) throw error;
+      // The next connection subscribes to it, and a gap is reported. If the server was only busy, this connection is
+      // still open.
+      connection.close();
+    }
+  }
+
+  async #unsubscribe(name: string): Promise<void> {
+    this.#known[kindOf(name)]--;
+    try {
+      await (await this.#connection).send(command("UNSUBSCRIBE", name));
+    } catch {
+      // The next connection does not subscribe to it.
+    }
+  }
+
+  /** Subscribes. An error about missing rights names them. */
+  async #ask(connection: RedisConnection, name: string): Promise<void> {
+    try {
+      await connection.send(command("SUBSCRIBE", name));
+    } catch (error) {
+      if (!(error instanceof BusError && error.cause instanceof RedisError && isForbidden(error.cause))) throw error;
+      const [shown, right] = [name, `&${name}`].map((text) => JSON.stringify(text));
+      throw new BusError(
+        `cannot subscribe to ${shown} at ${this.#address}: the ACL of this user does not allow it; ` +
+          `add the rights +@pubsub and ${right}`,
+        { cause: error.cause },
+      );
+    }
+  }
+}
+
+function kindOf(name: string): keyof typeof MAX {
+  return isLiteral(name) ? "channels" : "patterns";
+}
+
+/** Returns a command for a channel or a pattern. The server replies to it once. */
+function command(verb: "SUBSCRIBE" | "UNSUBSCRIBE", name: string): string[] {
+  return [isLiteral(name) ? verb : `P${verb}`, name];
+}
+
+/** The wildcards of a filter. */
+const WILDCARD = /(?<=^|[.:])[*>](?=\.|$)/;
+
+/** Characters that mean something else in a pattern. */
+const SPECIAL = /[\\*?[]/g;
+
+/**
+ * Maximum number of wildcards in a pattern. If a filter has more, the last one of the pattern stands for the rest of
+ * the filter. Redis before 7.0.9 takes seconds to
+ * compare a topic with a pattern that has many, and a client of a hub may choose the filter.
+ */
+const MAX_WILDCARDS = 3;
+
+/**
+ * Returns a channel, or a pattern that includes all channels for a filter. {@linkcode isLiteral} distinguishes them.
+ *
+ * A topic is the channel of the same name. A pattern may also
+ * select other topics than its filter, since its `*` matches dots, too. So the bus matches each event again.
+ *
+ * @see https://redis.io/docs/latest/commands/psubscribe/
+ * @param filter a valid filter
+ *
+ * @example
+ * ```ts
+ * import { channelName } from "./reader.ts";
+ * import assert from "node:assert/strict";
+ *
+ * assert.equal(channelName("is.it?"), "is.it?");
+ * assert.equal(channelName("is.it?.*.>"), "is.it\\?.*.*");
+ * ```
+ */
+export function channelName(filter: string): string {
+  if (isLiteral(filter)) return filter;
+  const parts = filter.split(WILDCARD).map((part) => part.replace(SPECIAL, "\\$&"));
+  return (parts.length > MAX_WILDCARDS + 1 ? [...parts.slice(0, MAX_WILDCARDS), ""] : parts).join("*");
+}

@@ -1,0 +1,40 @@
+/**
+ * Payloads as messages of Redis channels, in the form of GraphQL Yoga's event target: the channel is the topic, and the
+ * message is JSON.
+ *
+ * @see https://the-guild.dev/graphql/yoga-server/docs/features/subscriptions
+ * @module
+ */
+import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
+import { payloadOfJson, readPayload } from "../../../bus/event/readable_payload.ts";
+
+/**
+ * Returns a payload as JSON: itself if it is JSON, other text as a string, and other bytes as a string in base64.
+ *
+ * @param payload any bytes
+ */
+export function channelText(payload: Uint8Array): string {
+  const read = readPayload(payload);
+  if (read?.json !== undefined || payload.length === 0) return read?.text ?? "";
+  return JSON.stringify(read?.text ?? payload.toBase64());
+}
+
+const QUOTE = 34;
+const SPACES: readonly (number | undefined)[] = Array.from(" \t\r\n", (space) => space.charCodeAt(0));
+
+/** Maximum length of a string with the longest payload: JSON can take six bytes for one. */
+const MAX_STRING_BYTES = 6 * MAX_PAYLOAD_BYTES + 2;
+
+/**
+ * Returns the payload of an event for a message. A string becomes its text, and everything else stays as it is.
+ *
+ * @param message any bytes
+ */
+export function payloadOfMessage(message: Uint8Array): Uint8Array {
+  // Another program may send 512 MB. Parsing any other value would take a minute, and is not needed.
+  let start = 0;
+  while (SPACES.includes(message[start])) start++;
+  if (message[start] !== QUOTE || message.length > MAX_STRING_BYTES) return message;
+  const value = readPayload(message)?.json?.value;
+  return typeof value === "string" ? new TextEncoder().encode(payloadOfJson(value)) : message;
+}

@@ -1,0 +1,302 @@
+/**
+ * Redis as a bus. The events are entries of a stream. Without a stream, they go through channels, which keep none.
+ *
+ * @module
+ */
+import { AbstractBus } from "../../bus/abstract_bus.ts";
+import type { Published, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { DelayedEvents } from "../../bus/delayed.ts";
+import { BusError, RefusedEventError } from "../../bus/errors.ts";
+import { checkedPayload } from "../../bus/event/payload.ts";
+import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
+import { checkTopic } from "../../bus/event/topic.ts";
+import { identityOf, newIdentity } from "../../bus/identity.ts";
+import { LiveSelection } from "../../bus/subscription/live_source.ts";
+import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
+import { waitAtMost } from "../../internal/async/timers.ts";
+import { parseRedisAddress, type RedisAddress } from "./address.ts";
+import { ChannelPublisher } from "./channels/publisher.ts";
+import { ChannelReader } from "./channels/reader.ts";
+import type { RedisOptions } from "./options.ts";
+import { RedisServer } from "./redis_server.ts";
+import { textOf } from "./resp.ts";
+import { RedisDelayedEvents } from "./stream/delayed_events.ts";
+import { StreamFollower } from "./stream/follower.ts";
+import { BEFORE_FIRST } from "./stream/id.ts";
+import { StreamKeys } from "./stream/keys.ts";
+import { RedisPublisher } from "./stream/publisher.ts";
+import { Retention } from "./stream/retention.ts";
+import { checkStartPosition } from "./stream/start.ts";
+import { StreamSubscription } from "./stream/subscription.ts";
+import { RedisGroups } from "./work/redis_groups.ts";
+
+/** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
+const CLOSE_MS = 5000;
+
+/** The parts of a bus with a stream. */
+interface StreamParts {
+  readonly keys: StreamKeys;
+  readonly publisher: RedisPublisher;
+  readonly groups: RedisGroups;
+  readonly delayed: RedisDelayedEvents;
+}
+
+/**
+ * A bus on Redis or Valkey.
+ *
+ * While the server is away, published events are queued for up to two minutes. An event whose acknowledgement was lost
+ * is sent again, and the server recognizes it. Subscriptions resume when the server is back, and report a gap if it has
+ * lost events.
+ *
+ * Without a stream, subscriptions lose the events that are published while their connection is lost, and report a gap.
+ * Subscribers may receive an event twice if its acknowledgement was lost.
+ *
+ * @example
+ * ```ts
+ * import { RedisBus } from "@ollie/ollie/redis";
+ *
+ * async function printColors(server: string): Promise<void> {
+ *   await using bus = new RedisBus(`${server}/app`, { keepEvents: "7d" });
+ *   for await (const { payload } of bus.subscribe("color", { from: "start" })) {
+ *     console.log(new TextDecoder().decode(payload));
+ *   }
+ * }
+ * ```
+ */
+export class RedisBus extends AbstractBus {
+  /** The work groups of the stream; `undefined` without a stream. */
+  readonly groups?: WorkGroups;
+  /**
+   * The delayed events, which this object publishes when they are due, once it has connected; `undefined` without a
+   * stream.
+   */
+  readonly later?: DelayedEvents;
+  /** Subscribes to live events by filters that change; `undefined` with a stream. */
+  readonly select?: (options?: SubscribeOptions) => Selection;
+  readonly #address: RedisAddress;
+  readonly #server: RedisServer;
+  readonly #stream: StreamParts | undefined;
+  readonly #publisher: RedisPublisher | ChannelPublisher;
+  readonly #backlog: Backlog;
+  readonly #subscriptions = new Set<StreamSubscription | QueuedSubscription>();
+  #follower: StreamFollower | undefined;
+  #channels: ChannelReader | undefined;
+  #connected: Promise<void> | undefined;
+  #isClosed = false;
+
+  /**
+   * Does not connect yet.
+   *
+   * @param address `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]/KEY`, or `rediss://` for TLS
+   * @param options options of the bus
+   * @throws {BusError} If the text is not such an address, or an option is not valid.
+   */
+  constructor(address: string, options: RedisOptions = {}) {
+    super();
+    this.#address = parseRedisAddress(address);
+    this.#server = new RedisServer(this.#address);
+    this.#backlog = new Backlog(options.maxQueueBytes);
+    const { key, shown } = this.#address;
+    const { keepEvents, channels = false } = options;
+    if (key === undefined) {
+      if (keepEvents !== undefined || channels) {
+        throw new BusError(`--keep-events and --channels need a stream, and ${shown} names none; add /KEY`);
+      }
+      this.#publisher = new ChannelPublisher(this.#server, this.#backlog.maxQueueBytes);
+      this.select = (options = {}) => this.#select(options);
+      return;
+    }
+    const keys = new StreamKeys(key);
+    const retention = keepEvents === undefined ? undefined : new Retention(keys, keepEvents);
+    const publisher = this.#publisher = new RedisPublisher(this.#server, keys, {
+      maxBytes: this.#backlog.maxQueueBytes,
+      channels,
+      retention,
+    });
+    const bus = { server: this.#server, keys, connect: () => this.#connect() };
+    const delayed = this.later = new RedisDelayedEvents(bus);
+    const groups = this.groups = new RedisGroups({
+      ...bus,
+      subscribe: (filters, options) => this.subscribeTo(filters, options),
+    });
+    this.#stream = { keys, publisher, groups, delayed };
+  }
+
+  /**
+   * Publishes one event. Resolves when the stream has it; without a stream, when the server has received it.
+   *
+   * @throws {TopicError} If the topic breaks a rule.
+   * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
+   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or a channel cannot carry the event.
+   * @throws {BusError} If Redis refuses the event, cannot be reached at first, or is away for too long, or if the queue
+   * is full.
+   */
+  override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    checkTopic(topic);
+    const bytes = checkedPayload(topic, payload);
+    const checked = options && checkedPublishOptions(topic, options);
+    if (this.#stream === undefined && checked?.due !== undefined) {
+      throw new RefusedEventError(
+        `cannot publish ${
+          JSON.stringify(topic)
+        } later: ${this.#address.shown} has only channels, which keep no events; ` +
+          "name a stream, as in redis://HOST/KEY",
+      );
+    }
+    await (this.#connected ?? this.#connect());
+    const published = await this.#publisher.publish(topic, bytes, checked);
+    if (checked?.due !== undefined) this.#stream?.delayed.timer.look();
+    return published;
+  }
+
+  /**
+   * Subscribes, as soon as the bus is connected.
+   *
+   * @throws {BusError} If `from` is not a position in the stream, or asks for stored events without a stream.
+   */
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = this.#stream === undefined
+      ? this.#subscribeToChannels(filters, options)
+      : this.#subscribeToStream(this.#stream, filters, options);
+    if (options.signal?.aborted) subscription.end();
+    return subscription;
+  }
+
+  /**
+   * Adds a worker to a work group.
+   *
+   * @throws {BusError} If there is no stream.
+   */
+  protected override workOn(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+    if (this.#stream !== undefined) return this.#stream.groups.work(name, filters, options);
+    throw new BusError(
+      `cannot work on the group ${name}: ${this.#address.shown} has only channels, which keep no events; name a stream, as in ` +
+        "redis://HOST/KEY",
+    );
+  }
+
+  /**
+   * Returns the identity, which the server keeps beside the stream. Channels have another identity after each start of
+   * the server.
+   *
+   * @throws {BusError} If Redis cannot be reached.
+   */
+  override async identity(): Promise<string> {
+    await (this.#connected ?? this.#connect());
+    // It is not kept here, since the server may lose it together with the events.
+    return await this.#server.request(async (connection) => {
+      if (this.#stream === undefined) {
+        const [, run] = /run_id:(\S+)/.exec(textOf(await connection.send(["INFO", "server"]))) ?? [];
+        return await identityOf(`redis ${run}`);
+      }
+      const { identity } = this.#stream.keys;
+      const [, found] = await Promise.all([
+        connection.send(["SET", identity, newIdentity(), "NX"]),
+        connection.send(["GET", identity]),
+      ]);
+      return textOf(found);
+    });
+  }
+
+  /** Ends all subscriptions. Published events have some seconds to arrive. */
+  override async close(): Promise<void> {
+    if (this.#isClosed) return;
+    let closing: Promise<unknown> | undefined;
+    if (this.#connected !== undefined) {
+      // Events that were published before this call are in the queue from here on.
+      await this.#connected.catch(() => {});
+      closing = Promise.allSettled([
+        this.#stream?.groups.close(),
+        this.#stream?.delayed.timer.close(),
+        this.#publisher.settled().then(() => this.#stream?.publisher.close()),
+      ]);
+      await waitAtMost(CLOSE_MS, closing);
+    }
+    this.#isClosed = true;
+    for (const subscription of this.#subscriptions) subscription.end();
+    this.#server.close();
+    // Events that still wait for the server fail now.
+    await closing;
+  }
+
+  #subscribeToStream(
+    { keys, publisher }: Pick<StreamParts, "keys" | "publisher">,
+    filters: readonly string[],
+    options: SubscribeOptions,
+  ): StreamSubscription {
+    checkStartPosition(options.from ?? "now");
+    const subscription = new StreamSubscription(filters, options, () => this.#subscriptions.delete(subscription));
+    this.#begin(subscription, () => {
+      return subscription.begin({
+        server: this.#server,
+        keys,
+        published: publisher.last ?? BEFORE_FIRST,
+        follow: (listener, filters) => {
+          this.#follower ??= new StreamFollower(this.#address, keys, () => this.#follower = undefined);
+          this.#follower.add(listener, filters);
+          return this.#follower;
+        },
+      });
+    });
+    return subscription;
+  }
+
+  #subscribeToChannels(filters: readonly string[], options: SubscribeOptions): QueuedSubscription {
+    if ((options.from ?? "now") !== "now") {
+      throw new BusError(
+        `${this.#address.shown} has only channels, which keep no events to replay: name a stream, as in redis://HOST/KEY, or ` +
+          "subscribe from now",
+      );
+    }
+    let channels: ChannelReader | undefined;
+    const subscription = new QueuedSubscription(this.#backlog, options, () => {
+      this.#subscriptions.delete(subscription);
+      channels?.leave(subscription, filters);
+    });
+    this.#begin(subscription, async () => {
+      channels = this.#channels ??= new ChannelReader(this.#address, () => this.#channels = undefined);
+      await channels.join(subscription, filters);
+      subscription.begin();
+    });
+    return subscription;
+  }
+
+  #select(options: SubscribeOptions): Selection {
+    const selection = new LiveSelection(this.#backlog, options, () => {
+      this.#subscriptions.delete(selection);
+      selection.leave();
+    });
+    this.#begin(selection, async () => {
+      const channels = new ChannelReader(this.#address, () => {});
+      selection.join(channels);
+      // If the server refuses the connection, the hub must learn that before it accepts clients.
+      await channels.connected;
+      selection.begin();
+    });
+    return selection;
+  }
+
+  /** Begins a subscription when the bus is connected, unless it has ended by then. */
+  async #begin(
+    subscription: StreamSubscription | QueuedSubscription,
+    begin: () => Promise<void>,
+  ): Promise<void> {
+    this.#subscriptions.add(subscription);
+    try {
+      await (this.#connected ?? this.#connect());
+      if (this.#subscriptions.has(subscription)) await begin();
+    } catch (error) {
+      subscription.fail(error);
+    }
+  }
+
+  #connect(): Promise<void> {
+    if (this.#isClosed) return Promise.reject(new BusError(`the bus at ${this.#address.shown} was closed`));
+    return this.#connected ??= this.#server.connect().then(() => this.#stream?.delayed.timer.begin(), (error) => {
+      // The next call tries again.
+      this.#connected = undefined;
+      throw error;
+    });
+  }
+}

@@ -1,0 +1,158 @@
+/**
+ * An event as an entry of a Redis stream: the fields `topic` and `payload`, and perhaps `headers` (JSON), `via`
+ * (identities with spaces between them) and `original_time`. So `XADD KEY * topic color payload red` publishes an event
+ * from any program.
+ *
+ * The payload of an event that was read is a part of a chunk from the server, and keeps the whole chunk in memory. Code that keeps many events for
+ * long should copy their payloads.
+ *
+ * @module
+ */
+import type { PublishOptions } from "../../../bus/bus.ts";
+import { BusEvent, type EventHeaders, type EventKey } from "../../../bus/event/event.ts";
+import { isHeaders } from "../../../bus/event/headers.ts";
+import { canonicalTime } from "../../../bus/event/parse_time.ts";
+import { parseVia } from "../../../bus/identity.ts";
+import { countInAttempt, type RedisServer } from "../redis_server.ts";
+import { itemsOf, type Reply, textOf } from "../resp.ts";
+import { readId, timeOfId } from "./id.ts";
+
+/** Returns the fields of an entry besides the topic and the payload: names and values in turn. */
+export function extraFields({ headers, via, time }: PublishOptions): string[] {
+  const fields: string[] = [];
+  if (headers !== undefined) fields.push("headers", JSON.stringify(headers));
+  if (via !== undefined) fields.push("via", via.join(" "));
+  if (time !== undefined) fields.push("original_time", time);
+  return fields;
+}
+
+/** An entry of a stream. */
+export interface Entry {
+  /** Its id. */
+  readonly id: string;
+  /** The event; `undefined` if the entry has no topic, so that it is not an event. */
+  readonly event: BusEvent | undefined;
+  /** Size of its fields in bytes, without their names. */
+  readonly bytes: number;
+}
+
+const NO_BYTES: Uint8Array = new Uint8Array(0);
+
+/**
+ * Maximum size of each field besides the payload, in bytes. Another program may write a field of 512 MB, and parsing
+ * one of 100 MB can take a minute. The longest headers that an event can have take 60 KB as JSON.
+ */
+const MAX_FIELD_BYTES = 64 * 1024;
+
+/** Reads the entries in a reply of `XRANGE`, or in that of one stream from `XREAD`. */
+export function entriesIn(reply: Reply | undefined): Entry[] {
+  return itemsOf(reply).map((entry) => {
+    const [id, fields] = itemsOf(entry);
+    return entryOf(keyIn(id), itemsOf(fields));
+  });
+}
+
+function keyIn(reply: Reply): EventKey {
+  const key = reply instanceof Uint8Array ? readId(reply) : undefined;
+  if (key !== undefined) return key;
+  const id = textOf(reply);
+  return { id, time: timeOfId(id) };
+}
+
+function entryOf({ id, time }: EventKey, fields: readonly Reply[]): Entry {
+  let topic = "";
+  let payload = NO_BYTES;
+  let headers, via, originalTime;
+  let bytes = 0;
+  for (let at = 0; at < fields.length; at += 2) {
+    const value = fields[at + 1];
+    if (value instanceof Uint8Array) bytes += value.length;
+    switch (nameOf(fields[at])) {
+      case "topic":
+        topic = topicIn(value);
+        break;
+      case "payload":
+        if (value instanceof Uint8Array) payload = value;
+        break;
+      case "headers":
+        headers = headersIn(shortText(value));
+        break;
+      case "via":
+        via = parseVia(shortText(value));
+        break;
+      case "original_time":
+        originalTime = canonicalTime(shortText(value));
+    }
+  }
+  const event = topic === "" ? undefined : new BusEvent({ id, time, topic, payload, originalTime, via, headers });
+  return { id, event, bytes };
+}
+
+/** Returns the text of a field; an empty text if it is too long for any event. */
+function shortText(reply: Reply): string {
+  return reply instanceof Uint8Array && reply.length > MAX_FIELD_BYTES ? "" : textOf(reply);
+}
+
+const utf8 = new TextEncoder();
+
+/** The names of the fields. To compare bytes takes a fifth of the time that it takes to decode them. */
+const NAMES = ["topic", "payload", "headers", "via", "original_time"].map((name) => ({
+  name,
+  bytes: utf8.encode(name),
+}));
+
+function nameOf(reply: Reply): string | undefined {
+  return NAMES.find(({ bytes }) => isSame(bytes, reply))?.name;
+}
+
+/** The last topic. The next event often has the same one. */
+let last = { topic: "", bytes: NO_BYTES };
+
+function topicIn(reply: Reply): string {
+  if (!isSame(last.bytes, reply)) last = { topic: shortText(reply), bytes: utf8.encode(shortText(reply)) };
+  return last.topic;
+}
+
+function isSame(bytes: Uint8Array, reply: Reply): boolean {
+  if (!(reply instanceof Uint8Array) || reply.length !== bytes.length) return false;
+  for (let at = 0; at < bytes.length; at++) if (bytes[at] !== reply[at]) return false;
+  return true;
+}
+
+/** Other programs may write anything. */
+function headersIn(text: string): EventHeaders | undefined {
+  try {
+    const headers: unknown = JSON.parse(text);
+    return isHeaders(headers) ? headers : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Number of events that are read at once. */
+const EVENTS = 64;
+
+/**
+ * Reads events.
+ *
+ * @param server the server
+ * @param stream the key of the stream
+ * @param ids of the events
+ * @param isWanted whether the events are still wanted
+ * @returns the event of each id, in the same order; `undefined` for an event that was removed
+ */
+export async function* eventsById(
+  server: RedisServer,
+  stream: string,
+  ids: readonly string[],
+  isWanted?: () => boolean,
+): AsyncGenerator<BusEvent | undefined> {
+  for (let at = 0; at < ids.length && isWanted?.() !== false;) {
+    const replies = await server.run((connection, attempts) => {
+      const some = ids.slice(at, at + countInAttempt(EVENTS, attempts));
+      return Promise.all(some.map((id) => connection.send(["XRANGE", stream, id, id])));
+    }, isWanted);
+    at += replies.length;
+    for (const reply of replies) yield entriesIn(reply)[0]?.event;
+  }
+}

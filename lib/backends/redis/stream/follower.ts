@@ -1,0 +1,112 @@
+/**
+ * Receives the new events of a Redis stream for all subscriptions of a bus, on a connection of its own: the server answers nothing else on it
+ * while it waits for an event. Filters are matched here, since Redis has none for streams.
+ *
+ * @module
+ */
+import type { GapError } from "../../../bus/errors.ts";
+import { BusEvent } from "../../../bus/event/event.ts";
+import { notifyInTurns } from "../../../internal/async/event_loop.ts";
+import { withinLimit } from "../../../bus/event/payload.ts";
+import { SharedReaders } from "../../../bus/subscription/shared_readers.ts";
+import type { Arrival } from "../../../bus/subscription/subscription.ts";
+import type { RedisAddress } from "../address.ts";
+import type { Entry } from "./entry.ts";
+import { RedisServer } from "../redis_server.ts";
+import type { StreamKeys } from "./keys.ts";
+import { StreamReader } from "./reader.ts";
+
+/** A subscription that receives new events. */
+export interface FollowerListener {
+  /** An event that matches has come. `turn` resolves when the subscription may return it; `undefined` means at once. */
+  arrived(arrival: Arrival, id: string, turn: Promise<void> | undefined): void;
+  /**
+   * Events were removed before they came. The next ones follow the entry `after`. If the server has lost its last
+   * entries, this entry is older than the last event that came.
+   */
+  missed(gap: GapError, after: string): void;
+  /** No more events follow. */
+  fail(error: unknown): void;
+}
+
+/** Follows a stream while it has listeners. */
+export class StreamFollower {
+  readonly #server: RedisServer;
+  readonly #reader: StreamReader;
+  readonly #onEnd: () => void;
+  readonly #listeners = new SharedReaders<FollowerListener>();
+  /** Resolves when no event that is published from then on can be missed. */
+  readonly started: Promise<void>;
+  #reached = "";
+  #hasEnded = false;
+
+  /**
+   * Begins.
+   *
+   * @param address the server
+   * @param keys the stream
+   * @param onEnd is called once when it has ended
+   */
+  constructor(address: RedisAddress, keys: StreamKeys, onEnd: () => void) {
+    this.#server = new RedisServer(address);
+    this.#reader = new StreamReader(this.#server, keys);
+    this.#onEnd = onEnd;
+    this.started = this.#start();
+    this.started.then(() => this.#run()).catch((error) => this.#fail(error));
+  }
+
+  /** The entry up to which all events have come. */
+  get reached(): string {
+    return this.#reached;
+  }
+
+  /** Adds a listener for the events after {@linkcode reached}, which is valid once the follower has started. */
+  add(listener: FollowerListener, filters: readonly string[]): void {
+    this.#listeners.add(listener, filters);
+  }
+
+  /** Removes a listener. Without listeners, it ends. */
+  leave(listener: FollowerListener, filters: readonly string[]): void {
+    if (this.#listeners.delete(listener, filters) && this.#listeners.isEmpty) this.#end();
+  }
+
+  async #start(): Promise<void> {
+    this.#reached = (await this.#reader.state(() => !this.#hasEnded)).last;
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#hasEnded) {
+      const { entries, gap, after } = await this.#reader.read(this.#reached, { waits: true }, () => !this.#hasEnded);
+      if (this.#hasEnded) return;
+      const before = entries.length === 0 ? after : this.#reached;
+      if (gap !== undefined) { for (const listener of this.#listeners) listener.missed(gap, before); }
+      this.#reached = after;
+      this.#deliver(entries);
+    }
+  }
+
+  #deliver(entries: readonly Entry[]): void {
+    for (const { id, event } of entries) {
+      if (event === undefined) continue;
+      const listeners = this.#listeners.match(event.topic);
+      if (listeners.size === 0) continue;
+      // The subscribers may keep the event for long, and the chunk that it came in has many others.
+      const own = new BusEvent({ ...event, payload: new Uint8Array(event.payload) });
+      const arrival = withinLimit(this.#server.address.shown, own);
+      notifyInTurns(listeners, (listener, turn) => listener.arrived(arrival, id, turn));
+    }
+  }
+
+  #fail(error: unknown): void {
+    if (this.#hasEnded) return;
+    for (const listener of this.#listeners) listener.fail(error);
+    this.#end();
+  }
+
+  #end(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#server.close();
+    this.#onEnd();
+  }
+}

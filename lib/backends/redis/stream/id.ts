@@ -1,0 +1,115 @@
+/**
+ * The ids of entries in a Redis stream, `MILLISECONDS-NUMBER`, which are also the ids of events. The time of an event is that of its id, where
+ * the number counts nanoseconds. So the order of ids is that of times, and events are found by time without a search.
+ *
+ * @see https://redis.io/docs/latest/develop/data-types/streams/#entry-ids
+ * @module
+ */
+import { BusError } from "../../../bus/errors.ts";
+import type { EventKey } from "../../../bus/event/event.ts";
+import { startOfMillisecond } from "../../../bus/event/time.ts";
+
+const ID = /^(\d{1,20})-(\d{1,20})$/;
+
+/** The position before the first entry that there can be. */
+export const BEFORE_FIRST = "0-0";
+
+/** A position after all entries. */
+export const LAST_ID = `${"9".repeat(20)}-0`;
+
+/** The highest number of an entry within a millisecond. */
+const MAX_NUMBER = 2n ** 64n - 1n;
+
+/**
+ * The last millisecond that a time can have, in the year 9999. Another program may choose any id, and all later entries
+ * then have higher ones.
+ */
+const MAX_MILLISECONDS = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
+
+const ZERO = 48;
+const HYPHEN = 45;
+
+/** Number of nanoseconds in a millisecond. */
+const NANOSECONDS = 1_000_000;
+
+/**
+ * Checks an id.
+ *
+ * @throws {BusError} If the text is not the id of an event in a stream.
+ */
+export function checkEventId(id: string): void {
+  if (ID.test(id)) return;
+  throw new BusError(
+    `${JSON.stringify(id)} is not the id of an event in a Redis stream: such an id looks like 1778243696123-0`,
+  );
+}
+
+/** Whether an entry comes after another one. */
+export function isAfterId(id: string, other: string): boolean {
+  const [at, otherAt] = [id.indexOf("-"), other.indexOf("-")];
+  if (at !== otherAt) return at > otherAt;
+  const [ms, otherMs] = [id.slice(0, at), other.slice(0, at)];
+  if (ms !== otherMs) return ms > otherMs;
+  return id.length === other.length ? id > other : id.length > other.length;
+}
+
+/** The last millisecond, as a number and as text, and the time when it began. Events often share one. */
+let last = { number: -1, text: "", start: "" };
+
+function millisecond(number: number): typeof last {
+  if (last.number !== number) {
+    last = { number, text: String(number), start: startOfMillisecond(Math.min(number, MAX_MILLISECONDS)) };
+  }
+  return last;
+}
+
+/** Returns the time of an entry, as events have it. */
+export function timeOfId(id: string): string {
+  const at = id.indexOf("-");
+  return timeOf(millisecond(Number(id.slice(0, at))).start, Number(id.slice(at + 1)));
+}
+
+function timeOf(start: string, number: number): string {
+  // Another program may choose any number.
+  const nanoseconds = Math.min(number, NANOSECONDS - 1);
+  return `${start}${String(nanoseconds).padStart(6, "0")}Z`;
+}
+
+/**
+ * Reads an id from the bytes of a reply, with the time of the entry. This is several times as fast as decoding the
+ * text.
+ *
+ * @returns `undefined` if one of its numbers is too large
+ */
+export function readId(bytes: Uint8Array): EventKey | undefined {
+  let at = 0;
+  let milliseconds = 0;
+  for (; at < bytes.length && bytes[at] !== HYPHEN; at++) milliseconds = milliseconds * 10 + (bytes[at] - ZERO);
+  let number = 0;
+  for (at++; at < bytes.length; at++) number = number * 10 + (bytes[at] - ZERO);
+  if (Math.max(milliseconds, number) > Number.MAX_SAFE_INTEGER) return undefined;
+  const { text, start } = millisecond(milliseconds);
+  return { id: `${text}-${number}`, time: timeOf(start, number) };
+}
+
+/** Returns an entry as the position of a subscriber; `undefined` for {@linkcode BEFORE_FIRST}. */
+export function keyOfId(id: string): EventKey | undefined {
+  return id === BEFORE_FIRST ? undefined : { id, time: timeOfId(id) };
+}
+
+/**
+ * Returns the id that an event of a time has, or would have.
+ *
+ * @param time as events have it
+ */
+export function idAtTime(time: string): string {
+  const [, milliseconds = "", nanoseconds = ""] = /^(.*\.\d{3})(\d{6})Z$/.exec(time) ?? [];
+  return `${Math.max(0, Date.parse(`${milliseconds}Z`))}-${Number(nanoseconds)}`;
+}
+
+/** Returns the id right before another one. */
+export function idBefore(id: string): string {
+  const [milliseconds, number] = id.split("-").map(BigInt);
+  if (number > 0n) return `${milliseconds}-${number - 1n}`;
+  return milliseconds > 0n ? `${milliseconds - 1n}-${MAX_NUMBER}` : BEFORE_FIRST;
+}

@@ -1,0 +1,242 @@
+/**
+ * Publishes events in a Redis stream. Events that are published while the server handles others go together in the next batch. So there is one
+ * batch at a time, and the server need remember only the last one to recognize it.
+ *
+ * @module
+ */
+import type { Published, PublishOptions } from "../../../bus/bus.ts";
+import { newDelayedId } from "../../../bus/delayed.ts";
+import { BusError } from "../../../bus/errors.ts";
+import { Queue } from "../../../internal/async/queue.ts";
+import { channelText } from "../channels/text.ts";
+import type { RedisServer } from "../redis_server.ts";
+import { type Argument, textOf } from "../resp.ts";
+import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
+import { dueAt } from "./delayed_events.ts";
+import { extraFields } from "./entry.ts";
+import { BEFORE_FIRST, isAfterId, timeOfId } from "./id.ts";
+import type { StreamKeys } from "./keys.ts";
+import type { Retention } from "./retention.ts";
+
+// The script that adds events to a stream. The server runs it as a whole or not at all.
+//
+// A publisher sends a batch again if it has lost the answer. So the script first checks whether the publisher's last
+// batch was this one. If so, it only returns the ids again. It adds no earlier batch either. The network may deliver
+// such a batch late, when the publisher has already sent it again on another connection.
+//
+// An event in a script of its own costs a server twice as much as a bare `XADD`. In a script of 100 events, each costs
+// hardly more than a bare `XADD`.
+//
+// An error would end the script in the middle of the batch. The ACL of a user may refuse single channels, so the script
+// continues after such an error, and marks the id of the event.
+
+/** Time for which the server remembers a publisher's last batch, in seconds. */
+const BATCH_SECONDS = 300;
+
+/** Begins the id of a stored event that the user may not publish on its channel. */
+const NOT_ON_CHANNEL = "!";
+
+/** Time for which the server recognizes a deduplication id, in seconds. */
+const NAME_SECONDS = 120;
+
+/**
+ * Keys: the stream, the publisher's last batch, the last event of each topic, and the delayed events. In the third key,
+ * the field without a name counts the events.
+ *
+ * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if there is a text for the channel. Then for each event: topic,
+ * payload, deduplication id, number of further arguments for `XADD`, these arguments, and the text for the channel. A delayed event has its id in
+ * place of the deduplication id, and its further arguments begin with `due` and the time in milliseconds since 1970.
+ */
+const PUBLISH_SCRIPT = `
+local last = redis.call('GET', KEYS[2])
+if last then
+  local batch, ids = string.match(last, '^(%d+) (.*)$')
+  if tonumber(batch) >= tonumber(ARGV[1]) then return ids end
+end
+if redis.call('EXISTS', KEYS[1]) == 0 then redis.call('DEL', KEYS[3]) end
+local ids, latest, added = {}, {}, 0
+local at = 4
+while at <= #ARGV do
+  local topic, name, more = ARGV[at], ARGV[at + 2], tonumber(ARGV[at + 3])
+  local id = name ~= '' and redis.call('GET', ARGV[2] .. name)
+  if more > 0 and ARGV[at + 4] == 'due' then
+    local key = KEYS[4] .. ':' .. name
+    redis.call('HSET', key, 'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 6, at + 3 + more))
+    if ARGV[3] == '1' then redis.call('HSET', key, 'channel', ARGV[at + 4 + more]) end
+    redis.call('ZADD', KEYS[4], ARGV[at + 5], name)
+    id = name
+  elseif not id then
+    if more == 0 then
+      id = redis.call('XADD', KEYS[1], '*', 'topic', topic, 'payload', ARGV[at + 1])
+    else
+      id = redis.call('XADD', KEYS[1], '*', 'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 4, at + 3 + more))
+    end
+    latest[topic] = id
+    added = added + 1
+    if name ~= '' then redis.call('SET', ARGV[2] .. name, id, 'EX', ${NAME_SECONDS}) end
+    if ARGV[3] == '1' and type(redis.pcall('PUBLISH', topic, ARGV[at + 4 + more])) == 'table' then
+      id = '${NOT_ON_CHANNEL}' .. id
+    end
+  end
+  ids[#ids + 1] = id
+  at = at + 4 + more + ARGV[3]
+end
+for topic, id in pairs(latest) do redis.call('HSET', KEYS[3], topic, id) end
+if added > 0 then redis.call('HINCRBY', KEYS[3], '', added) end
+ids = table.concat(ids, ' ')
+redis.call('SET', KEYS[2], ARGV[1] .. ' ' .. ids, 'EX', ${BATCH_SECONDS})
+return ids`;
+
+/**
+ * Maximum number of events in a batch, and of their bytes. The server handles a batch in a millisecond or two, and does
+ * nothing else meanwhile.
+ */
+const BATCH = 500;
+const BATCH_BYTES = 1024 * 1024;
+
+interface Waiting {
+  readonly event: UnacknowledgedEvent;
+  readonly command: readonly Argument[];
+  /** When a delayed event is due. */
+  readonly due: string | undefined;
+}
+
+/** Options of a {@linkcode RedisPublisher}. */
+export interface PublisherOptions {
+  /** Maximum bytes in the queue; each event counts as its payload and 256 bytes. */
+  readonly maxBytes: number;
+  /** Whether to publish each event on the channel of its topic, too. */
+  readonly channels: boolean;
+  /** Removes old events. */
+  readonly retention: Retention | undefined;
+  /** Maximum time until an event is acknowledged, in milliseconds. `@default {120_000}` */
+  readonly patienceMs?: number;
+}
+
+/** Publishes in one stream. */
+export class RedisPublisher {
+  readonly #server: RedisServer;
+  readonly #keys: StreamKeys;
+  readonly #options: PublisherOptions;
+  /** Remembers the last batch of this publisher. */
+  readonly #batchKey: string;
+  readonly #events: UnacknowledgedEvents;
+  /** The events that have yet to be sent. */
+  readonly #waiting = new Queue<Waiting>();
+  #batches = 0;
+  #running: Promise<void> | undefined;
+  #last: string | undefined;
+
+  /**
+   * @param server the server
+   * @param keys the stream, and what belongs to it
+   * @param options of the publisher
+   */
+  constructor(server: RedisServer, keys: StreamKeys, options: PublisherOptions) {
+    this.#server = server;
+    this.#keys = keys;
+    this.#options = options;
+    this.#events = new UnacknowledgedEvents(server, options.maxBytes, options.patienceMs);
+    this.#batchKey = keys.publisher(crypto.randomUUID());
+  }
+
+  /** The id of the newest event that this publisher has published. */
+  get last(): string | undefined {
+    return this.#last;
+  }
+
+  /**
+   * Publishes one event.
+   *
+   * @param topic a valid topic
+   * @param payload the payload
+   * @param options with headers and times as events have them
+   * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
+   */
+  publish(topic: string, payload: Uint8Array, options: PublishOptions = {}): Promise<Published> {
+    const event = this.#events.add(payload);
+    const { due, deduplicationId = "" } = options;
+    const fields = extraFields(options);
+    if (due !== undefined) fields.unshift("due", dueAt(due));
+    const name = due === undefined ? deduplicationId : newDelayedId(due);
+    const command = [topic, payload, name, fields.length, ...fields];
+    if (this.#options.channels) command.push(channelText(payload));
+    this.#dropLate();
+    this.#waiting.push({ event, command, due });
+    this.#running ??= this.#run();
+    return event.result.promise;
+  }
+
+  /** Resolves when the queue is empty. */
+  async settled(): Promise<void> {
+    await this.#running;
+  }
+
+  /** Lets the server forget the last batch. */
+  async close(): Promise<void> {
+    if (this.#batches > 0) {
+      await this.#server.run((connection) => connection.send(["DEL", this.#batchKey]), () => false);
+    }
+  }
+
+  async #run(): Promise<void> {
+    // Events that the caller publishes without waiting belong to one batch.
+    await undefined;
+    for (let batch; (batch = this.#takeBatch()).length > 0;) {
+      try {
+        const ids = await this.#send(batch);
+        for (const [at, { due, event, command: [topic] }] of batch.entries()) {
+          const id = ids[at];
+          if (id.startsWith(NOT_ON_CHANNEL)) this.#events.reject(event, this.#notOnChannel(topic));
+          else this.#events.resolve(event, { id, time: due ?? timeOfId(id) });
+        }
+      } catch (error) {
+        for (const { event } of batch) this.#events.reject(event, error);
+      }
+    }
+    this.#running = undefined;
+  }
+
+  #takeBatch(): Waiting[] {
+    this.#dropLate();
+    const batch: Waiting[] = [];
+    let bytes = 0;
+    for (let next; batch.length < BATCH && (next = this.#waiting.first) !== undefined; this.#waiting.shift()) {
+      bytes += next.event.bytes;
+      if (batch.length > 0 && bytes > BATCH_BYTES) break;
+      batch.push(next);
+    }
+    return batch;
+  }
+
+  /** Drops the events that have waited for too long. They are the first ones. */
+  #dropLate(): void {
+    for (let next; (next = this.#waiting.first) !== undefined && !this.#events.has(next.event);) this.#waiting.shift();
+  }
+
+  #notOnChannel(topic: Argument): BusError {
+    const { shown } = this.#server.address;
+    const [name, right] = [topic, `&${topic}`].map((text) => JSON.stringify(text));
+    return new BusError(
+      `${shown} has stored the event, but the ACL of this user does not allow the channel ${name}; add the right ${right}`,
+    );
+  }
+
+  /** Sends a batch, again and again while the server is away. Returns the ids of its events. */
+  async #send(batch: readonly Waiting[]): Promise<string[]> {
+    const { stream, latest, names, later } = this.#keys;
+    const { channels, retention } = this.#options;
+    const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 4, stream, this.#batchKey, latest, later];
+    command.push(++this.#batches, names, channels ? 1 : 0);
+    for (const { command: event } of batch) for (const argument of event) command.push(argument);
+    const ids = await this.#server.run(async (connection) => {
+      const reply = connection.send(command);
+      retention?.count(batch.length, connection);
+      return textOf(await reply).split(" ");
+      // The last event was published last, so it may wait longest.
+    }, () => this.#events.has(batch[batch.length - 1].event));
+    const newest = ids[batch.findLastIndex(({ due }) => due === undefined)]?.replace(NOT_ON_CHANNEL, "");
+    if (newest !== undefined && isAfterId(newest, this.#last ?? BEFORE_FIRST)) this.#last = newest;
+    return ids;
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * The published events that a Redis server has yet to acknowledge. Their bytes and their time are limited: while the
+ * server is away, a program that goes on publishing must neither fill its memory nor wait for ever.
+ *
+ * @module
+ */
+import type { Published } from "../../bus/bus.ts";
+import { BusError } from "../../bus/errors.ts";
+import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import type { Timer } from "../../bus/event/time.ts";
+import { ConnectionLostError } from "./connection.ts";
+import type { RedisServer } from "./redis_server.ts";
+
+/** Maximum time until an event is acknowledged, in milliseconds. */
+const PATIENCE_MS = 120_000;
+
+/** One of these events. */
+export interface UnacknowledgedEvent {
+  readonly bytes: number;
+  /** Until when it may wait, on the clock of `performance.now()`. */
+  readonly until: number;
+  /** The result for the caller that has published it. */
+  readonly result: PromiseWithResolvers<Published>;
+}
+
+/** The unacknowledged events of one publisher. */
+export class UnacknowledgedEvents {
+  readonly #server: RedisServer;
+  readonly #maxBytes: number;
+  readonly #patienceMs: number;
+  /** In the order in which they were published, which is that of their deadlines. */
+  readonly #events = new Set<UnacknowledgedEvent>();
+  #bytes = 0;
+  #timer: Timer | undefined;
+  #settled = Promise.withResolvers<void>();
+
+  /**
+   * @param server the server
+   * @param maxBytes maximum bytes; each event counts as its payload and 256 bytes
+   * @param patienceMs maximum time until an event is acknowledged, in milliseconds
+   */
+  constructor(server: RedisServer, maxBytes: number, patienceMs = PATIENCE_MS) {
+    this.#server = server;
+    this.#maxBytes = maxBytes;
+    this.#patienceMs = patienceMs;
+  }
+
+  /**
+   * Adds an event.
+   *
+   * @param payload its payload
+   * @throws {BusError} If there is no room for it.
+   */
+  add({ length }: Uint8Array): UnacknowledgedEvent {
+    const bytes = length + EVENT_BYTES;
+    if (this.#events.size > 0 && this.#bytes + bytes > this.#maxBytes) {
+      throw new BusError(
+        `cannot publish to ${this.#server.address.shown}: the queue is full (${this.#events.size} events, ` +
+          `${this.#bytes} bytes unacknowledged); publish more slowly or raise maxQueueBytes`,
+      );
+    }
+    const event = { bytes, until: performance.now() + this.#patienceMs, result: Promise.withResolvers<Published>() };
+    this.#events.add(event);
+    this.#bytes += bytes;
+    this.#timer ??= setTimeout(this.#look, this.#patienceMs);
+    return event;
+  }
+
+  /** Whether the caller still waits for an event. */
+  has(event: UnacknowledgedEvent): boolean {
+    return this.#events.has(event);
+  }
+
+  /** The server has acknowledged an event. */
+  resolve(event: UnacknowledgedEvent, published: Published): void {
+    if (this.#delete(event)) event.result.resolve(published);
+  }
+
+  /** An event could not be published. */
+  reject(event: UnacknowledgedEvent, error: unknown): void {
+    if (!this.#delete(event)) return;
+    const cause = error instanceof BusError ? error.cause : undefined;
+    event.result.reject(cause instanceof ConnectionLostError ? this.#failure(cause) : error);
+  }
+
+  /** Resolves when there are none. */
+  async settled(): Promise<void> {
+    if (this.#events.size > 0) await this.#settled.promise;
+  }
+
+  #delete(event: UnacknowledgedEvent): boolean {
+    if (!this.#events.delete(event)) return false;
+    this.#bytes -= event.bytes;
+    if (this.#events.size > 0) return true;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#settled.resolve();
+    this.#settled = Promise.withResolvers();
+    return true;
+  }
+
+  /** Rejects the events that have waited for too long. */
+  readonly #look = (): void => {
+    this.#timer = undefined;
+    for (const event of this.#events) {
+      const rest = event.until - performance.now();
+      if (rest > 0) {
+        this.#timer = setTimeout(this.#look, rest);
+        return;
+      }
+      if (this.#delete(event)) event.result.reject(this.#failure(this.#server.trouble));
+    }
+  };
+
+  #failure(cause: Error | undefined): BusError {
+    return new BusError(
+      `${this.#server.address.shown} has not acknowledged the event: ${cause?.message ?? "it does not answer"}; ` +
+        "the server may or may not have received it",
+      { cause },
+    );
+  }
+}

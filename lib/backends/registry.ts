@@ -1,0 +1,61 @@
+/**
+ * The list of all backends. To add one, write a {@linkcode Backend} in its own folder and name it here.
+ *
+ * @module
+ */
+import type { Backend } from "../bus/backend.ts";
+import { BusError } from "../bus/errors.ts";
+import { directory, directoryPath } from "./directory/backend.ts";
+import { hub } from "../hub/backend.ts";
+import { iroh } from "../iroh/backend.ts";
+import { memory } from "./memory/backend.ts";
+import { nats } from "./nats/backend.ts";
+import type { NatsOptions } from "./nats/options.ts";
+import { ninep } from "../ninep/backend.ts";
+import { redis } from "./redis/backend.ts";
+import type { RedisOptions } from "./redis/options.ts";
+
+/** Options of a bus that are not in its address. Each backend uses its own and ignores the others. */
+export type BusOptions = NatsOptions & RedisOptions;
+
+/** All backends, in the order in which the help lists them. */
+export const BACKENDS: readonly Backend<BusOptions>[] = [directory, memory, ninep, hub, iroh, nats, redis];
+
+/**
+ * Finds the backend of an address.
+ *
+ * @param address such as `/tmp/a` or `ws://HOST:PORT`
+ * @throws {BusError} If no backend has such addresses.
+ */
+export function findBackend(address: string): Backend<BusOptions> {
+  // The pattern of a directory matches nearly every text, and the directory is the first backend. So try the others
+  // before it.
+  const backend = BACKENDS.findLast(({ pattern }) => pattern.test(address));
+  if (backend !== undefined) return backend;
+  const shown = address.replace(/\/\/.*@/s, "//");
+  const others = BACKENDS.filter((backend) => backend !== directory).flatMap(prefixesOf);
+  throw new BusError(
+    `${JSON.stringify(shown)} is not the address of a bus: ollie knows directories and ${others.join(", ")}; ` +
+      `for a directory with this name, write dir:${shown}`,
+  );
+}
+
+/**
+ * Returns the path of a bus that is a directory, and `undefined` for any other.
+ *
+ * @param address the bus's address
+ * @throws {BusError} If it is not an address of a bus.
+ */
+export function pathOfBus(address: string): string | undefined {
+  return findBackend(address) === directory ? directoryPath(address) : undefined;
+}
+
+/**
+ * Returns the schemes of a backend's addresses.
+ *
+ * @param backend such as that of 9P
+ * @returns such as `unix:` and `tcp:`
+ */
+export function prefixesOf({ addresses }: Pick<Backend, "addresses">): string[] {
+  return addresses.map((address) => address.replace(/[A-Z].*/, ""));
+}

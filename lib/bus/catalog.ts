@@ -1,0 +1,52 @@
+/**
+ * The stored events of a bus by day and by name, for interfaces that show them as files.
+ *
+ * A subscription reads the payload of each event. If a bus can list its events without reading payloads, it may have a
+ * catalog: `Bus.catalog`.
+ *
+ * @module
+ */
+import type { BusEvent, EventHead } from "./event/event.ts";
+
+/** A stored event without its payload. */
+export interface CatalogEntry extends EventHead {
+  /** The name of the event as a file: unique on its bus, with the time first. */
+  readonly name: string;
+  /** Size of its payload. */
+  readonly bytes: number;
+}
+
+/** Lists and finds the stored events of a bus. */
+export interface EventCatalog {
+  /**
+   * Lists the days that have events.
+   *
+   * @returns dates in UTC, such as `2026-12-07`, in order
+   * @throws {BusError} If the bus fails, as all methods do.
+   */
+  days(): Promise<readonly string[]>;
+
+  /**
+   * Lists the events of a day, some at a time and in any order. The bus holds no more of them than the caller has asked for.
+   *
+   * @param day a date in UTC, such as `2026-12-07`
+   */
+  eventsOf(day: string): AsyncIterable<readonly CatalogEntry[]>;
+
+  /**
+   * Finds an event.
+   *
+   * @param name its {@linkcode CatalogEntry.name}
+   * @returns `undefined` if there is none
+   */
+  find(name: string): Promise<CatalogEntry | undefined>;
+
+  /**
+   * Reads an event.
+   *
+   * @param head the event, as this catalog or a subscription has returned it
+   * @returns `undefined` if it has been removed
+   * @throws {UnreadableEventError} If it cannot be read.
+   */
+  read(head: EventHead): Promise<BusEvent | undefined>;
+}

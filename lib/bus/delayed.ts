@@ -1,0 +1,126 @@
+/**
+ * Delayed events: those that a bus publishes later, when they are due.
+ *
+ * @module
+ */
+import type { EventHead } from "./event/event.ts";
+import { increasing, systemClock, type Timer } from "./event/time.ts";
+
+/** The delayed events of a bus that have not been published yet. */
+export interface DelayedEvents {
+  /**
+   * Lists them in the order in which they are due.
+   *
+   * @returns each with the time when it is due. Its id is that of the delayed event; the published one gets another
+   * @throws {BusError} If they cannot be read.
+   */
+  list(): Promise<readonly EventHead[]>;
+
+  /**
+   * Cancels one of them.
+   *
+   * @param id of the delayed event, as `publish` returned it
+   * @returns `false` if there is none with this id: it may have been published, or cancelled before
+   * @throws {BusError} If it cannot be removed.
+   */
+  cancel(id: string): Promise<boolean>;
+
+  /**
+   * Publishes the events that are due. Only buses on servers have this method.
+   *
+   * @returns the ids of the published events
+   * @throws {BusError} If one of them cannot be published.
+   */
+  publishDue?(): Promise<readonly string[]>;
+}
+
+// The ids of delayed events on the bus of a server. An id has the time when the event is due, and then a unique text
+// that begins with the time when the id was made. So sorted ids are in the order in which the events are due. Events
+// that are due at the same time are in the order in which programs delayed them.
+
+/** The comma replaces the point of the time, which would end a part of a NATS subject. */
+const ID = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d),(\d{9}Z)-[0-9a-z]+$/;
+
+const clock = increasing(systemClock);
+
+/**
+ * Returns an id that no other delayed event has.
+ *
+ * @param due when the event is due, in the form of `formatTime`
+ */
+export function newDelayedId(due: string): string {
+  const [random] = crypto.getRandomValues(new Uint32Array(1));
+  return `${due.replace(".", ",")}-${clock().toString(36)}${random.toString(36).padStart(7, "0")}`;
+}
+
+/**
+ * Returns when a delayed event is due, in the form of `formatTime`.
+ *
+ * @returns `undefined` if the text is not the id of a delayed event
+ */
+export function dueOfDelayedId(id: string): string | undefined {
+  const [, second, fraction] = ID.exec(id) ?? [];
+  return second === undefined ? undefined : `${second}.${fraction}`;
+}
+
+/** Time between two checks, in milliseconds. */
+const LOOK_MS = 1000;
+
+/**
+ * Publishes the delayed events of a server's bus for as long as a process is connected.
+ *
+ * A timer waits until the next event is due. Other processes may add earlier events, so the timer checks once a second.
+ */
+export class DueTimer {
+  readonly #publish: () => Promise<number | undefined>;
+  #timer: Timer | undefined;
+  #running: Promise<void> | undefined;
+  #hasNews = false;
+  #isClosed = false;
+
+  /**
+   * Creates a timer that has not started.
+   *
+   * @param publish publishes the events that are due. It returns the time until the next one is due, in milliseconds.
+   * It returns `undefined` if this process may not publish them, and the timer stops
+   */
+  constructor(publish: () => Promise<number | undefined>) {
+    this.#publish = publish;
+  }
+
+  /** Starts the timer. A process that ends within a second leaves the events to others. */
+  begin(): void {
+    if (!this.#isClosed) this.#timer ??= setTimeout(() => this.look(), LOOK_MS);
+  }
+
+  /** Checks now. Call it when this process has added an event. */
+  look(): void {
+    this.#hasNews = true;
+    if (this.#isClosed || this.#running !== undefined) return;
+    clearTimeout(this.#timer);
+    this.#running = this.#run();
+  }
+
+  /** Stops the timer. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    let wait = LOOK_MS;
+    try {
+      while (this.#hasNews && !this.#isClosed) {
+        this.#hasNews = false;
+        const next = await this.#publish();
+        if (next === undefined) this.#isClosed = true;
+        else wait = Math.min(LOOK_MS, next);
+      }
+    } catch {
+      // The events stay stored, and the next check tries again.
+    }
+    this.#running = undefined;
+    if (!this.#isClosed) this.#timer = setTimeout(() => this.look(), wait);
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * Converts the times of users and of other programs into the format that events have. To publish a plain event in a
+ * directory, `ollie pub` does not load this module.
+ *
+ * @module
+ */
+import { parseDuration } from "../../internal/text/duration.ts";
+import type { PublishOptions } from "../bus.ts";
+import { RefusedEventError } from "../errors.ts";
+import { millisecondsOf, timeAt } from "./time.ts";
+
+/**
+ * Reads a time as people type it: a length of time before now, or a date.
+ *
+ * @param text such as `10m`, or a time as {@linkcode canonicalTime} takes it
+ * @returns the time in the form of `formatTime`; `undefined` if it is not one
+ */
+export function parseTime(text: string): string | undefined {
+  const duration = parseDuration(text);
+  if (duration === undefined) return canonicalTime(text);
+  // A number without a unit may be meant as a year, or as seconds.
+  return duration.hasUnit ? timeAt(Math.max(0, Date.now() - duration.milliseconds)) : undefined;
+}
+
+/** A date, with or without a time of day. `Date.parse` alone would also take `1`. */
+const DATE = /^\d{4}-\d\d-\d\d(?:(T\d\d:\d\d)(?::\d\d(?:\.(\d{1,9}))?)?(?:Z|[+-]\d\d:?\d\d)?)?$/;
+
+/**
+ * Converts any time to the form of `formatTime`, so that it can be compared with the times of events.
+ *
+ * @param text ISO 8601, such as `2026-12-01T08:00`; without a zone, it is the local time
+ * @returns `undefined` if it is not a time
+ */
+export function canonicalTime(text: string): string | undefined {
+  const time = text.replace(",", ".");
+  const [, timeOfDay, fraction = ""] = DATE.exec(time) ?? [];
+  // `Date.parse` would read a date without a time of day as UTC.
+  const milliseconds = DATE.test(time) ? millisecondsOf(timeOfDay === undefined ? `${time}T00:00` : time) : NaN;
+  if (!(milliseconds >= 0)) return undefined;
+  return timeAt(milliseconds).replace(/\.\d+/, `.${fraction.padEnd(9, "0")}`);
+}
+
+/**
+ * Parses a moment as nanoseconds since 1970-01-01T00:00:00Z.
+ *
+ * @param time as {@linkcode canonicalTime} returns it
+ */
+export function momentOf(time: string): bigint {
+  const belowMilliseconds = time.slice("2026-05-08T12:34:56.123".length, -1);
+  return BigInt(millisecondsOf(time)) * 1_000_000n + BigInt(belowMilliseconds);
+}
+
+/** Maximum delay in milliseconds: a hundred years, so that each date is valid. */
+const MAX_DELAY_MS = 36_500 * 86_400_000;
+
+/**
+ * Reads when an event is due, as the clients of all interfaces write it.
+ *
+ * @param text a time, or a length of time after now, such as `10m`
+ * @returns in the form of `formatTime`; `undefined` if it is neither
+ */
+export function parseDue(text: string): string | undefined {
+  const delay = parseDuration(text);
+  if (delay === undefined) return canonicalTime(text);
+  // A number without a unit may be meant as a year, or as seconds.
+  return delay.hasUnit && delay.milliseconds <= MAX_DELAY_MS ? timeAt(Date.now() + delay.milliseconds) : undefined;
+}
+
+/**
+ * Returns when an event is due.
+ *
+ * @param topic the event's topic, for the error
+ * @param options of the event
+ * @returns in the form of `formatTime`; `undefined` if the event is to be published now
+ * @throws {RefusedEventError} If `due` is not a time, or another option does not go with it.
+ */
+export function dueTime(topic: string, { due, time, deduplicationId }: PublishOptions): string | undefined {
+  if (due === undefined) return undefined;
+  const refused = (reason: string) => new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${reason}`);
+  if (time !== undefined) {
+    throw refused('the option "time" is for copies of earlier events; leave out one of due and time');
+  }
+  if (deduplicationId !== undefined) {
+    throw refused("a deduplication id is remembered for two minutes only; leave out the id or the due time");
+  }
+  const canonical = canonicalTime(due);
+  if (canonical === undefined) {
+    throw refused(`${JSON.stringify(due)} is not a time; write one such as 2026-12-24T18:00Z`);
+  }
+  return canonical > timeAt(Date.now()) ? canonical : undefined;
+}

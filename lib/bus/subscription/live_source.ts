@@ -1,0 +1,151 @@
+/**
+ * The events that a server sends to a bus without a stream. Several subscriptions share them, and each has a queue of
+ * its own.
+ *
+ * @module
+ */
+import { notifyInTurns } from "../../internal/async/event_loop.ts";
+import type { Selection } from "../bus.ts";
+import { GapError } from "../errors.ts";
+import type { BusEvent } from "../event/event.ts";
+import { withinLimit } from "../event/payload.ts";
+import { formatTime, systemClock } from "../event/time.ts";
+import { QueuedEvent, QueuedSubscription } from "./queued.ts";
+import { SharedReaders } from "./shared_readers.ts";
+
+/** A source of live events. A backend asks its server for those that are wanted. */
+export abstract class LiveSource {
+  readonly #address: string;
+  readonly #onEnd: () => void;
+  readonly #readers = new SharedReaders<QueuedSubscription>();
+  #hasEnded = false;
+
+  /**
+   * @param address the address of the bus, for messages
+   * @param onEnd is called once when it has ended
+   */
+  constructor(address: string, onEnd: () => void) {
+    this.#address = address;
+    this.#onEnd = onEnd;
+  }
+
+  /**
+   * Adds a reader, and wants its events.
+   *
+   * @param reader receives the events
+   * @param filters of the reader
+   * @returns resolves when no event that is published from then on can be missed without a gap
+   * @throws {BusError} If the server refuses one of the filters.
+   */
+  async join(reader: QueuedSubscription, filters: readonly string[]): Promise<void> {
+    this.add(reader, filters);
+    try {
+      await Promise.all(filters.map((filter) => this.want(filter)));
+    } catch (error) {
+      // The caller may never read the subscription, which would keep the events of its other filters.
+      this.leave(reader, filters);
+      throw error;
+    }
+  }
+
+  /** Adds a reader of events that are wanted anyway. */
+  add(reader: QueuedSubscription, filters: readonly string[]): void {
+    this.#readers.add(reader, filters);
+  }
+
+  /** Removes a reader. Without readers, the source ends. */
+  leave(reader: QueuedSubscription, filters: readonly string[]): void {
+    if (!this.#readers.delete(reader, filters) || this.#hasEnded) return;
+    if (this.#readers.isEmpty) return this.#end();
+    for (const filter of filters) this.unwant(filter);
+  }
+
+  /**
+   * Asks the server for the events of one more filter. Each reader receives those that match its own filters.
+   *
+   * @returns resolves when no event that is published from then on can be missed without a gap; `undefined` if that is
+   * so already
+   * @throws {BusError} If the server refuses the filter.
+   */
+  abstract want(filter: string): Promise<void> | undefined;
+
+  /** Undoes one call of {@linkcode want}. Events still come for some seconds, in case the filter is wanted again. */
+  abstract unwant(filter: string): void;
+
+  /** Releases what the source holds. Called once, when it ends. */
+  protected abstract release(): void;
+
+  /** Ends the source and its readers with an error. */
+  protected fail(error: unknown): void {
+    for (const reader of this.#readers) reader.fail(error);
+    this.#end();
+  }
+
+  /** Delivers an event to the readers whose filters match. */
+  protected deliver(event: BusEvent): void {
+    const given = new QueuedEvent(withinLimit(this.#address, event));
+    notifyInTurns(this.#readers.match(event.topic), (reader, turn) => reader.deliver(given, turn));
+  }
+
+  /**
+   * Reports to all readers that events may be lost.
+   *
+   * @param cause what the server did
+   */
+  protected reportGap(cause?: string): void {
+    const gap = new QueuedEvent(outageGap(this.#address, cause));
+    notifyInTurns(this.#readers, (reader, turn) => reader.deliver(gap, turn));
+  }
+
+  #end(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.release();
+    this.#onEnd();
+  }
+}
+
+/**
+ * Returns the error for events that may have been published while a server did not send them.
+ *
+ * @param address the address of the bus
+ * @param cause what the server did
+ */
+function outageGap(address: string, cause = "was away"): GapError {
+  const time = formatTime(systemClock());
+  const gap = new GapError(address, { after: undefined, until: { id: `${time}-unmarked`, time } });
+  gap.message = `${address} ${cause}, and events that were published meanwhile are lost: only a stream keeps them`;
+  return gap;
+}
+
+/** A subscription whose filters change. It has a source of its own, and receives all that comes from there. */
+export class LiveSelection extends QueuedSubscription implements Selection {
+  #source: LiveSource | undefined;
+
+  /** Begins, without a filter. */
+  override begin(): void {
+    // No client can resume here. But a client that tries learns that it may have missed events.
+    const time = formatTime(systemClock());
+    super.begin({ after: { id: `${time}-unmarked`, time }, seen: [] });
+  }
+
+  /** Receives the events of a source, which ends with this subscription. */
+  join(source: LiveSource): void {
+    this.#source = source;
+    source.add(this, [">"]);
+  }
+
+  /** Stops the delivery of events. */
+  leave(): void {
+    this.#source?.leave(this, [">"]);
+    this.#source = undefined;
+  }
+
+  add(filter: string): Promise<void> | undefined {
+    return this.#source?.want(filter);
+  }
+
+  delete(filter: string): void {
+    this.#source?.unwant(filter);
+  }
+}

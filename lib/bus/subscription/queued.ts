@@ -1,0 +1,188 @@
+/**
+ * A subscription to a bus that keeps no events. Each subscriber has a queue. If it overflows, the subscription fails, so that no event is
+ * lost silently.
+ *
+ * @module
+ */
+import { Queue } from "../../internal/async/queue.ts";
+import { type BudgetedQueue, QueueBudget } from "../../internal/memory.ts";
+import { SlowConsumerError } from "../errors.ts";
+import { BusEvent } from "../event/event.ts";
+import type { Position } from "../position/position.ts";
+import { type Arrival, EVENT_BYTES, PulledSubscription, queuedBytes, type ReaderOptions } from "./subscription.ts";
+
+/** Default maximum of the bytes queued for one subscriber. */
+const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
+
+/** All queues together may have this many times the maximum bytes of one queue. */
+const QUEUES = 16;
+
+/** Approximate memory of an event's place in a queue, in bytes. Thousands of queues can have the same event. */
+const PLACE_BYTES = 32;
+
+/**
+ * An event as it is queued. Several queues can have it.
+ *
+ * @typeParam Content an event, or the error that is reported in its place
+ */
+export class QueuedEvent<Content extends Arrival = Arrival> {
+  /** The event or the error. */
+  readonly arrival: Content;
+  /** Its payload and 256 bytes. */
+  readonly bytes: number;
+  /** Number of queues that have it. The backlog counts them. */
+  queues = 0;
+
+  /** @param arrival the event or the error */
+  constructor(arrival: Content) {
+    this.arrival = arrival;
+    this.bytes = queuedBytes(arrival);
+  }
+}
+
+/**
+ * The events that a bus without storage keeps in memory until its subscribers and work groups have handled them. They
+ * share one limit, since a server can have thousands of clients that read too slowly.
+ */
+export class Backlog extends QueueBudget {
+  /** Maximum bytes queued for one subscriber. */
+  readonly maxQueueBytes: number;
+  readonly #queues = new Set<BudgetedQueue>();
+
+  /** @param maxQueueBytes maximum bytes queued for one subscriber. All events together may have 16 times as many */
+  constructor(maxQueueBytes = MAX_QUEUE_BYTES) {
+    super({ placeBytes: PLACE_BYTES });
+    this.maxQueueBytes = maxQueueBytes;
+  }
+
+  /** Whether so many events wait that one of the queues may soon be full. */
+  get isLong(): boolean {
+    return this.bytes > this.maxQueueBytes / 4;
+  }
+
+  /** Adds a queue. */
+  join(queue: BudgetedQueue): void {
+    this.#queues.add(queue);
+  }
+
+  /** Removes a queue, which has no events any more. */
+  leave(queue: BudgetedQueue): void {
+    this.#queues.delete(queue);
+  }
+
+  /** Counts an event that a queue has from now on. */
+  override add(event: QueuedEvent): void {
+    const before = this.bytes;
+    super.add(event);
+    const max = QUEUES * this.maxQueueBytes;
+    // The bus may be delivering the event to other queues at this moment.
+    if (before <= max && this.bytes > max) queueMicrotask(() => this.shrink(this.#queues, max));
+  }
+}
+
+/**
+ * Number of queued events that a subscriber will soon read. Later ones stay longer, so their payloads are copied if
+ * they would keep a larger buffer in memory.
+ */
+const FEW_EVENTS = 1024;
+
+/** A subscription with a queue in memory. */
+export class QueuedSubscription extends PulledSubscription implements BudgetedQueue {
+  readonly #queue = new Queue<QueuedEvent>();
+  readonly #backlog: Backlog;
+  readonly #detach: () => void;
+  #bytes = 0;
+  #lastId = "";
+
+  /**
+   * @param backlog the queued events of the bus, with their limits
+   * @param options of all subscriptions
+   * @param detach stops the delivery of events; it may be called more than once
+   */
+  constructor(backlog: Backlog, options: ReaderOptions, detach: () => void) {
+    super(options);
+    this.#backlog = backlog;
+    this.#detach = detach;
+    backlog.join(this);
+  }
+
+  get heldBytes(): number {
+    return this.#bytes;
+  }
+
+  /** Records that the subscription has begun, and where: no event can be missed from here on. */
+  begin(position?: Position): void {
+    this.begun(position);
+  }
+
+  /**
+   * Queues an event, or the error that is reported in its place.
+   *
+   * @param event the event or the error
+   * @param turn resolves when the subscription may return it; `undefined` means at once
+   */
+  deliver(event: QueuedEvent, turn?: Promise<void>): void {
+    const { arrival, bytes } = event;
+    // An event that exceeds the limit by itself is delivered when no other is queued.
+    if (this.#queue.size > 0 && this.#bytes + bytes > this.#backlog.maxQueueBytes) {
+      return this.#overflow(
+        `its queue is full (${this.#queue.size} events, ${this.#bytes} bytes), and it has missed the events after ${this.#lastId}`,
+      );
+    }
+    if (!(arrival instanceof Error)) this.#lastId = arrival.id;
+    const queued = this.#queue.size < FEW_EVENTS ? event : withOwnPayload(event);
+    this.#bytes += bytes;
+    this.#queue.push(queued);
+    this.#backlog.add(queued);
+    this.wakeIn(turn);
+  }
+
+  evict(): void {
+    const { size } = this.#queue;
+    if (size === 0) return;
+    this.#clear();
+    this.#overflow(
+      `all subscribers together have too many queued events, and it has missed ${size} event${size === 1 ? "" : "s"}`,
+    );
+  }
+
+  #overflow(reason: string): void {
+    this.#detach();
+    this.fail(
+      new SlowConsumerError(
+        `this subscriber read too slowly: ${reason}; read faster, or use a bus that stores events`,
+      ),
+    );
+  }
+
+  /** Drops all events, once no others will come. */
+  #clear(): void {
+    for (let next; (next = this.#queue.shift()) !== undefined;) this.#backlog.delete(next);
+    this.#bytes = 0;
+    this.#backlog.leave(this);
+  }
+
+  protected take(): BusEvent | undefined {
+    if (this.isStoredOnly) return undefined;
+    const next = this.#queue.shift();
+    if (next === undefined) return undefined;
+    this.#bytes -= next.bytes;
+    this.#backlog.delete(next);
+    if (next.arrival instanceof Error) throw next.arrival;
+    return next.arrival;
+  }
+
+  protected release(): void {
+    this.#clear();
+    this.#detach();
+  }
+}
+
+/** Copies the payload if it is a small part of a larger buffer, which it would keep in memory. */
+function withOwnPayload(event: QueuedEvent): QueuedEvent {
+  const { arrival } = event;
+  if (arrival instanceof Error || arrival.payload.buffer.byteLength <= arrival.payload.length + EVENT_BYTES) {
+    return event;
+  }
+  return new QueuedEvent(new BusEvent({ ...arrival, payload: new Uint8Array(arrival.payload) }));
+}

@@ -1,0 +1,283 @@
+/**
+ * The base class of the subscriptions of all backends. It answers calls of `next()` in order, reports gaps and
+ * unreadable events, and ends by a call, by a signal, or with an error. A backend only provides the next event.
+ *
+ * @module
+ */
+import type { SubscribeOptions, Subscription } from "../bus.ts";
+import { type BusError, GapError, UnreadableEventError } from "../errors.ts";
+import type { Position } from "../position/position.ts";
+import type { BusEvent, EventKey } from "../event/event.ts";
+import { formatTime, MAX_TIMER_MS, millisecondsOf, systemClock, type Timer } from "../event/time.ts";
+
+/** An event, or the error that is reported in its place. */
+export type Arrival = BusEvent | UnreadableEventError | GapError;
+
+/** Approximate memory of a queued event besides its payload, in bytes. */
+export const EVENT_BYTES = 256;
+
+/**
+ * Returns the approximate memory of an event in a queue, in bytes.
+ *
+ * @param arrival an event, or the error that is reported in its place
+ */
+export function queuedBytes(arrival: Arrival): number {
+  return (arrival instanceof Error ? 0 : arrival.payload.length) + EVENT_BYTES;
+}
+
+interface Reader {
+  resolve(result: IteratorResult<BusEvent, undefined>): void;
+  reject(error: unknown): void;
+}
+
+/** Options of a subscription that concern all backends. */
+export type ReaderOptions = Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable" | "until">;
+
+/** Callbacks that make `next()` reject with each gap and each unreadable event. The next call continues after it. */
+export const REJECT: Required<Pick<ReaderOptions, "onGap" | "onUnreadable">> = {
+  onGap: rethrow,
+  onUnreadable: rethrow,
+};
+
+function rethrow(error: BusError): never {
+  throw error;
+}
+
+/**
+ * Reports a problem on the console, where the caller has no callback for it.
+ *
+ * @param problem an error, or only its message
+ */
+export function warn({ message }: { readonly message: string }): void {
+  try {
+    console.warn(message);
+  } catch {
+    // Deno throws if standard error is a file on a full disk. The subscription or the worker must continue.
+  }
+}
+
+/** A subscription that is read by pulling: it takes an event from the backend when a subscriber asks for one. */
+export abstract class PulledSubscription implements Subscription {
+  /** The result of beginning, once it is known. */
+  #beginning: { readonly position: Position | undefined } | { readonly error: unknown } | undefined;
+  /** Made when it is first read: there may be tens of thousands of subscriptions, and few callers read it. */
+  #ready: PromiseWithResolvers<Position | undefined> | undefined;
+  #waiting: Reader[] = [];
+  /** Whether the waiting calls will be answered in a later turn. */
+  #isWaking = false;
+  #ended = false;
+  #failure: { readonly error: unknown } | undefined;
+  readonly #onGap: (gap: GapError) => void;
+  readonly #onUnreadable: (error: UnreadableEventError) => void;
+  readonly #signal: AbortSignal | undefined;
+  readonly #abort: (() => void) | undefined;
+  readonly #until: SubscribeOptions["until"];
+  #untilTimer: Timer | undefined;
+
+  /**
+   * @param options `signal` cancels the subscription. If it is aborted already, the backend calls {@linkcode end}
+   * itself.
+   */
+  constructor({ signal, onGap = warn, onUnreadable = warn, until }: ReaderOptions) {
+    this.#until = until;
+    this.#onGap = onGap;
+    this.#onUnreadable = onUnreadable;
+    if (signal === undefined) return;
+    this.#signal = signal;
+    this.#abort = () => this.end();
+    signal.addEventListener("abort", this.#abort, { once: true });
+  }
+
+  get ready(): Promise<Position | undefined> {
+    if (this.#ready === undefined) {
+      this.#ready = Promise.withResolvers();
+      // A failure reaches next(), too.
+      this.#ready.promise.catch(() => {});
+      this.#announce();
+    }
+    return this.#ready.promise;
+  }
+
+  /** Settles {@linkcode ready}, once it has been read and the result is known. */
+  #announce(): void {
+    if (this.#beginning === undefined) return;
+    if ("error" in this.#beginning) this.#ready?.reject(this.#beginning.error);
+    else this.#ready?.resolve(this.#beginning.position);
+  }
+
+  /**
+   * Takes the next event from the backend.
+   *
+   * @returns `undefined` while there is none
+   * @throws {GapError} In place of removed events. Another call continues after them.
+   * @throws {UnreadableEventError} In place of one event. Another call continues after it.
+   */
+  protected abstract take(): BusEvent | undefined;
+
+  /**
+   * Whether the subscription returns only events that were stored when it began. Then {@linkcode take} returns no live
+   * event.
+   */
+  protected get isStoredOnly(): boolean {
+    return this.#until === "now";
+  }
+
+  /** Whether `until` excludes all events that are published from now on. */
+  protected get isPast(): boolean {
+    return this.#until === "now" || (this.#until !== undefined && formatTime(systemClock()) >= this.#until.before);
+  }
+
+  /**
+   * Whether {@linkcode take} returns `undefined` because the backend has no more events at the moment, and not because
+   * it is still reading them.
+   */
+  protected get isDrained(): boolean {
+    return true;
+  }
+
+  /** Takes the next event. Gaps and unreadable events go to the callbacks. */
+  #takeNext(): BusEvent | undefined {
+    for (;;) {
+      try {
+        const event = this.take();
+        const until = this.#until;
+        if (until === undefined) return event;
+        if (event === undefined && this.#isOver()) this.end();
+        if (event === undefined || until === "now" || event.time < until.before) return event;
+      } catch (error) {
+        if (error instanceof GapError) this.#onGap(error);
+        else if (error instanceof UnreadableEventError) this.#onUnreadable(error);
+        else throw error;
+      }
+    }
+  }
+
+  /** Whether `until` ends the subscription now that the backend returns no event. */
+  #isOver(): boolean {
+    return this.isPast && this.#beginning !== undefined && this.#failure === undefined && this.isDrained;
+  }
+
+  /** Looks again when the time has come that ends the subscription. */
+  #awaitEnd(): void {
+    if (typeof this.#until !== "object" || this.#ended) return;
+    if (this.isPast) return this.wake();
+    // `Date.now()` can be a little ahead of the clock of `isPast`.
+    const rest = Math.max(1, millisecondsOf(this.#until.before) + 1 - Date.now());
+    this.#untilTimer = setTimeout(() => this.#awaitEnd(), Math.min(rest, MAX_TIMER_MS));
+  }
+
+  /** Releases the subscription's resources in its backend. Called once, when it ends. */
+  protected abstract release(): void;
+
+  /** Records that the subscription has begun: no event can be missed from here on. */
+  protected begun(position?: Position): void {
+    this.#beginning ??= { position };
+    this.#announce();
+    this.wake();
+    if (this.#untilTimer === undefined) this.#awaitEnd();
+  }
+
+  get caughtUp(): boolean | undefined {
+    return this.#waiting.length > 0 && !this.#isWaking && this.#beginning !== undefined;
+  }
+
+  /** Unknown, unless a backend overrides it. */
+  get settled(): string | undefined {
+    return undefined;
+  }
+
+  /** Unknown, unless a backend overrides it. */
+  get listed(): string | undefined {
+    return undefined;
+  }
+
+  next(): Promise<IteratorResult<BusEvent, undefined>> {
+    // With a backlog, no call has to wait, so none needs a place in `#waiting`.
+    if (this.#waiting.length === 0 && !this.#ended) {
+      try {
+        const value = this.#takeNext();
+        if (value !== undefined) return Promise.resolve({ done: false, value });
+      } catch (error) {
+        return Promise.reject(error);
+      }
+    }
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ resolve, reject });
+      this.wake();
+    });
+  }
+
+  /** Answers the waiting calls of `next()`, as far as there are events. The backend calls it when there may be more. */
+  wake(): void {
+    this.#isWaking = false;
+    for (let reader; (reader = this.#waiting.shift()) !== undefined;) {
+      try {
+        const value = this.#ended ? undefined : this.#takeNext();
+        if (value !== undefined) {
+          reader.resolve({ done: false, value });
+        } else if (this.#failure !== undefined) {
+          reader.reject(this.#failure.error);
+          this.end();
+        } else if (this.#ended) {
+          reader.resolve({ done: true, value: undefined });
+        } else {
+          this.#waiting.unshift(reader);
+          return;
+        }
+      } catch (error) {
+        reader.reject(error);
+      }
+    }
+  }
+
+  /**
+   * Does what {@linkcode wake} does, but in a given turn.
+   *
+   * @param turn resolves when the turn begins; `undefined` means at once
+   */
+  protected wakeIn(turn: Promise<void> | undefined): void {
+    if (turn === undefined) return this.wake();
+    if (this.#isWaking || this.#waiting.length === 0) return;
+    this.#isWaking = true;
+    turn.then(() => this.wake());
+  }
+
+  /** Ends the subscription with an error. `next()` first returns the events that can still be taken, then rejects. */
+  fail(error: unknown): void {
+    if (this.#ended || this.#failure !== undefined) return;
+    this.#failure = { error };
+    this.#beginning ??= { error };
+    this.#announce();
+    this.wake();
+  }
+
+  /** Ends the subscription. Waiting calls of `next()` return `done`. */
+  end(): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#failure = undefined;
+    this.#beginning ??= { position: undefined };
+    this.#announce();
+    if (this.#abort !== undefined) this.#signal?.removeEventListener("abort", this.#abort);
+    clearTimeout(this.#untilTimer);
+    this.release();
+    this.wake();
+  }
+
+  ack(_event: EventKey): Promise<void> {
+    return Promise.resolve();
+  }
+
+  return(): Promise<IteratorResult<BusEvent, undefined>> {
+    this.end();
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return();
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * `ollie clients`: lists the clients of a hub.
+ *
+ * @module
+ */
+import { findBackend } from "../../backends/registry.ts";
+import { withoutLogin } from "../../bus/address.ts";
+import { BusError } from "../../bus/errors.ts";
+import { type HubAddress, parseHubAddress } from "../../hub/client/address.ts";
+import { connectFailureReason } from "../../hub/client/connect_error.ts";
+import { type HubResponse, requestTo } from "../../hub/client/http_request.ts";
+import { messageOf } from "../../internal/errors.ts";
+import { formatDuration } from "../../internal/text/duration.ts";
+import type { ConnectionStatus } from "../../serving/connection_status.ts";
+import { UsageError } from "../errors.ts";
+import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { defaultBus } from "../options/bus.ts";
+import type { Command } from "../options/command.ts";
+import { printAnswer } from "../output/stdout.ts";
+import { type Columns, tableInColumns, tableWithTabs, watchText } from "../output/terminal.ts";
+import { keepPermissions, permissionsFor } from "../sandbox/permissions.ts";
+
+const COLUMNS: Columns = {
+  ID: "text",
+  KIND: "text",
+  NAME: "text",
+  ADDRESS: "text",
+  SINCE: "number",
+  BEHIND: "number",
+  TO: "text",
+};
+
+const options = {
+  watch: { short: "w", help: "show a table that follows changes, until Ctrl-C" },
+  json: { help: "print each client as an object, on a line" },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "clients",
+  operands: [{ value: "HUB", backends: ["hub"], optional: true }],
+  description:
+    `List the clients of HUB (default: $OLLIE_BUS): the kind of each connection, the name of its token, its address, for
+how long it has been connected, how far it is behind, and its filters and work groups. If the output is not a terminal,
+tabs separate the columns. Two of them then show the time when each client connected, and its delay in milliseconds.
+
+HUB is an address such as ws://HOST:PORT. If the hub has tokens, HUB needs one that allows everything, or one with
+sub=__presence, which hides the addresses. A client that polls is listed until ten seconds after its last request.`,
+  options,
+  examples: [
+    ["ollie clients ws://127.0.0.1:8080", "list the clients of a hub on this machine"],
+    ["ollie clients -w ws://:TOKEN@hub.example", "watch who comes and goes"],
+    ["ollie clients --json ws://127.0.0.1:8080 | jq 'select(.behindMs > 1000)'", "find slow clients"],
+  ],
+};
+
+/**
+ * Runs `ollie clients`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, operands } = parseArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 1);
+  const [address = defaultBus()] = operands;
+  const backend = findBackend(address);
+  if (backend.name !== "hub") {
+    throw new UsageError(
+      `cannot list the clients of ${withoutLogin(address)}: only a hub knows them; write ws://HOST:PORT`,
+    );
+  }
+  if (values.watch && (values.json || !Deno.stdout.isTerminal())) {
+    throw new UsageError("--watch draws a table on a terminal, and does not go with --json");
+  }
+  const hub = parseHubAddress(address);
+  keepPermissions(...permissionsFor(await backend.access(address)));
+  if (values.watch) return await watchText(async () => clientTable(await clientsOf(hub), Date.now(), true));
+  const clients = await clientsOf(hub);
+  await printAnswer(
+    values.json
+      ? clients.map((client) => `${JSON.stringify(client)}\n`).join("")
+      : clientTable(clients, Date.now(), Deno.stdout.isTerminal()),
+  );
+  return 0;
+}
+
+/** Asks a hub for its clients. */
+async function clientsOf(hub: HubAddress): Promise<readonly ConnectionStatus[]> {
+  const refusal = (reason: string, cause?: unknown) =>
+    new BusError(`cannot list the clients of ${hub.url}: ${reason}`, { cause });
+  let answer: HubResponse;
+  try {
+    answer = await requestTo(hub, "GET", "connections", undefined);
+  } catch (error) {
+    throw refusal(await connectFailureReason(hub, messageOf(error), undefined), error);
+  }
+  if (answer.status !== 200) throw refusal(answer.text.trimEnd() || `the answer was ${answer.status}`);
+  try {
+    return JSON.parse(answer.text);
+  } catch (error) {
+    throw refusal("the answer is not JSON, so this is not a hub", error);
+  }
+}
+
+/**
+ * Formats clients as lines.
+ *
+ * @param clients the clients
+ * @param now the present time, in milliseconds since 1970
+ * @param isShown whether a person sees them on a terminal
+ */
+export function clientTable(clients: readonly ConnectionStatus[], now: number, isShown: boolean): string {
+  const rows = clients.map(({ id, kind, name = "", address = "", since, behindMs, filters, groups }) => {
+    const wanted = [...filters, ...groups.map((group) => `work:${group}`)].join(" ");
+    const [connected, behind] = isShown
+      ? [formatDuration(now - Date.parse(since)), behindMs === 0 ? "" : formatDuration(behindMs)]
+      : [since, `${behindMs}`];
+    return [id, kind, name, address, connected, behind, wanted];
+  });
+  return isShown ? tableInColumns(COLUMNS, rows) : tableWithTabs(rows);
+}

@@ -1,0 +1,79 @@
+/**
+ * `ollie completions`: prints a script that completes command lines of ollie in a shell. The script contains the tables
+ * of the subcommands, and does not run ollie. The function of `--pub` publishes from a shell. It runs ollie only for
+ * what it cannot do itself.
+ *
+ * @module
+ */
+import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord, printHelp } from "../../options/args.ts";
+import { UsageError } from "../../errors.ts";
+import { backendOptionsOf } from "../../options/backend.ts";
+import { type Command, describeAll, type DescribedCommand, type Subcommands } from "../../options/command.ts";
+import { bashCompletions } from "./bash.ts";
+import { fishCompletions } from "./fish.ts";
+import { zshCompletions } from "./zsh.ts";
+import { printAnswer } from "../../output/stdout.ts";
+import { keepPermissions } from "../../sandbox/permissions.ts";
+
+const SHELLS = { bash: "4 or later", zsh: "5 or later", fish: "3.4 or later" } as const;
+const MAKERS: Readonly<
+  Record<keyof typeof SHELLS, (commands: readonly DescribedCommand[]) => string | Promise<string>>
+> = {
+  bash: bashCompletions,
+  zsh: zshCompletions,
+  fish: fishCompletions,
+};
+
+const options = {
+  pub: { help: "print the function ollie_pub, which publishes from bash or zsh without starting ollie" },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "completions",
+  operands: [{ value: "SHELL", optional: true, words: SHELLS }],
+  description: `Print a script that completes subcommands, options and values of ollie in a shell.
+
+Run the script when the shell starts, or save it where the shell finds it. Save it again after an update of ollie.
+
+With --pub, print the function ollie_pub instead. It takes the arguments of ollie pub, and publishes into a directory in a
+fraction of the time. It runs ollie pub only for what it cannot do itself.`,
+  options,
+  examples: [
+    ['eval "$(ollie completions bash)"', "complete in bash; put it into ~/.bashrc"],
+    ['eval "$(ollie completions zsh)"', "complete in zsh; put it into ~/.zshrc, after compinit"],
+    ["ollie completions zsh > ~/.zfunc/_ollie", "the same, where ~/.zfunc is in $fpath before compinit"],
+    ["ollie completions fish > ~/.config/fish/completions/ollie.fish", "complete in fish"],
+    ['eval "$(ollie completions --pub)"; ollie_pub -d red /tmp/a color', "publish from bash or zsh, in a few ms"],
+  ],
+};
+
+/**
+ * Runs `ollie completions`.
+ *
+ * @param args the arguments after the subcommand
+ * @param subcommands all subcommands
+ * @returns the exit status
+ */
+export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {
+  const { values, operands } = parseArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, values.pub ? 0 : 1);
+  if (values.pub) {
+    const script = await Deno.readTextFile(new URL("ollie_pub.sh", import.meta.url));
+    keepPermissions();
+    await printAnswer(script);
+    return 0;
+  }
+  if (operands.length === 0) throw new UsageError(`name the shell: ${listed(Object.keys(SHELLS), "or")}`);
+  const shell = parseWord(SHELLS, operands[0], "SHELL");
+  const commands = (await describeAll(subcommands)).map((command) => ({
+    ...command,
+    options: { ...command.options, ...backendOptionsOf(command) },
+  }));
+  const script = await MAKERS[shell](commands);
+  keepPermissions();
+  await printAnswer(script);
+  return 0;
+}

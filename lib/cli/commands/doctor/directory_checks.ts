@@ -1,0 +1,228 @@
+/**
+ * The checks of `ollie doctor` for a directory. They only read.
+ *
+ * @module
+ */
+import { millisecondsOf } from "../../../bus/event/time.ts";
+import { isLinked, timeOf } from "../../../backends/directory/names/name.ts";
+import { checkPart, type Part } from "../../../backends/directory/layout.ts";
+import { isBus } from "../../../backends/directory/presence.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
+import { reasonOf } from "../../../internal/errors.ts";
+import { formatDuration } from "../../../internal/text/duration.ts";
+import { type Finding, note, ok, problem } from "./finding.ts";
+import type { SystemFacts, Usage } from "./system_facts.ts";
+
+/** Permission bits of a directory. */
+const SET_GROUP = 0o2000;
+const STICKY = 0o1000;
+const GROUP_WRITE = 0o020;
+const OTHERS_WRITE = 0o002;
+
+/** Parts of a bus where several users may write. */
+const SHARED_PARTS: readonly Part[] = ["events", "tmp", "headers", "keys", "via", "later", "work"];
+
+/** File systems whose changes by other machines cause no watch events here. */
+const NETWORK = /^(?:nfs|cifs|smb|9p|v9fs|ceph|afs|lustre|gpfs|gfs|ocfs|fuse$|fuse\.|fuseblk|virtiofs|vboxsf)/i;
+
+/** How far clocks may differ before a check reports it, in milliseconds. */
+export const CLOCK_TOLERANCE_MS = 2000;
+
+/** Age from which on a file in `tmp/` counts as left by a killed publisher, in milliseconds, as for `ollie prune`. */
+const LEFTOVER_MS = 3_600_000;
+
+/** A check reports a limit if at least this share of it is in use. */
+const NEARLY_ALL = 0.95;
+
+/**
+ * Checks a directory.
+ *
+ * @param path the directory
+ * @param facts what the system says of it
+ * @returns the results, in the order in which an operator should look at them
+ */
+export async function checkDirectory(path: string, facts: SystemFacts): Promise<readonly Finding[]> {
+  let found: boolean;
+  try {
+    found = isBus(path);
+  } catch (error) {
+    return [problem("bus", `cannot look into ${path}: ${reasonOf(error, path)}`, "ask its owner for access")];
+  }
+  if (!found) {
+    return [problem("bus", `there is no bus at ${path}`, "check the path, or publish an event to create one")];
+  }
+  const isReadable = isSubset("x", facts.rights["."]) && isSubset("rx", facts.rights.events);
+  if (!isReadable) {
+    return [problem("rights", `you may not read the events in ${path}`, "ask the owner of the directory for access")];
+  }
+  return [
+    ok("bus", `${path} is a bus`),
+    checkRights(path, facts),
+    checkUmask(path, facts),
+    checkLinks(path),
+    await checkClock(path),
+    isSubset("rx", facts.rights.tmp) ? await checkLeftovers(path) : undefined,
+    checkFileSystem(facts),
+    checkUsage("space", "of the disk is", facts.space, "remove events with ollie prune, or other files"),
+    checkUsage("inodes", "of the inodes are", facts.inodes, "remove events with ollie prune, or other files"),
+    checkUsage(
+      "watches",
+      "of the inotify watches of this user are",
+      facts.watches,
+      "raise the limit: sysctl fs.inotify.max_user_watches=524288",
+    ),
+    checkUsage(
+      "watchers",
+      "of the inotify instances of this user are",
+      facts.instances,
+      "raise the limit: sysctl fs.inotify.max_user_instances=1024",
+    ),
+  ].filter((finding) => finding !== undefined);
+}
+
+/** Whether a user has all of some rights. */
+function isSubset(wanted: string, rights: string): boolean {
+  return [...wanted].every((right) => rights.includes(right));
+}
+
+function checkRights(path: string, { rights }: SystemFacts): Finding {
+  // A publisher creates a missing tmp/.
+  const hasTmp = unlessMissing(() => Deno.lstatSync(`${path}/tmp`)) !== undefined;
+  if (isSubset("w", rights.events) && (hasTmp ? isSubset("wx", rights.tmp) : isSubset("w", rights["."]))) {
+    return ok("rights", "you may read and publish events");
+  }
+  return note(
+    "rights",
+    "you may read events, but not publish any",
+    "to publish, ask the owner of the directory for access",
+  );
+}
+
+/** In a directory of a group, each member must be able to read the files of the others. */
+function checkUmask(path: string, { umask }: SystemFacts): Finding {
+  const shown = umask.toString(8).padStart(3, "0");
+  const mode = Deno.statSync(path).mode ?? 0;
+  const isOfGroup = (mode & SET_GROUP) !== 0;
+  if (isOfGroup && (umask & 0o040) !== 0) {
+    return problem(
+      "umask",
+      `${shown} keeps the group from reading the events that you publish`,
+      "set umask 027 or 002",
+    );
+  }
+  const events = Deno.statSync(`${path}/events`).mode ?? 0;
+  if (isOfGroup && (mode & GROUP_WRITE) !== 0 && (events & GROUP_WRITE) === 0) {
+    return problem(
+      "umask",
+      "the group may write to the bus, but not to events/",
+      "in the bus's directory, run chmod g+ws events tmp",
+    );
+  }
+  const readers = (umask & 0o044) === 0 ? "all users" : (umask & 0o040) === 0 ? "your group" : "only you";
+  return ok("umask", `${shown} lets ${readers} read the events that you publish`);
+}
+
+/**
+ * Checks whether other users could replace a directory of the bus by a link. Publishers would then write their files
+ * elsewhere.
+ */
+function checkLinks(path: string): Finding {
+  const mode = Deno.statSync(path).mode ?? 0;
+  if ((mode & OTHERS_WRITE) !== 0 && (mode & STICKY) === 0) {
+    return problem(
+      "links",
+      "every user may replace events/ and tmp/ by links",
+      "in the bus's directory, run chmod o-w . && chmod 1777 events tmp",
+    );
+  }
+  for (const part of SHARED_PARTS) {
+    try {
+      const found = unlessMissing(() => checkPart(path, part));
+      const mode = found?.mode ?? 0;
+      if ((mode & OTHERS_WRITE) !== 0 && (mode & STICKY) === 0) {
+        return problem(
+          "links",
+          `every user may replace the files in ${part}/`,
+          `in the bus's directory, run chmod +t ${part}`,
+        );
+      }
+    } catch (error) {
+      return problem("links", reasonOf(error, path), "replace it by a directory");
+    }
+  }
+  const users = (mode & GROUP_WRITE) === 0 ? "no other user" : "no user outside the group";
+  return ok("links", `${users} can replace a directory of the bus by a link`);
+}
+
+/**
+ * Looks for publishers with a wrong clock. If it is ahead, an event has a date in the future. If it is behind, the
+ * newest event has a date long before its file was written.
+ */
+async function checkClock(path: string): Promise<Finding> {
+  const now = Date.now();
+  let ahead = 0;
+  let furthest = 0;
+  let newest = { name: "", at: -Infinity };
+  for await (const { name } of Deno.readDir(`${path}/events`)) {
+    const at = millisecondsOf(timeOf(name));
+    if (at - now > CLOCK_TOLERANCE_MS) {
+      ahead++;
+      furthest = Math.max(furthest, at - now);
+    } else if (at > newest.at && !isLinked(name)) {
+      newest = { name, at };
+    }
+  }
+  if (ahead > 0) {
+    return problem(
+      "clock",
+      `events are dated in the future: ${ahead}, by up to ${formatDuration(furthest)}`,
+      "set the clocks of all publishers by NTP, and this one, which may be behind",
+    );
+  }
+  const written = unlessMissing(() => Deno.lstatSync(`${path}/events/${newest.name}`))?.mtime?.getTime() ?? 0;
+  if (written - newest.at <= CLOCK_TOLERANCE_MS) return ok("clock", "the dates of the events agree with this clock");
+  return note(
+    "clock",
+    `the newest event was written ${formatDuration(written - newest.at)} after its date`,
+    "unless it was copied, the clock of its publisher is behind: set it by NTP",
+  );
+}
+
+async function checkLeftovers(path: string): Promise<Finding> {
+  let count = 0;
+  for await (const { name } of Deno.readDir(`${path}/tmp`)) {
+    const changed = unlessMissing(() => Deno.lstatSync(`${path}/tmp/${name}`))?.mtime?.getTime() ?? Infinity;
+    if (Date.now() - changed > LEFTOVER_MS) count++;
+  }
+  if (count === 0) return ok("leftovers", "no killed publisher has left a file in tmp/");
+  return problem(
+    "leftovers",
+    `killed publishers have left files in tmp/: ${count}`,
+    "in the bus's directory, run find tmp -mmin +60 -type f -delete; ollie prune removes them, too",
+  );
+}
+
+function checkFileSystem({ fileSystem }: SystemFacts): Finding | undefined {
+  if (fileSystem === undefined) return undefined;
+  if (NETWORK.test(fileSystem)) {
+    return note(
+      "disk",
+      `${fileSystem} reports no events of other machines, so they arrive up to a second late`,
+      "for less delay, run ollie hub where the disk is",
+    );
+  }
+  if (/^(?:overlay|aufs)/.test(fileSystem)) {
+    return note(
+      "disk",
+      `${fileSystem} is the disk of a container: events are lost with it, and those from outside may arrive late`,
+      "mount a volume there",
+    );
+  }
+  return ok("disk", `${fileSystem} reports new events at once`);
+}
+
+function checkUsage(check: string, what: string, usage: Usage | undefined, remedy: string): Finding | undefined {
+  if (usage === undefined) return undefined;
+  const found = `${Math.round(100 * usage.used / usage.total)} % ${what} in use`;
+  return usage.used < NEARLY_ALL * usage.total ? ok(check, found) : problem(check, found, remedy);
+}

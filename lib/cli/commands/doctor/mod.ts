@@ -1,0 +1,81 @@
+/**
+ * `ollie doctor`: finds out what is wrong with a bus, and changes nothing.
+ *
+ * @module
+ */
+import { findBackend, pathOfBus } from "../../../backends/registry.ts";
+import { withoutLogin } from "../../../bus/address.ts";
+import { printable } from "../../../internal/text/printable.ts";
+import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { BACKEND_OPTIONS, findAnyBus } from "../../options/backend.ts";
+import { defaultBus } from "../../options/bus.ts";
+import type { Command } from "../../options/command.ts";
+import { checkDirectory } from "./directory_checks.ts";
+import type { Finding } from "./finding.ts";
+import { checkHub, checkServer } from "./server_checks.ts";
+import { readSystemFacts } from "./system_facts.ts";
+import { printAnswer } from "../../output/stdout.ts";
+import { keepPermissions } from "../../sandbox/permissions.ts";
+
+const options = {
+  json: { help: "print each check as an object, on a line; it has check, level, found and remedy" },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "doctor",
+  operands: [{ value: "BUS", optional: true }],
+  description:
+    `Check a bus (default: $OLLIE_BUS, or .), and print a line for each check: ok, note or problem. Notes and problems say
+what to do. The exit status is 1 if there is a problem. ollie doctor changes nothing.
+
+For a directory, it checks your rights and umask, links that other users could plant, clocks, the files of killed
+publishers, the file system and its free space, and how many directories you may watch. For a server, it checks
+whether the server answers. For a hub, it also checks your token, the clocks and the versions.`,
+  options,
+  examples: [
+    ["ollie doctor /tmp/a", "check a directory"],
+    ["ollie doctor ws://:TOKEN@hub.example", "check a hub, and a token for it"],
+    ["ollie doctor --json /tmp/a | jq 'select(.level == \"problem\")'", "print only problems, as JSON"],
+  ],
+};
+
+/**
+ * Runs `ollie doctor`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 1);
+  const [address = defaultBus()] = operands;
+  const findings = await examine(address, given);
+  await printAnswer(findings.map(values.json ? (finding) => `${JSON.stringify(finding)}\n` : lineOf).join(""));
+  return findings.some(({ level }) => level === "problem") ? 1 : 0;
+}
+
+async function examine(address: string, given: Parameters<typeof findAnyBus>[1]): Promise<readonly Finding[]> {
+  const path = pathOfBus(address);
+  if (path !== undefined) {
+    // Start the shell first, and then drop the permission to start programs. Other users may have written the files
+    // that the checks read.
+    const facts = readSystemFacts(path);
+    keepPermissions("read");
+    return await checkDirectory(path, facts);
+  }
+  const found = await findAnyBus(address, given);
+  keepPermissions(...found.permissions);
+  // Only a directory has a path, and the lines above have checked it.
+  if (found.path !== undefined) return [];
+  await using bus = found.bus;
+  return await (findBackend(address).name === "hub" ? checkHub(address, bus) : checkServer(withoutLogin(address), bus));
+}
+
+function lineOf({ check, level, found, remedy }: Finding): string {
+  return `${level.padEnd(8)} ${check.padEnd(9)} ${printable(found)}${
+    remedy === undefined ? "" : `: ${printable(remedy)}`
+  }\n`;
+}

@@ -1,0 +1,113 @@
+/**
+ * The checks of `ollie doctor` for a server: whether it answers, and for a hub its token, clock and version, too.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../../internal/async/timers.ts";
+import type { Bus } from "../../../bus/bus.ts";
+import { parseHubAddress } from "../../../hub/client/address.ts";
+import { connectFailureReason } from "../../../hub/client/connect_error.ts";
+import { type HubResponse, requestTo } from "../../../hub/client/http_request.ts";
+import { VERSION } from "../../../internal/version.ts";
+import { messageOf } from "../../../internal/errors.ts";
+import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
+import { type Finding, note, ok, problem } from "./finding.ts";
+
+/** How long a server may take to answer, in milliseconds. */
+const ANSWER_MS = 5000;
+
+/** What a hub answers to `GET /access`. An older hub reports less. */
+interface HubAccess {
+  readonly name: string | undefined;
+  readonly version: string | undefined;
+  readonly time: string | undefined;
+}
+
+/**
+ * Checks any server.
+ *
+ * @param address of the bus, for the results
+ * @param bus at that address
+ */
+export async function checkServer(address: string, bus: Bus): Promise<readonly Finding[]> {
+  return [await checkIdentity(address, bus, "start the server, or correct the address")];
+}
+
+/**
+ * Checks a hub.
+ *
+ * @param address of the hub, as a bus
+ * @param bus at that address
+ */
+export async function checkHub(address: string, bus: Bus): Promise<readonly Finding[]> {
+  const parsed = parseHubAddress(address);
+  const began = Date.now();
+  let answer: HubResponse | undefined;
+  try {
+    await waitAtMost(ANSWER_MS, requestTo(parsed, "GET", "access", undefined).then((received) => answer = received));
+  } catch (error) {
+    const reason = await connectFailureReason(parsed, messageOf(error), undefined);
+    return [problem("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address")];
+  }
+  if (answer === undefined) {
+    return [problem("server", `${parsed.url} has not answered in ${ANSWER_MS / 1000} s`, "look at the hub's log")];
+  }
+  const { status, text } = answer;
+  const reached = ok("server", `${parsed.url} answers`);
+  if (status === 401) return [reached, problem("token", text.trimEnd(), "write the token as in ws://:TOKEN@HOST")];
+  const access = status === 200 ? parseAccess(text) : undefined;
+  if (access === undefined) {
+    return [problem("server", `${parsed.url} is not a hub: ${status} ${text.split("\n")[0]}`, "correct the address")];
+  }
+  return [
+    reached,
+    ok("token", access.name === undefined ? "the hub asks for no token" : `the hub knows you as ${access.name}`),
+    // Some proxies pass HTTP, but no WebSocket.
+    await checkIdentity(parsed.url, bus, "let the proxy before the hub pass WebSockets"),
+    checkHubClock(access, (began + Date.now()) / 2),
+    access.version === VERSION ? ok("version", `the hub has version ${VERSION}, as this program`) : note(
+      "version",
+      `the hub has version ${access.version ?? "0.1.0 or older"}, this program ${VERSION}`,
+      "update the older one",
+    ),
+  ];
+}
+
+function parseAccess(text: string): HubAccess | undefined {
+  try {
+    const access: unknown = JSON.parse(text);
+    // Only a hub answers with this member.
+    if (typeof access !== "object" || access === null || !("subscribe" in access)) return undefined;
+    const members: Readonly<Record<string, unknown>> = { ...access };
+    const textOf = (name: string) => typeof members[name] === "string" ? members[name] : undefined;
+    return { name: textOf("name"), version: textOf("version"), time: textOf("time") };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Asks a bus for its identity, as each client does first. */
+async function checkIdentity(address: string, bus: Bus, remedy: string): Promise<Finding> {
+  let identity: string | undefined;
+  try {
+    await waitAtMost(ANSWER_MS, bus.identity().then((found) => identity = found));
+  } catch (error) {
+    return problem("bus", messageOf(error), remedy);
+  }
+  if (identity === undefined) {
+    return problem("bus", `${address} has not answered in ${ANSWER_MS / 1000} s`, remedy);
+  }
+  return ok("bus", `${address} serves the bus ${identity}`);
+}
+
+/** @param now the time on this machine when the hub read its clock, in milliseconds since 1970 */
+function checkHubClock({ time }: HubAccess, now: number): Finding {
+  const ahead = time === undefined ? 0 : Date.parse(time) - now;
+  if (Math.abs(ahead) <= CLOCK_TOLERANCE_MS) return ok("clock", "the clocks of the hub and of this machine agree");
+  const seconds = (Math.abs(ahead) / 1000).toFixed(1);
+  return problem(
+    "clock",
+    `the clock of the hub is ${seconds} s ${ahead > 0 ? "ahead of" : "behind"} that of this machine`,
+    "set both by NTP",
+  );
+}

@@ -1,0 +1,121 @@
+/**
+ * What the system says of a directory: rights, umask, file system, free space, and limits on watching files.
+ *
+ * Deno reports none of this to a program with limited permissions, and does not let it read `/proc`. So a shell runs a
+ * fixed script, which only reads. The directory is an argument of the script, so its name cannot become a command.
+ *
+ * @module
+ */
+import { CommandError } from "../../errors.ts";
+
+/**
+ * The script. Each line of its output is a name, a tab and a value. A program that is missing leaves its value empty.
+ */
+const SCRIPT = `
+LC_ALL=C; export LC_ALL
+say() { printf '%s\\t%s\\n' "$1" "$2"; }
+say umask "$(umask)"
+for part in . events tmp; do
+  may=
+  [ -r "$1/$part" ] && may=r
+  [ -w "$1/$part" ] && may=\${may}w
+  [ -x "$1/$part" ] && may=\${may}x
+  say "may $part" "$may"
+done
+say type "$(stat -f -c %T "$1" 2>/dev/null)"
+say space "$(df -Pk "$1" 2>/dev/null | tail -n 1)"
+say inodes "$(df -Pi "$1" 2>/dev/null | tail -n 1)"
+say watches "$(cat /proc/sys/fs/inotify/max_user_watches 2>/dev/null)"
+say instances "$(cat /proc/sys/fs/inotify/max_user_instances 2>/dev/null)"
+set --
+for process in /proc/[0-9]*; do [ -O "$process" ] && set -- "$@" "$process/fdinfo"; done
+[ $# -gt 0 ] && grep -rsc '^inotify ' "$@" 2>/dev/null | sed -n 's/.*:\\([1-9][0-9]*\\)$/used\\t\\1/p'
+exit 0
+`;
+
+/** A resource of which there is a limited amount. */
+export interface Usage {
+  /** What is in use. */
+  readonly used: number;
+  /** The limit. */
+  readonly total: number;
+}
+
+/** A part of the bus whose rights are checked; `.` is its directory. */
+export type CheckedPart = "." | "events" | "tmp";
+
+/** The facts. What the system does not report is `undefined`. */
+export interface SystemFacts {
+  /** The permissions that new files of this process do not get. */
+  readonly umask: number;
+  /** What this user may do with each part: some of `r`, `w` and `x`. */
+  readonly rights: Readonly<Record<CheckedPart, string>>;
+  /** The type of the file system, such as `ext2/ext3` or `nfs`. */
+  readonly fileSystem: string | undefined;
+  /** KiB of the file system. */
+  readonly space: Usage | undefined;
+  /** Inodes of the file system: each file takes one. */
+  readonly inodes: Usage | undefined;
+  /** Watches of this user. Each watched directory takes one. */
+  readonly watches: Usage | undefined;
+  /** Inotify instances of this user: about one for each process that watches files. */
+  readonly instances: Usage | undefined;
+}
+
+/**
+ * Asks the system. This takes the permission to start programs.
+ *
+ * @param path the directory
+ * @throws {CommandError} If there is no shell.
+ */
+export function readSystemFacts(path: string): SystemFacts {
+  // A name that begins with a dash would be an option of the programs in the script.
+  const directory = path.startsWith("-") ? `./${path}` : path;
+  return parseSystemFacts(runScript(directory));
+}
+
+function runScript(directory: string): string {
+  try {
+    const { stdout } = new Deno.Command("/bin/sh", {
+      args: ["-c", SCRIPT, "sh", directory],
+      stdin: "null",
+      stderr: "null",
+    }).outputSync();
+    return new TextDecoder().decode(stdout);
+  } catch (error) {
+    throw new CommandError("cannot examine the system: there is no /bin/sh that this program may start", {
+      cause: error,
+    });
+  }
+}
+
+/**
+ * Parses the output of the script.
+ *
+ * @param text lines with a name, a tab and a value
+ */
+export function parseSystemFacts(text: string): SystemFacts {
+  const lines = text.split("\n").map((line) => line.split("\t"));
+  const valueOf = (name: string) => lines.find(([found]) => found === name)?.[1] || undefined;
+  const watchesUsed = lines.filter(([name]) => name === "used").map(([, count]) => Number(count));
+  const limited = (name: string, used: number): Usage | undefined => {
+    const total = Number(valueOf(name));
+    return total > 0 ? { used, total } : undefined;
+  };
+  return {
+    umask: parseInt(valueOf("umask") ?? "22", 8),
+    rights: { ".": valueOf("may .") ?? "", events: valueOf("may events") ?? "", tmp: valueOf("may tmp") ?? "" },
+    fileSystem: valueOf("type"),
+    space: parseUsage(valueOf("space")),
+    inodes: parseUsage(valueOf("inodes")),
+    watches: limited("watches", watchesUsed.reduce((sum, count) => sum + count, 0)),
+    instances: limited("instances", watchesUsed.length),
+  };
+}
+
+/** Parses the last line of `df -P`. Space that is reserved for root counts as used, since this user cannot have it. */
+function parseUsage(line: string | undefined): Usage | undefined {
+  const [, total, , available] = /\s(\d+)\s+(\d+)\s+(\d+)\s+(?:\d+%|-)\s/.exec(line ?? "") ?? [];
+  // Some file systems have no fixed number of inodes, and report none.
+  return Number(total) > 0 ? { used: Number(total) - Number(available), total: Number(total) } : undefined;
+}

@@ -1,0 +1,77 @@
+/**
+ * The clients of `ollie hub --iroh`. The library of Iroh does not run in the hub's worker, so this process has their
+ * connections, and the worker answers their requests.
+ *
+ * @module
+ */
+import type { ServedIroh, ServeIrohOptions } from "../../../iroh/serve.ts";
+import type { DuplexStream } from "../../../internal/network/input.ts";
+import type { OptionTable } from "../../options/command.ts";
+import { UsageError } from "../../errors.ts";
+import { parseListen } from "../../options/network.ts";
+import { lendStream } from "./stream_port.ts";
+
+/** The options of `ollie hub` for Iroh. */
+export const IROH_OPTIONS = {
+  iroh: { help: "accept clients over Iroh, too, which needs no public address, and print the address for them" },
+  "iroh-key": {
+    value: "FILE",
+    help: "with --iroh, keep the hub's key in FILE, so that the address stays valid; FILE is made if it is missing",
+  },
+  "iroh-listen": {
+    value: "[HOST:]PORT",
+    help: "with --iroh, listen at this UDP port (default: that of --listen, at every address)",
+  },
+  "iroh-relay": {
+    value: "URL",
+    suggestions: ["default"],
+    help:
+      "with --iroh, let clients that cannot connect directly use the relay at URL; the word default stands for the " +
+      "public ones",
+  },
+} as const satisfies OptionTable;
+
+/** Their values. */
+type IrohValues =
+  & { readonly iroh: boolean }
+  & { readonly [Name in Exclude<keyof typeof IROH_OPTIONS, "iroh">]?: string };
+
+/**
+ * Reads the options for Iroh.
+ *
+ * @param values as they were given
+ * @param port the port of the hub
+ * @returns `undefined` if Iroh is not asked for
+ * @throws {UsageError} If one of them cannot be read, or stands without `--iroh`.
+ */
+export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOptions | undefined {
+  const { "iroh-key": keyFile, "iroh-listen": listen, "iroh-relay": relay } = values;
+  if (!values.iroh) {
+    const names = ["iroh-key", "iroh-listen", "iroh-relay"] as const;
+    const alone = names.find((name) => values[name] !== undefined);
+    if (alone !== undefined) throw new UsageError(`--${alone} needs --iroh`);
+    return undefined;
+  }
+  if (relay !== undefined && relay !== "default" && !(/^https?:/.test(relay) && URL.canParse(relay))) {
+    throw new UsageError(`--iroh-relay takes a URL such as https://relay.example, or default; not ${relay}`);
+  }
+  return { port, ...listen === undefined ? {} : parseListen("--iroh-listen", listen), keyFile, relay };
+}
+
+/**
+ * Accepts clients over Iroh, and sends the hub's worker a port for each. Call it before the process drops its permissions.
+ *
+ * @param worker the port to the worker
+ * @param options as for `serveIroh`
+ * @throws {BusError} As `serveIroh` does.
+ */
+export async function serveIrohTo(worker: MessagePort, options: ServeIrohOptions): Promise<ServedIroh> {
+  const url = new URL("../../../iroh/serve.ts", import.meta.url).href;
+  const { serveIroh }: typeof import("../../../iroh/serve.ts") = await import(url);
+  const accept = (stream: DuplexStream) => {
+    const { port1, port2 } = new MessageChannel();
+    lendStream(stream, port1);
+    worker.postMessage(stream.idleMs, [port2]);
+  };
+  return await serveIroh({ accept }, options);
+}

@@ -1,0 +1,118 @@
+/**
+ * `ollie link`: copies events from one bus to another.
+ *
+ * @module
+ */
+import { findBackend, pathOfBus } from "../../backends/registry.ts";
+import { hasIdentity } from "../../backends/directory/identity.ts";
+import { isBus } from "../../backends/directory/presence.ts";
+import { filterList } from "../../filter/filter.ts";
+import { link } from "../../link/link.ts";
+import { openBus } from "../../backends/open.ts";
+import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { UsageError } from "../errors.ts";
+import { backendOptionsOf, checkShared, readLinkOptions } from "../options/backend.ts";
+import type { Command } from "../options/command.ts";
+import { logLine } from "../output/failure.ts";
+import { noteMissingBus } from "../options/missing_bus.ts";
+import { keepPermissions, permissionsFor } from "../sandbox/permissions.ts";
+import { firstSignal, INTERRUPTED } from "../signals.ts";
+
+const options = {
+  event: {
+    short: "e",
+    value: "FILTER",
+    many: true,
+    help: "copy only events whose topic matches; repeat it to match several",
+  },
+  cursor: {
+    value: "FILE",
+    help: "resume where the last run with FILE ended; the first run begins with the stored events",
+  },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "link",
+  operands: [{ value: "FROM" }, { value: "TO" }],
+  description: `Copy new events from one bus to another, until SIGINT or SIGTERM. With --cursor, copy the stored
+events, too.
+
+FROM and TO are each a BUS. A directory TO is made if it is missing. ollie waits for a missing directory FROM.
+
+TO receives each event at least once. If TO is a directory, the event keeps its time. With --cursor, ollie misses no
+event between two runs. After a kill, it repeats a few, which a directory and a stream of NATS or Redis recognize. While
+TO is away, ollie retries.
+
+Links may form a circle: an event carries the buses that it has been on, and ollie copies it to none of them again.`,
+  options,
+  examples: [
+    [
+      "ollie link /tmp/a ws://hub.example",
+      "copy the events that scripts publish in /tmp/a to a hub",
+    ],
+    [
+      "ollie link --cursor ~/.sent --stream EVENTS /tmp/a nats://h/app",
+      "also store all events of /tmp/a in a stream of NATS",
+    ],
+    ["ollie link -e 'session.>' unix:/run/ollie /tmp/b", "copy some topics from a 9P server"],
+  ],
+};
+
+/**
+ * Runs `ollie link`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, given, operands } = parseArgs(options, args, backendOptionsOf(command));
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 2);
+  const [from, to] = operands;
+  if (from === undefined || to === undefined) throw new UsageError("name two buses: FROM TO");
+  checkShared(from);
+  checkShared(to);
+  if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
+  const filter = filterList(values.event.length > 0 ? values.event : ">");
+  if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
+  const [fromOptions, toOptions] = await readLinkOptions(from, to, given);
+  const path = pathOfBus(from);
+  const source = {
+    bus: await openBus(from, fromOptions),
+    name: from,
+    ...path === undefined ? {} : { exists: () => mayExist(path) },
+  };
+  const target = { bus: await openBus(to, toOptions), name: to };
+  keepPermissions(
+    ...permissionsFor(await findBackend(from).access(from)),
+    ...permissionsFor(await findBackend(to).access(to)),
+    ...values.cursor === undefined ? [] : ["read", "write"] as const,
+  );
+
+  const stop = new AbortController();
+  firstSignal().then((signal) => stop.abort(signal));
+  await using running = await link(source, target, {
+    filter,
+    cursor: values.cursor,
+    signal: stop.signal,
+    log: (message) => logLine("ollie link", message),
+  });
+  if (!stop.signal.aborted) {
+    if (path !== undefined) noteMissingBus("ollie link", path);
+    logLine("ollie link", `copying from ${from} to ${to}`);
+  }
+  await running.finished;
+  return stop.signal.reason === "SIGINT" ? INTERRUPTED : 0;
+}
+
+/** Whether a directory has a bus, or may have one. */
+function mayExist(path: string): boolean {
+  try {
+    return isBus(path) || hasIdentity(path);
+  } catch {
+    // Reading its identity will fail, too, and report why.
+    return true;
+  }
+}

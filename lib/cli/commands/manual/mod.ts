@@ -1,0 +1,150 @@
+/**
+ * `ollie manual`: prints the manual page, which is made from the tables of the subcommands.
+ *
+ * @module
+ */
+import metadata from "../../../../deno.json" with { type: "json" };
+import { BACKENDS } from "../../../backends/registry.ts";
+import type { Backend } from "../../../bus/backend.ts";
+import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import {
+  type Command,
+  describeAll,
+  type DescribedCommand,
+  namesOf,
+  type OptionTable,
+  type Subcommands,
+  type Words,
+} from "../../options/command.ts";
+import { splitParagraphs, usageOf } from "../../output/help.ts";
+import { printAnswer } from "../../output/stdout.ts";
+import { keepPermissions } from "../../sandbox/permissions.ts";
+import { DESCRIPTION, ENVIRONMENT, EXIT_STATUS, FILES, FILTERS, NAME, TOPICS } from "./common.ts";
+import { bold, explained, header, indented, Marker, paragraph, section, subsection, typed } from "./roff.ts";
+
+const options = { ...HELP_OPTION } as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "manual",
+  operands: [],
+  description: "Print the manual page, in the format that man reads.",
+  options,
+  examples: [
+    ["ollie manual | man -l -", "read it"],
+    ["ollie manual > /usr/local/share/man/man1/ollie.1", "save it where man finds it"],
+  ],
+};
+
+/**
+ * Runs `ollie manual`.
+ *
+ * @param args the arguments after the subcommand
+ * @param subcommands all subcommands
+ * @returns the exit status
+ */
+export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {
+  const { values, operands } = parseArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 0);
+  const commands = await describeAll(subcommands);
+  keepPermissions();
+  await printAnswer(manualPage(commands, metadata.version));
+  return 0;
+}
+
+/** Date of its last change. */
+const REVISED = "2026-12-24";
+
+/**
+ * Returns the page, in man(7).
+ *
+ * @param commands all subcommands
+ * @param version the version of ollie
+ */
+export function manualPage(commands: readonly DescribedCommand[], version: string): string {
+  const marker = new Marker(commands);
+  const text = (...texts: readonly string[]) => texts.map((text) => paragraph(marker.mark(text))).join("");
+  const table = (rows: Words) =>
+    Object.entries(rows).map(([what, meaning]) => explained(bold(what), marker.mark(meaning))).join("");
+  return [
+    header("OLLIE", REVISED, `ollie ${version}`),
+    section("NAME", text(`ollie - ${NAME}`)),
+    section("SYNOPSIS", ...commands.map((command) => paragraph(synopsis(command, marker)))),
+    section("DESCRIPTION", text(...DESCRIPTION)),
+    section(
+      "SUBCOMMANDS",
+      text("Each of them has --help, too; ollie --help lists them, and ollie --version says which ollie this is."),
+      ...commands.map((command) => subcommand(command, marker)),
+    ),
+    section("TOPICS AND FILTERS", text(TOPICS), table(FILTERS)),
+    section("ADDRESSES", text("A BUS is given by its address."), ...BACKENDS.map((backend) => bus(backend, marker))),
+    section("EXIT STATUS", table(EXIT_STATUS)),
+    section("ENVIRONMENT", table({ ...ENVIRONMENT, ...backendVariables() })),
+    section("FILES", table(FILES)),
+    section(
+      "EXAMPLES",
+      ...commands.flatMap(({ examples }) => examples).map(([command, effect]) =>
+        text(`${capitalized(effect)}:`) + typed(command)
+      ),
+    ),
+    section("SEE ALSO", paragraph(SEE_ALSO.map(([name, number]) => `${bold(name)}(${number})`).join(", "))),
+  ].join("");
+}
+
+const SEE_ALSO = [["curl", 1], ["inotifywait", 1], ["jq", 1], ["mount", 8]] as const;
+
+function synopsis({ name, operands }: DescribedCommand, marker: Marker): string {
+  return `${bold(`ollie ${name}`)} ${marker.mark(`[OPTIONS] ${usageOf(operands)}`)}`.trimEnd();
+}
+
+function subcommand(command: DescribedCommand, marker: Marker): string {
+  const { name, summary, description, operands, options } = command;
+  const choices = operands.flatMap(({ value, words }) =>
+    words === undefined ? [] : [paragraph(marker.mark(`${value} is one of these:`)), indented(wordList(words, marker))]
+  );
+  return subsection(
+    `${name}: ${summary}`,
+    ...splitParagraphs(description).map((text) => paragraph(marker.mark(text))),
+    ...choices,
+    optionList(options, marker),
+  );
+}
+
+/** Explains the buses of a backend, and the options that go with them. */
+function bus({ addresses, summary, description, options }: Backend, marker: Marker): string {
+  const table = Object.values(options).map(({ flag, value, help }) => [flag, { value, help }] as const);
+  return subsection(
+    `${addresses.join(", ")} - ${summary}`,
+    ...splitParagraphs(description).map((text) => paragraph(marker.mark(text))),
+    optionList(Object.fromEntries(table), marker),
+  );
+}
+
+/** Explains the environment variables that replace options of backends. */
+function backendVariables(): Words {
+  const options = BACKENDS.flatMap(({ options }) => Object.values(options));
+  return Object.fromEntries(
+    options.flatMap(({ variable, flag, value }) =>
+      variable === undefined ? [] : [[variable, `the ${value} of --${flag}, unless that is given`]]
+    ),
+  );
+}
+
+function optionList(table: OptionTable, marker: Marker): string {
+  // Every subcommand has --help, which the page explains once.
+  const own = Object.entries(table).filter(([name]) => name !== "help");
+  return own.map(([name, { short, value, words, help }]) => {
+    const spelt = namesOf(name, short).map(bold).join(", ");
+    const taken = value === undefined ? "" : ` ${marker.mark(value)}`;
+    return explained(spelt + taken, marker.mark(help)) + (words === undefined ? "" : indented(wordList(words, marker)));
+  }).join("");
+}
+
+function wordList(words: Words, marker: Marker): string {
+  return Object.entries(words).map(([word, meaning]) => explained(bold(word), marker.mark(meaning))).join("");
+}
+
+function capitalized(text: string): string {
+  return text.slice(0, 1).toUpperCase() + text.slice(1);
+}

@@ -1,0 +1,165 @@
+/**
+ * Formats text in man(7), the language of manual pages that every `man` reads.
+ *
+ * @module
+ */
+import type { Command } from "../../options/command.ts";
+import { wrapText } from "../../output/help.ts";
+
+/** Maximum length of a source line in characters. Programs that check manual pages warn of longer ones. */
+const SOURCE_WIDTH = 78;
+
+/** Characters that are special in roff, or that it would replace by typographic ones. */
+const SPECIAL: Readonly<Record<string, string>> = {
+  "\\": "\\e",
+  "-": "\\-",
+  '"': "\\(dq",
+  "'": "\\(aq",
+  "`": "\\(ga",
+  "^": "\\(ha",
+  "~": "\\(ti",
+};
+
+/**
+ * Escapes text, so that roff prints it unchanged.
+ *
+ * @param text any text; a control character becomes a question mark
+ */
+export function escaped(text: string): string {
+  return text.replace(/[\\"'`^~-]|[^\x20-\x7e]/gu, (character) => {
+    const code = character.codePointAt(0) ?? 0;
+    if (code < 0xa0) return SPECIAL[character] ?? "?";
+    return `\\[u${code.toString(16).toUpperCase().padStart(4, "0")}]`;
+  });
+}
+
+/** Returns escaped text in bold. */
+export function bold(text: string): string {
+  return `\\fB${escaped(text)}\\fR`;
+}
+
+/** Returns escaped text in italics, for a placeholder. */
+function italic(text: string): string {
+  return `\\fI${escaped(text)}\\fR`;
+}
+
+/**
+ * Returns lines of roff for running text.
+ *
+ * @param text escaped text
+ */
+function filled(text: string): string {
+  return wrapText(text, SOURCE_WIDTH).map((line) => `${guarded(line)}\n`).join("");
+}
+
+/** Protects a line that begins with a dot, which would be a command. */
+function guarded(line: string): string {
+  return line.startsWith(".") ? `\\&${line}` : line;
+}
+
+/**
+ * Returns a section.
+ *
+ * @param title its title, in capitals
+ * @param parts the results of the functions below
+ */
+export function section(title: string, ...parts: readonly string[]): string {
+  return `.SH "${escaped(title)}"\n${afterHeading(parts)}`;
+}
+
+/**
+ * Returns a part of a section.
+ *
+ * @param title its title
+ * @param parts the results of the functions below
+ */
+export function subsection(title: string, ...parts: readonly string[]): string {
+  return `.SS "${escaped(title)}"\n${afterHeading(parts)}`;
+}
+
+/** A heading begins a paragraph by itself, so the first part needs no command for that. */
+function afterHeading(parts: readonly string[]): string {
+  return parts.join("").replace(/^\.PP\n/, "");
+}
+
+/**
+ * Returns a paragraph.
+ *
+ * @param text escaped text
+ */
+export function paragraph(text: string): string {
+  return `.PP\n${filled(text)}`;
+}
+
+/**
+ * Returns a term with an indented explanation.
+ *
+ * @param what escaped text
+ * @param explanation escaped text
+ */
+export function explained(what: string, explanation: string): string {
+  return `.TP\n${guarded(what)}\n${filled(explanation)}`;
+}
+
+/**
+ * Returns lines that a user can type, unchanged.
+ *
+ * @param lines any text
+ */
+export function typed(...lines: readonly string[]): string {
+  return `.PP\n.RS 4\n.EX\n${lines.map((line) => `${guarded(escaped(line))}\n`).join("")}.EE\n.RE\n`;
+}
+
+/**
+ * Indents parts, such as those that belong to an explanation.
+ *
+ * @param parts the results of the functions above
+ */
+export function indented(...parts: readonly string[]): string {
+  return parts.length === 0 ? "" : `.RS\n${parts.join("")}.RE\n`;
+}
+
+/**
+ * Returns the start of a page. It disables hyphenation, since users type many of the words.
+ *
+ * @param title the title of the page
+ * @param date the date of its last change, such as 2026-11-30
+ * @param source the program that it belongs to
+ */
+export function header(title: string, date: string, source: string): string {
+  return `.TH "${escaped(title)}" 1 "${date}" "${escaped(source)}" "User Commands"\n.nh\n.ad l\n`;
+}
+
+/**
+ * Formats text as in manual pages: options bold, placeholders in italics.
+ */
+export class Marker {
+  readonly #marked: RegExp;
+
+  /** @param commands the subcommands whose options and placeholders may occur */
+  constructor(commands: readonly Command[]) {
+    const values = commands.flatMap(({ options, operands }) =>
+      [...Object.values(options), ...operands].flatMap(({ value = "" }) => value.match(/[A-Z]+/g) ?? [])
+    );
+    const names = [...new Set(["OPTIONS", ...values])].join("|");
+    // A dash within a word does not begin an option.
+    this.#marked = new RegExp(`(?<option>(?<![^\\s(])--?[A-Za-z0-9][a-z0-9-]*)|(?<value>\\b(?:${names})\\b)`, "g");
+  }
+
+  /**
+   * Formats a text.
+   *
+   * @param text a text of a table; its line breaks do not matter
+   * @returns escaped text
+   */
+  mark(text: string): string {
+    const line = text.replace(/\s+/g, " ");
+    let marked = "";
+    let end = 0;
+    for (const { 0: found, index, groups } of line.matchAll(this.#marked)) {
+      marked += escaped(line.slice(end, index)) + (groups?.option === undefined ? italic(found) : bold(found));
+      end = index + found.length;
+    }
+    return marked + escaped(line.slice(end));
+  }
+}

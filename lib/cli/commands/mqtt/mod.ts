@@ -1,0 +1,37 @@
+/**
+ * `ollie mqtt`: a bus for MQTT clients.
+ *
+ * @module
+ */
+import type { Command } from "../../options/command.ts";
+import { NETWORK_OPTIONS, runNetworkServer } from "../../sandbox/network_server.ts";
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "mqtt",
+  operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
+  description: `Serve a bus over MQTT 3.1.1 and 5, until SIGINT or SIGTERM. The port is 1883, unless --listen names
+another. It also takes MQTT over WebSocket. BUS is a directory, another server's address, or mem:, a bus in
+memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing directory is created.
+
+The event color.wall is a message with the topic color/wall. A new subscriber first gets the last event of each
+topic, as retained messages. With --tokens, a client sends its token as its password.`,
+  options: NETWORK_OPTIONS,
+  examples: [
+    ["ollie mqtt /tmp/a", "serve the directory /tmp/a to this machine"],
+    ["mosquitto_pub -t color/wall -m red", "publish an event there"],
+    ["mosquitto_sub -v -t 'color/#'", "print the last event of each topic, and then new ones"],
+    ["ollie mqtt -l 0.0.0.0:8883 --cert c.pem --key k.pem --tokens t /tmp/a", "serve other machines, with TLS"],
+  ],
+};
+
+/**
+ * Runs `ollie mqtt`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const module = new URL("./worker.ts", import.meta.url);
+  return await runNetworkServer({ command, module, port: 1883 }, args);
+}

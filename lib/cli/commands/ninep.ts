@@ -1,0 +1,242 @@
+/**
+ * `ollie 9p`: reads and writes the files of a 9P server, as plan9port's `9p` does.
+ *
+ * @module
+ */
+import { FILE_NAMES } from "../../ninep/tree/file_names.ts";
+import { BusError } from "../../bus/errors.ts";
+import { NinepClient, type RemoteFile } from "../../ninep/client/client.ts";
+import { NinepError } from "../../ninep/protocol/error.ts";
+import { DMDIR, type Stat } from "../../ninep/protocol/message.ts";
+import { parseGap, UNREADABLE } from "../../ninep/protocol/bus_error.ts";
+import { reasonOf } from "../../internal/errors.ts";
+import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord, printHelp } from "../options/args.ts";
+import { CommandError, UsageError } from "../errors.ts";
+import type { Command } from "../options/command.ts";
+import { logLine } from "../output/failure.ts";
+import { inputLines, inputPieces, readInput } from "../input.ts";
+import { printable, printablePieces } from "../../internal/text/printable.ts";
+import { print } from "../output/stdout.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
+import { readerGone } from "../output/reader_gone.ts";
+import { parseServerAddress } from "../options/network.ts";
+import { INTERRUPTED, onSignal } from "../signals.ts";
+
+const options = {
+  address: {
+    short: "a",
+    value: "ADDRESS",
+    backends: ["9p"],
+    help: "connect to ADDRESS (default: $OLLIE_9P); it is unix:PATH or tcp:[HOST:]PORT",
+  },
+  ...HELP_OPTION,
+} as const;
+
+const ACTION_WORDS = {
+  read: "print it to its end, or as it comes",
+  write: "write standard input into it",
+  rdwr: "print one event or job, then write a line of standard input, and so on",
+  rdwrs: "write all of standard input, then print what the file returns: " +
+    "for the file event, write a filter to get the events that match",
+  ls: "list a directory (default: the root)",
+  stat: "print its attributes",
+} as const;
+type ActionWord = keyof typeof ACTION_WORDS;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "9p",
+  operands: [
+    { value: "ACTION", words: ACTION_WORDS },
+    { value: "PATH", optional: true, suggestions: FILE_NAMES },
+  ],
+  description: "Use a file of a 9P server, such as ollie serve9p.",
+  options,
+  examples: [
+    ["ollie 9p -a unix:/run/ollie read event", "print every event as it comes"],
+    ["echo 'session.*.state' | ollie 9p -a unix:/run/ollie rdwrs event", "print the events that match"],
+    ["echo 'since=7d until=now' | ollie 9p -a unix:/run/ollie rdwrs event", "print the events of the last week"],
+    ["echo 'color red' | OLLIE_9P=unix:/run/ollie ollie 9p write pub", "publish an event"],
+  ],
+};
+
+const NEWLINE = 10;
+
+/** Receives an error in the place of events, after which the file continues. */
+type OnMissed = (error: NinepError) => void;
+
+/** An action on a file. */
+type Action = (client: NinepClient, path: string, onMissed: OnMissed) => Promise<void>;
+
+const ACTIONS: Readonly<Record<ActionWord, Action>> = {
+  read: async (client, path, onMissed) => {
+    if (isDirectory(await client.stat(path))) {
+      throw new CommandError(`cannot read ${path}: it is a directory; ollie 9p ls ${path} lists it`);
+    }
+    await using file = await client.open(path, "read");
+    await printAll(file, onMissed);
+  },
+  write: async (client, path) => {
+    const file = await client.open(path, "overwrite");
+    let offset = 0n;
+    for await (const piece of inputPieces()) {
+      await file.write(piece, offset);
+      offset += BigInt(piece.length);
+    }
+    // The server publishes an unfinished last line only now, which can fail.
+    await file.close();
+  },
+  rdwr: async (client, path) => {
+    await using file = await client.open(path, "readwrite");
+    const lines = inputLines();
+    const show = shownPieces();
+    for (;;) {
+      // A job may be longer than a read. Its last byte is a newline.
+      for (let offset = 0n, end = false; !end;) {
+        const data = await interruptible((signal) => file.read({ offset, signal }));
+        await print(show(data));
+        offset += BigInt(data.length);
+        end = data.length < file.iounit || data.at(-1) === NEWLINE;
+      }
+      const { value: line, done } = await lines.next();
+      if (done) return;
+      await ask(file, line);
+    }
+  },
+  rdwrs: async (client, path, onMissed) => {
+    await using file = await client.open(path, "readwrite");
+    await ask(file, await readInput());
+    await printAll(file, onMissed);
+  },
+  ls: async (client, path) => {
+    const stat = await client.stat(path);
+    const stats = isDirectory(stat) ? await client.list(path) : [stat];
+    const names = stats.map((file) => `${file.name}${isDirectory(file) ? "/" : ""}\n`);
+    await print(shownText(names.sort().join("")));
+  },
+  stat: async (client, path) => print(shownText(`${describe(await client.stat(path))}\n`)),
+};
+
+/**
+ * Runs `ollie 9p`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, operands } = parseArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 2);
+  if (operands.length === 0) throw new UsageError(`name an action: ${listed(Object.keys(ACTIONS), "or")}`);
+  const action = parseWord(ACTION_WORDS, operands[0], "ACTION");
+  const path = operands[1] ?? (action === "ls" ? "/" : undefined);
+  if (path === undefined) throw new UsageError(`name the file: ollie 9p ${action} PATH`);
+  const address = values.address ?? addressInEnvironment();
+  if (address === undefined || address === "") {
+    throw new UsageError("name the server: --address unix:PATH or tcp:HOST:PORT, or set OLLIE_9P");
+  }
+  const server = parseServerAddress(address);
+  const leaving = readerGone();
+  keepPermissions("read", "write", "net");
+
+  await using client = await NinepClient.connect(server);
+  try {
+    let status = 0;
+    const done = ACTIONS[action](client, path, ({ message }) => {
+      logLine("ollie 9p", `${path}: ${message}`);
+      status = 1;
+    });
+    // The server receives the written bytes whether or not standard output has a reader.
+    await (action === "write" ? done : Promise.race([done, leaving]));
+    return status;
+  } catch (error) {
+    if (error instanceof DOMException && error.name === "AbortError") return INTERRUPTED;
+    // The reader has closed the pipe, as `head` does.
+    if (error instanceof Deno.errors.BrokenPipe) return 0;
+    if (error instanceof NinepError) throw new BusError(`${path}: ${error.message}`, { cause: error });
+    throw error;
+  }
+}
+
+function addressInEnvironment(): string | undefined {
+  try {
+    return Deno.env.get("OLLIE_9P");
+  } catch (error) {
+    throw new CommandError(`cannot read the server's address from OLLIE_9P: ${reasonOf(error)}`, {
+      cause: error,
+    });
+  }
+}
+
+/**
+ * Does work that may wait for ever. SIGINT aborts its `AbortSignal`, so that the client cancels its request at the
+ * server.
+ */
+async function interruptible<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+  const interrupted = new AbortController();
+  using listening = onSignal("SIGINT", () => {
+    interrupted.abort();
+    // The next signal has its usual effect, since the server may not answer.
+    listening[Symbol.dispose]();
+  });
+  return await work(interrupted.signal);
+}
+
+/** Writes a request in one piece. Otherwise, the server would take the parts of a filter for two filters. */
+async function ask(file: RemoteFile, request: Uint8Array): Promise<void> {
+  if (request.length > file.iounit) {
+    throw new CommandError(
+      `cannot write ${request.length} bytes at once: the server accepts ${file.iounit}; write less`,
+    );
+  }
+  await file.write(request);
+}
+
+/** Prints a file to its end. */
+async function printAll(file: RemoteFile, onMissed: OnMissed): Promise<void> {
+  const show = shownPieces();
+  await interruptible(async (signal) => {
+    let lastMissed: string | undefined;
+    for (let offset = 0n;;) {
+      const data = await file.read({ offset, signal }).catch((error) => {
+        // A file that repeats an error does not continue.
+        if (!isMissed(error) || error.message === lastMissed) throw error;
+        lastMissed = error.message;
+        onMissed(error);
+      });
+      if (data === undefined) continue;
+      if (data.length === 0) return;
+      await print(show(data));
+      offset += BigInt(data.length);
+    }
+  });
+}
+
+function isMissed(error: unknown): error is NinepError {
+  return error instanceof NinepError && (error.message.startsWith(UNREADABLE) || parseGap(error.message) !== undefined);
+}
+
+/** Returns a function that escapes control characters in the pieces of a file, if they go to a terminal. */
+function shownPieces(): (piece: Uint8Array) => Uint8Array {
+  return Deno.stdout.isTerminal() ? printablePieces() : (piece) => piece;
+}
+
+/** Escapes control characters in a text of the server, if it goes to a terminal. */
+function shownText(text: string): string {
+  return Deno.stdout.isTerminal() ? printable(text) : text;
+}
+
+function isDirectory({ mode }: Stat): boolean {
+  return (mode & DMDIR) !== 0;
+}
+
+/** Formats the attributes of a file on a line, as `ls -l` does. */
+function describe({ mode, name, uid, gid, length, mtime, qid }: Stat): string {
+  const date = new Date(mtime * 1000).toISOString();
+  return `${permissions(mode)} ${uid} ${gid} ${length} ${date} ${name} (qid ${qid.path} version ${qid.version})`;
+}
+
+function permissions(mode: number): string {
+  const bits = [...(mode & 0o777).toString(2).padStart(9, "0")];
+  return ((mode & DMDIR) === 0 ? "-" : "d") + bits.map((bit, i) => bit === "1" ? "rwx"[i % 3] : "-").join("");
+}

@@ -1,0 +1,37 @@
+/**
+ * `ollie ntfy`: a bus for ntfy clients.
+ *
+ * @module
+ */
+import type { Command } from "../../options/command.ts";
+import { NETWORK_OPTIONS, runNetworkServer } from "../../sandbox/network_server.ts";
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "ntfy",
+  operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
+  description:
+    `Serve a bus to ntfy clients, over HTTP, until SIGINT or SIGTERM. Without --listen, the port is 2586. BUS is a
+directory, another server's address, or mem:, a bus in memory that ends with the server (default: $OLLIE_BUS, or mem:).
+A missing directory is created.
+
+Clients publish with POST /TOPIC, and subscribe with GET /TOPIC/json, /TOPIC/sse or /TOPIC/raw. The title, the priority and
+the tags of a message are headers of the event.`,
+  options: NETWORK_OPTIONS,
+  examples: [
+    ["ollie ntfy /tmp/a", "serve the directory /tmp/a to this machine"],
+    ["curl -H 'Title: Backup' -d done http://127.0.0.1:2586/backup", "publish a message there"],
+    ["curl -sN http://127.0.0.1:2586/backup/json", "print messages as they come"],
+  ],
+};
+
+/**
+ * Runs `ollie ntfy`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const module = new URL("./worker.ts", import.meta.url);
+  return await runNetworkServer({ command, module, port: 2586 }, args);
+}

@@ -1,0 +1,106 @@
+/**
+ * `ollie prune`: removes old events from a directory.
+ *
+ * @module
+ */
+import { pathOfBus } from "../../backends/registry.ts";
+import { prune, type Pruned } from "../../backends/directory/prune/prune.ts";
+import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { UsageError } from "../errors.ts";
+import type { Command } from "../options/command.ts";
+import { parseLimits } from "../options/limits.ts";
+import { print } from "../output/stdout.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
+import { ProgressBar } from "../output/terminal.ts";
+import { firstSignal, INTERRUPTED } from "../signals.ts";
+
+const options = {
+  "older-than": { value: "DURATION", help: "remove events older than DURATION, such as 12h or 7d" },
+  keep: { value: "N", help: "remove all but the newest N events" },
+  "max-bytes": {
+    value: "BYTES",
+    help:
+      "remove the oldest events until the rest fits in BYTES; the payloads count, and BYTES is such as 64K, 100M or 1G",
+  },
+  "keep-latest": { help: "always keep the last event of each topic" },
+  force: { help: "also remove events that a work group has not finished" },
+  "dry-run": { help: "remove nothing, and print what would be removed" },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "prune",
+  operands: [{ value: "DIR" }],
+  description: `Remove old events from a directory: those beyond any of the limits. Give one limit at least. Files in
+DIR/tmp that are more than an hour old are removed, too: killed writers have left them there.
+
+Running subscribers miss nothing. A subscriber that resumes later, such as by --cursor, gets a gap error for removed
+events. DIR/pruned records them. Events dated in the future stay, and do not count.
+
+Events that a work group has not finished stay, unless you give --force. \`ollie jobs DIR\` shows them.
+
+On most disks, each event takes 4 KB or more. So where payloads are small, give --keep as well as --max-bytes.`,
+  options,
+  examples: [
+    ["ollie prune --older-than 365d /tmp/a", "keep a year"],
+    ["ollie prune --keep 100000 --max-bytes 1G /tmp/a", "keep at most 100,000 events, and at most 1 GB"],
+    ["ollie prune --older-than 7d --keep-latest /tmp/a", "keep a week, and the last event of each topic"],
+    ["ollie prune --dry-run --older-than 7d /tmp/a", "print what would be removed"],
+  ],
+};
+
+/**
+ * Runs `ollie prune`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, operands } = parseArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 1);
+  const [address] = operands;
+  if (address === undefined) throw new UsageError("name the directory: ollie prune DIR");
+  const path = pathOfBus(address);
+  if (path === undefined) throw new UsageError(`cannot prune ${address}: it is not a directory`);
+  const limits = parseLimits(values);
+  if (Object.values(limits).every((limit) => limit === undefined)) {
+    throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
+  }
+  const keepLatest = values["keep-latest"];
+  keepPermissions("read", "write");
+
+  const dryRun = values["dry-run"];
+  const stop = new AbortController();
+  firstSignal().then((signal) => stop.abort(signal));
+  let pruned: Pruned;
+  {
+    using bar = new ProgressBar();
+    pruned = await prune(path, {
+      ...limits,
+      keepLatest,
+      force: values.force,
+      dryRun,
+      signal: stop.signal,
+      onProgress: ({ doing, done, total }) => bar.show(doing, done, total),
+    });
+  }
+  await print(`${sentence(pruned, dryRun)}\n`);
+  if (!stop.signal.aborted) return 0;
+  return stop.signal.reason === "SIGINT" ? INTERRUPTED : 1;
+}
+
+function sentence({ events, bytes, orphans, ahead, unfinished }: Pruned, dryRun: boolean): string {
+  const left = orphans === 0 ? "" : `, and ${things(orphans, "file")} left in tmp/`;
+  const future = ahead === 0 ? "" : `; ${things(ahead, "event")} dated in the future ${ahead === 1 ? "stays" : "stay"}`;
+  const unfinishedOnes = unfinished === 0
+    ? ""
+    : `; ${things(unfinished, "event")} that work groups have not finished ${unfinished === 1 ? "stays" : "stay"}`;
+  return `${dryRun ? "would remove" : "removed"} ${things(events, "event")} (${things(bytes, "byte")})` +
+    `${left}${future}${unfinishedOnes}`;
+}
+
+function things(count: number, thing: string): string {
+  return `${count} ${thing}${count === 1 ? "" : "s"}`;
+}

@@ -1,0 +1,257 @@
+/**
+ * `ollie pub`: publishes standard input, each of its lines, or a text. Modules that few publishers need are loaded on
+ * request.
+ *
+ * @module
+ */
+import { isPath } from "../../../bus/address.ts";
+import { BusError } from "../../../bus/errors.ts";
+import type { Publisher, PublishOptions } from "../../../bus/bus.ts";
+import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
+import { checkTopic } from "../../../bus/event/topic.ts";
+import { writeAllSync } from "../../../internal/bytes.ts";
+import { reasonOf } from "../../../internal/errors.ts";
+import { checkOperands, HELP_OPTION, printHelp } from "../../options/args.ts";
+import { BUS_VARIABLE, defaultBus, findBus, parseBusArgs } from "../../options/bus.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import type { Command, OptionValues } from "../../options/command.ts";
+import { optionalVariable, traceOf } from "../../options/environment.ts";
+import { inputLines, readInput } from "../../input.ts";
+import { keepPermissions } from "../../sandbox/permissions.ts";
+
+const options = {
+  topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },
+  data: { short: "d", value: "TEXT", help: "publish TEXT instead of standard input" },
+  lines: { short: "l", help: "publish each line of standard input; each as it comes, without its newline" },
+  json: { help: "publish each line of standard input, an event in JSON; ollie events -f json prints such lines" },
+  header: {
+    value: "NAME=VALUE",
+    many: true,
+    help: "add a header, such as content-type=image/png; repeat it for several",
+  },
+  id: {
+    value: "KEY",
+    help: "publish once, even if repeated with the same KEY; a bus that stores events remembers KEY for two minutes",
+  },
+  in: { value: "DURATION", help: "publish later, after DURATION, such as 10m or 2h" },
+  at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local)" },
+  sync: { help: "wait until the event would survive a power cut; only a directory supports this" },
+  verbose: { short: "v", help: "print each event's id" },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "pub",
+  operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
+  description: `Read standard input to its end and publish it as one event.
+
+BUS is a directory, which is made if it is missing, or another address (default: $OLLIE_BUS, or .). TOPIC is made of
+segments joined by dots, such as session.abc123.state (default: event).
+
+With --in or --at, the event waits on the bus. To list or cancel such events, run \`ollie later\`. The event is
+published while any ollie subscribes to the bus or serves it, or when ollie tick runs.
+
+With --json, each line names its topic, as {"topic": "color", "payload": "red"} does. At a line that is not an event, ollie stops and
+names it. The lines before it are published.
+
+OpenTelemetry sets $TRACEPARENT. If it is set, the event gets it as the header traceparent, unless --header names another one.
+
+With --json, events that ollie has printed with -f json keep their topic, headers and payload. A directory also keeps
+their time. It does not store an event again that it already has, even if a hub or a 9P server is in front of it.`,
+  options,
+  examples: [
+    ["echo red | ollie pub /tmp/a color", "publish an event"],
+    ["ollie pub -d up /tmp/a host.web1.state", "publish a text, without a newline"],
+    ["tail -f access.log | ollie pub -l /tmp/a web.access", "publish each line as it is written"],
+    ["ollie pub --header content-type=image/png /tmp/a photo < photo.png", "add the type of the payload"],
+    ["ollie pub --id order-17 /tmp/a order < order.json", "publish once, even if this is repeated"],
+    ["ollie pub --in 10m -d 'tea is ready' /tmp/a reminder", "publish in ten minutes"],
+    ["ollie events -f json /tmp/a | ollie pub --json /tmp/b", "copy all events, with their times"],
+    ["ollie pub --sync -v /tmp/a order < order.json", "publish a file, safely on the disk, and print its id"],
+  ],
+};
+
+/**
+ * Runs `ollie pub`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, given, operands } = await parseBusArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 2);
+  checkValues(values, operands);
+  if (values.topic === undefined && operands.length === 1 && !values.json) checkIsBus(operands[0]);
+  const [address = defaultBus(), topic = values.topic ?? "event"] = operands;
+  checkTopic(topic);
+  const found = await findBus(address, given);
+  if (found.path !== undefined) checkOrder(found.path, topic);
+  else if (values.sync) throw new UsageError("--sync needs a directory");
+  const headers = values.json ? undefined : headersOf(values.header);
+  const dueTime = values.in === undefined && values.at === undefined ? undefined : await loadDueTime(values);
+  const isPlain = headers === undefined && values.id === undefined && !values.json && dueTime === undefined;
+  const publisher = found.path === undefined ? found.bus : await openDirectory(found.path, isPlain);
+  const eventLines = values.json ? await loadEventLines() : undefined;
+  const shown = values.verbose && found.path === undefined && Deno.stdout.isTerminal()
+    // A server chose the id, and could put control characters into it.
+    ? (await import("../../../internal/text/printable.ts")).printable
+    : (id: string) => id;
+  keepPermissions(...found.permissions);
+
+  if (values.data === undefined) noteInput("ollie pub");
+  const publish = async (payload: Uint8Array | string, to = topic, options: PublishOptions = {}) => {
+    const delay = dueTime === undefined ? undefined : { due: dueTime() };
+    const published = await publisher.publish(to, payload, { ...options, ...delay, sync: values.sync });
+    if (payload.length > MAX_PAYLOAD_BYTES) {
+      const where =
+        `only ollie sub -f raw on this directory prints them: everything else accepts at most ${MAX_PAYLOAD_BYTES}`;
+      const { logLine } = await import("../../output/failure.ts");
+      logLine("ollie pub", `published ${payload.length} bytes, but ${where}`);
+    }
+    if (values.verbose) print(shown(published.id));
+  };
+  if (eventLines !== undefined) {
+    await eventLines.publishEventLines(({ topic, payload, ...options }) => publish(payload, topic, options));
+  } else if (values.lines) {
+    await publishLines((line) => publish(line, topic, { headers }));
+  } else {
+    await publish(values.data ?? await readInput(), topic, { headers, deduplicationId: values.id });
+    return 0;
+  }
+  // The publisher may still hold the last events.
+  await publisher.close();
+  return 0;
+}
+
+/**
+ * Tells a user on a terminal how to end the input.
+ *
+ * @param who the program and subcommand
+ */
+export function noteInput(who: string): void {
+  if (Deno.stdin.isTerminal() && Deno.stderr.isTerminal()) {
+    console.error(`${who}: reading standard input, until Ctrl-D`);
+  }
+}
+
+/** Refuses a single operand that is probably a topic for `$OLLIE_BUS`, before a directory is created for it. */
+function checkIsBus(address: string): void {
+  if (!isPath(address) || address.includes("/") || defaultBus("") === "" || isDirectory(address)) return;
+  throw new UsageError(
+    `${JSON.stringify(address)} is not a directory: for a topic on $${BUS_VARIABLE}, write --topic ${address}; ` +
+      `to create a directory, write ./${address}`,
+  );
+}
+
+/** Refuses options that contradict each other. */
+function checkValues(
+  { topic, data, lines, json, id, header, in: delay, at }: OptionValues<typeof options>,
+  operands: readonly string[],
+): void {
+  if (topic !== undefined && operands.length > 1) {
+    throw new UsageError("--topic and an operand TOPIC do not go together: an event has one topic");
+  }
+  if (data !== undefined && (lines || json)) {
+    const other = lines ? "--lines" : "--json";
+    throw new UsageError(`--data and ${other} do not go together: ${other} reads standard input`);
+  }
+  if (lines && json) throw new UsageError("--lines and --json do not go together: a line is a payload or an event");
+  if (id === "") throw new UsageError("--id needs a text that names the event");
+  if (id !== undefined && (lines || json)) throw new UsageError("--id names one event, but each line is an event");
+  if (delay !== undefined && at !== undefined) {
+    throw new UsageError("--in and --at do not go together: an event is due once");
+  }
+  const due = delay !== undefined ? "--in" : at !== undefined ? "--at" : undefined;
+  if (due !== undefined && json) throw new UsageError(`${due} does not go with --json: each line can have its "due"`);
+  if (due !== undefined && id !== undefined) {
+    throw new UsageError(`${due} and --id do not go together: an id is remembered for two minutes only`);
+  }
+  if (json && header.length > 0) throw new UsageError('--header does not go with --json: each line has its "headers"');
+  if (json && (topic !== undefined || operands.length > 1)) {
+    throw new UsageError('a TOPIC does not go with --json: each line has its "topic"');
+  }
+}
+
+/**
+ * Returns the headers of an event: the values of `--header`, and the trace that this process belongs to.
+ *
+ * @param texts such as `content-type=image/png`
+ * @returns `undefined` if there are none
+ * @throws {UsageError} If one of them has no name or no value.
+ */
+export function headersOf(texts: readonly string[]): EventHeaders | undefined {
+  const traceparent = traceOf(optionalVariable("TRACEPARENT"));
+  if (texts.length === 0) return traceparent === undefined ? undefined : { traceparent };
+  const named = Object.fromEntries(texts.map((text) => {
+    const at = text.indexOf("=");
+    if (at > 0) return [text.slice(0, at), text.slice(at + 1)];
+    throw new UsageError(`--header takes NAME=VALUE, not ${JSON.stringify(text)}`);
+  }));
+  return traceparent === undefined ? named : { traceparent, ...named };
+}
+
+/** Opens a directory. Most publishers do not need the modules for headers, keys and copies. */
+async function openDirectory(path: string, isPlain: boolean): Promise<Publisher> {
+  if (isPlain) return new (await import("../../../backends/directory/publish/publisher.ts")).DirectoryPublisher(path);
+  const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await import(
+    new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url).href
+  );
+  return new complete.CompletePublisher(path);
+}
+
+async function loadDueTime(values: Pick<OptionValues<typeof options>, "in" | "at">): Promise<() => string> {
+  const { parseDueTime }: typeof import("./due_time.ts") = await import(new URL("./due_time.ts", import.meta.url).href);
+  return parseDueTime(values);
+}
+
+function loadEventLines(): Promise<typeof import("./json_lines.ts")> {
+  return import(new URL("./json_lines.ts", import.meta.url).href);
+}
+
+/**
+ * Refuses a bus and a topic in the wrong order, before a directory is created.
+ *
+ * @param address the path of the bus
+ * @param topic the topic of the event
+ * @throws {UsageError} If the topic is a directory, and the bus is not.
+ */
+export function checkOrder(address: string, topic: string): void {
+  if (!topic.includes("/") || address.includes("/") || !isDirectory(topic) || isDirectory(address)) return;
+  throw new UsageError(`the topic ${JSON.stringify(topic)} is a directory: write the bus before the topic`);
+}
+
+/** Whether a path is a directory that this program may read. */
+function isDirectory(path: string): boolean {
+  try {
+    return Deno.statSync(path).isDirectory;
+  } catch {
+    return false;
+  }
+}
+
+/** Prints the id of an event. If standard output has no reader any more, publishing continues. */
+function print(id: string): void {
+  try {
+    writeAllSync(Deno.stdout, `${id}\n`);
+  } catch (error) {
+    if (error instanceof Deno.errors.BrokenPipe) return;
+    throw new CommandError(`published ${id}, but cannot write to standard output: ${reasonOf(error)}`, {
+      cause: error,
+    });
+  }
+}
+
+async function publishLines(publish: (line: Uint8Array) => Promise<void>): Promise<void> {
+  let number = 0;
+  for await (const line of inputLines()) {
+    number++;
+    try {
+      await publish(line);
+    } catch (error) {
+      if (!(error instanceof BusError)) throw error;
+      throw new BusError(`line ${number}: ${error.message}`, { cause: error });
+    }
+  }
+}

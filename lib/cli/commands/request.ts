@@ -1,0 +1,84 @@
+/**
+ * `ollie request`: publishes a request and prints the answer.
+ *
+ * @module
+ */
+import { RequestError } from "../../bus/request.ts";
+import { checkTopic } from "../../bus/event/topic.ts";
+import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
+import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
+import { findBus, parseBusArgs } from "../options/bus.ts";
+import type { Command } from "../options/command.ts";
+import { UsageError } from "../errors.ts";
+import { logLine } from "../output/failure.ts";
+import { readInput } from "../input.ts";
+import { printAnswer } from "../output/stdout.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
+import { checkOrder, headersOf, noteInput } from "./pub/mod.ts";
+import { parseTimeout } from "../options/quantity.ts";
+
+const options = {
+  data: { short: "d", value: "TEXT", help: "send TEXT instead of standard input" },
+  timeout: {
+    short: "W",
+    value: "DURATION",
+    help: "exit with status 124 after DURATION (default: 30s)",
+  },
+  header: {
+    value: "NAME=VALUE",
+    many: true,
+    help: "add a header, such as content-type=image/png; repeat it for several",
+  },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "request",
+  operands: [{ value: "BUS" }, { value: "TOPIC" }],
+  description: `Read standard input to its end, publish it as a request, and print the first answer, byte for byte.
+
+Any worker or subscriber can answer, such as ollie work --reply: it publishes under the topic that the request has in
+its header reply-to. If it adds the header reply-error=REASON, ollie request prints REASON on standard error and exits
+with status 1.`,
+  options,
+  examples: [
+    ["ollie request /tmp/a resize < photo.png > small.png", "send a photo to a worker, and wait for the result"],
+    ["ollie request -W 5s -d 21 /tmp/a double", "send a text, and wait for at most five seconds"],
+  ],
+};
+
+/** The exit status if there was no answer in time, as that of `ollie sub`. */
+const TIMED_OUT = 124;
+
+/**
+ * Runs `ollie request`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, given, operands } = await parseBusArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 2);
+  const [address, topic] = operands;
+  if (topic === undefined) throw new UsageError("name the bus and the topic: BUS TOPIC");
+  checkTopic(topic);
+  const timeoutMs = parseTimeout(values.timeout ?? "30s", "--timeout");
+  const headers = headersOf(values.header);
+  const found = await findBus(address, given);
+  if (found.path !== undefined) checkOrder(found.path, topic);
+  await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
+  keepPermissions(...found.permissions);
+
+  if (values.data === undefined) noteInput("ollie request");
+  try {
+    const answer = await bus.request(topic, values.data ?? await readInput(), { timeoutMs, headers });
+    await printAnswer(answer.payload);
+    return 0;
+  } catch (error) {
+    if (!(error instanceof RequestError && error.isTimeout)) throw error;
+    logLine("ollie request", error.message);
+    return TIMED_OUT;
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * `ollie stat`: describes a bus.
+ *
+ * @module
+ */
+import { findBackend } from "../../backends/registry.ts";
+import { withoutLogin } from "../../bus/address.ts";
+import { BusError } from "../../bus/errors.ts";
+import { directoryIdentity, hasIdentity } from "../../backends/directory/identity.ts";
+import { type KnownCursor, knownCursors } from "../../backends/directory/subscribe/known_cursors.ts";
+import { timeOf } from "../../backends/directory/names/name.ts";
+import { TombstonesReader } from "../../backends/directory/prune/tombstones_file.ts";
+import { printable } from "../../internal/text/printable.ts";
+import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { BACKEND_OPTIONS, findAnyBus } from "../options/backend.ts";
+import { defaultBus } from "../options/bus.ts";
+import type { Command } from "../options/command.ts";
+import { countInDirectory, countOnBus, type EventCounts } from "../output/event_counts.ts";
+import { logLine } from "../output/failure.ts";
+import { requireBus } from "../options/missing_bus.ts";
+import { printAnswer } from "../output/stdout.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
+
+const options = {
+  json: { help: "print an object with the same members, on a line" },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "stat",
+  operands: [{ value: "BUS", optional: true }],
+  description:
+    `Describe a bus: its kind and identity, and how many events it keeps, of how many topics, with how many bytes of payload,
+and from when to when. For a directory, "pruned" is the time of the last event that ollie prune has removed. ollie also
+lists the cursors of its subscribers on this machine, and when each last moved.
+
+BUS is a directory, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends all of its
+events for this.`,
+  options,
+  examples: [
+    ["ollie stat /tmp/a", "describe a directory"],
+    ["ollie stat --json ws://hub.example | jq .events", "print how many events a hub keeps"],
+  ],
+};
+
+/** The members of a description, in their order. Unknown ones are `undefined`. */
+type Description = Readonly<Record<string, string | number | readonly KnownCursor[] | undefined>>;
+
+/**
+ * Runs `ollie stat`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 1);
+  const [address = defaultBus()] = operands;
+  const found = await findAnyBus(address, given);
+  keepPermissions(...found.permissions);
+  let status = 0;
+  const onMissing = (error: BusError) => {
+    logLine("ollie stat", error.message);
+    status = 1;
+  };
+  // A bus that keeps no events still has an identity.
+  const reported = (error: unknown) => {
+    if (!(error instanceof BusError)) throw error;
+    onMissing(error);
+    return undefined;
+  };
+  const description: Description = {
+    bus: withoutLogin(address),
+    kind: findBackend(address).name,
+    ...found.path !== undefined ? await describeDirectory(found.path) : {
+      identity: await found.bus.identity(),
+      ...describeCounts(await countOnBus(found.bus, [">"], onMissing).catch(reported)),
+    },
+  };
+  const lines = Object.entries(description).flatMap(([name, value]) => formatMember(name, value));
+  await printAnswer(values.json ? `${JSON.stringify(description)}\n` : lines.join(""));
+  return status;
+}
+
+/** Formats a member. Each cursor has a line. */
+function formatMember(name: string, value: Description[string]): string[] {
+  if (value === undefined) return [];
+  if (typeof value !== "object") return [`${name.padEnd(9)} ${value}\n`];
+  return value.map(({ path, changed }) => `cursor    ${changed} ${printable(path)}\n`);
+}
+
+async function describeDirectory(path: string): Promise<Description> {
+  requireBus(path);
+  const pruned = new TombstonesReader(path).last();
+  return {
+    // Do not create the identity, as the first request for it would.
+    identity: hasIdentity(path) ? directoryIdentity(path) : undefined,
+    ...describeCounts(await countInDirectory(path, [">"])),
+    pruned: pruned === undefined ? undefined : timeOf(pruned),
+    cursors: knownCursors(path),
+  };
+}
+
+function describeCounts(counts: EventCounts | undefined): Description {
+  if (counts === undefined) return {};
+  const { topics, total } = counts;
+  const { events, bytes, first, last } = total ?? { events: 0, bytes: 0 };
+  return { events, topics: topics.length, bytes, first, last };
+}

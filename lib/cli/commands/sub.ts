@@ -1,0 +1,109 @@
+/**
+ * `ollie sub`: prints the events that match.
+ *
+ * @module
+ */
+import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
+import { defaultBus, parseBusArgs } from "../options/bus.ts";
+import type { Command } from "../options/command.ts";
+import { printEvents } from "../output/event_printer.ts";
+import { FORMATS } from "../output/event_writer.ts";
+
+/** Its options. `ollie events` has some of them, too. */
+export const options = {
+  monitor: { short: "m", help: "continue after the first event" },
+  event: {
+    short: "e",
+    value: "FILTER",
+    many: true,
+    help: "print only events whose topic matches; repeat it to match several",
+  },
+  count: { short: "c", value: "N", help: "exit after N events" },
+  timeout: { short: "W", value: "DURATION", help: "exit with status 124 when DURATION has passed" },
+  all: { short: "a", help: "print the stored events and exit" },
+  historic: { short: "H", help: "begin with the stored events (default: for a directory)" },
+  new: { short: "n", help: "print only new events (default: for all other buses)" },
+  latest: { help: "begin with the last event of each topic" },
+  last: { value: "N", help: "begin with the last N events" },
+  since: {
+    value: "TIME",
+    help: "begin at TIME: 10m (ago), or 2026-12-01T08:00 (local)",
+  },
+  after: { value: "ID", help: "begin after the event with this id" },
+  until: { value: "TIME", help: "print the events before TIME, then exit" },
+  cursor: {
+    value: "FILE",
+    help:
+      "resume where the last run with FILE ended; the options that say where to begin apply only if FILE does not exist",
+  },
+  window: {
+    value: "DURATION",
+    help: "find late events up to DURATION old (default: 5s); this is for --cursor, on a bus that does not " +
+      "report when events arrived",
+  },
+  speed: {
+    value: "SPEED",
+    suggestions: ["max", "1x", "10x"],
+    help: "replay stored events at SPEED (default: max); 1x is as fast as they happened, 10x is faster and 0.5x slower",
+  },
+  format: {
+    short: "f",
+    value: "FORMAT",
+    words: FORMATS,
+    takesOthers: true,
+    help: "print raw, text, json or a template (default: raw); a template is such as '{time} {topic} {payload}'",
+  },
+  null: { short: "0", help: "end each event with a NUL character" },
+  "ready-fd": {
+    value: "N",
+    help: "write a line to file descriptor N once subscribed; ollie sub then closes it, and misses no later event",
+  },
+  verbose: { short: "v", help: "print each event's id on standard error" },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "sub",
+  operands: [{ value: "BUS", optional: true }],
+  description: `Print the first event, or with --monitor every event.
+
+BUS is a directory or another address (default: $OLLIE_BUS, or .). ollie waits for a missing directory. From another
+address, it prints only new events, unless you ask for stored ones. A FILTER is a topic in which a segment may be * (any one
+segment) or name:* (any id), and the last may be > (one segment or more). A DURATION is such as 500ms, 5s, 2m or 1h.
+
+With --latest, --last or --since, ollie prints these events and exits; with --monitor or --count it continues. A template has {id}, {time}, {topic},
+{payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\ and \\{.
+
+ollie reports events that were removed before it could print them, and events that it cannot read, on standard error. It prints all
+others, and then exits with status 1. An event of more than 10 MiB is printed only with -f raw, and only from a
+directory.`,
+  options,
+  examples: [
+    ["ollie sub -m /tmp/a", "print the stored events, then new ones"],
+    ["ollie sub -m -n -e 'session.*.state' -f text /tmp/a", "print new states, each with its topic"],
+    ["ollie sub -m --latest -f text /tmp/a", "print the last event of each topic, then new ones"],
+    [
+      "ollie sub --since 10m -f '{time} {topic}' /tmp/a",
+      "print the time and topic of the events of the last ten minutes",
+    ],
+    ["ollie sub -W 10s -n -e ready /tmp/a", "wait for an event, for at most ten seconds"],
+    [
+      "ollie sub --all --cursor ~/.seen /tmp/a",
+      "print the events since the last run with this file, and exit",
+    ],
+  ],
+};
+
+/**
+ * Runs `ollie sub`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, given, operands } = await parseBusArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 1, "use --event to choose topics");
+  return await printEvents("ollie sub", operands[0] ?? defaultBus(), given, values);
+}

@@ -1,0 +1,82 @@
+/**
+ * `ollie tick`: publishes the delayed events of a bus that are due.
+ *
+ * @module
+ */
+import { DuePublisher } from "../../backends/directory/delayed/due_publisher.ts";
+import { messageOf } from "../../internal/errors.ts";
+import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
+import { defaultBus, findBus, parseBusArgs } from "../options/bus.ts";
+import type { Command } from "../options/command.ts";
+import { UsageError } from "../errors.ts";
+import { logLine } from "../output/failure.ts";
+import { requireBus } from "../options/missing_bus.ts";
+import { printAnswer } from "../output/stdout.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
+
+const options = {
+  verbose: { short: "v", help: "print each published event's id" },
+  ...HELP_OPTION,
+} as const;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "tick",
+  operands: [{ value: "BUS", backends: ["directory", "nats", "redis"], optional: true }],
+  description:
+    `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in and --at add such
+events.
+
+You need this only if no ollie subscribes to the bus or serves it. Then let cron or a systemd timer run it. Several
+processes may run it at once: each event is published once.`,
+  options,
+  examples: [
+    ["ollie tick /tmp/a", "publish the events that are due"],
+    ["* * * * * ollie tick /tmp/a", "do so each minute, as a line of crontab -e"],
+  ],
+};
+
+/**
+ * Runs `ollie tick`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, given, operands } = await parseBusArgs(options, args);
+  if (values.help) return await printHelp(command);
+  checkOperands(operands, 1);
+  const address = operands[0] ?? defaultBus();
+  const found = await findBus(address, given);
+  if (found.path === undefined) {
+    await using bus = found.bus;
+    const { later } = bus;
+    if (later?.publishDue === undefined) {
+      throw new UsageError(
+        `cannot publish the delayed events of ${address}: it is neither a directory nor a stream; its server publishes them`,
+      );
+    }
+    keepPermissions(...found.permissions);
+    const ids = await later.publishDue();
+    if (values.verbose) await printAnswer(idLines(ids));
+    return 0;
+  }
+  const { path } = found;
+  keepPermissions("read", "write");
+  requireBus(path);
+
+  const published: string[] = [];
+  await using publisher = new DuePublisher(path, {
+    onPublished: (id) => {
+      published.push(id);
+    },
+    onFailure: (error) => logLine("ollie tick", messageOf(error)),
+  });
+  const isComplete = await publisher.publishDue(await publisher.delayed.names());
+  if (values.verbose) await printAnswer(idLines(published));
+  return isComplete ? 0 : 1;
+}
+
+function idLines(ids: readonly string[]): string {
+  return ids.map((id) => `${id}\n`).join("");
+}

@@ -1,0 +1,141 @@
+/**
+ * `ollie token`: adds, lists and revokes the tokens in a file for `ollie hub --tokens`.
+ *
+ * @module
+ */
+import { parseDue } from "../../bus/event/parse_time.ts";
+import { millisecondsOf } from "../../bus/event/time.ts";
+import { addToken, listTokens, revokeTokens } from "../../auth/token_file.ts";
+import { type TokenLine, TokensError } from "../../auth/tokens.ts";
+import { reasonOf } from "../../internal/errors.ts";
+import { checkOperands, HELP_OPTION, parseArgs, parseWord, printHelp } from "../options/args.ts";
+import type { Command, OptionValues } from "../options/command.ts";
+import { CommandError, UsageError } from "../errors.ts";
+import { logLine } from "../output/failure.ts";
+import { readOptionFile } from "../options/file.ts";
+import { printAnswer } from "../output/stdout.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
+import { type Columns, tableInColumns, tableWithTabs } from "../output/terminal.ts";
+
+const ACTIONS = {
+  add: "create a token for NAME, and print it",
+  list: "list the tokens in FILE",
+  revoke: "remove the tokens of NAME; NAME may also be the id of one token",
+} as const;
+
+const options = {
+  topics: { value: "FILTER", many: true, help: "allow to publish and receive events matching FILTER" },
+  pub: { value: "FILTER", many: true, help: "allow to publish events that match FILTER" },
+  sub: { value: "FILTER", many: true, help: "allow to receive events that match FILTER" },
+  groups: { value: "GROUP", many: true, help: "allow jobs of the work group GROUP; * means all groups" },
+  link: { help: "allow ollie link to copy events to the hub" },
+  expires: {
+    value: "TIME",
+    help: "let the token expire at TIME, such as 90d (from now); or 2027-12-24T18:00Z",
+  },
+  ...HELP_OPTION,
+} as const;
+
+const COLUMNS: Columns = { ID: "text", NAME: "text", MAY: "text", EXPIRES: "text" };
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "token",
+  operands: [{ value: "ACTION", words: ACTIONS }, { value: "FILE" }, { value: "NAME", optional: true }],
+  description:
+    `Change the file of ollie hub --tokens. A running hub reads it again within two seconds, and closes the connections of
+revoked tokens.
+
+The options are for add. Without --topics, --pub, --sub, --groups and --link, the token allows everything. The file has only a
+hash of the token. So add prints the token once, and no command can show it again.`,
+  options,
+  examples: [
+    ["ollie token add tokens alice", "create a token that allows everything"],
+    ["ollie token add tokens lamp --topics 'light.>' --expires 90d", "create a token for some topics, for 90 days"],
+    ["ollie token revoke tokens lamp", "remove this token, and close its connections"],
+  ],
+};
+
+/**
+ * Runs `ollie token`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, operands } = parseArgs(options, args);
+  if (values.help) return await printHelp(command);
+  const [word, file, name] = operands;
+  if (word === undefined) throw new UsageError("name an action: add FILE NAME, list FILE or revoke FILE NAME");
+  const action = parseWord(ACTIONS, word, "ACTION");
+  if (file === undefined) throw new UsageError(`name the file: ${action} FILE`);
+  checkOperands(operands, action === "list" ? 2 : 3);
+  const words = wordsOf(values);
+  if (action !== "add" && words.length > 0) {
+    throw new UsageError(`the options for permissions go with add, not ${action}`);
+  }
+  keepPermissions("read", "write");
+
+  if (action === "list") {
+    const text = await readOptionFile("FILE", file);
+    await printAnswer(table(await attempt(file, () => listTokens(text)), Deno.stdout.isTerminal()));
+    return 0;
+  }
+  if (name === undefined) throw new UsageError(`name the client: ${action} FILE NAME`);
+  if (action === "add") {
+    await printAnswer(`${await attempt(file, () => addToken(file, name, words))}\n`);
+    return 0;
+  }
+  const revoked = await attempt(file, () => revokeTokens(file, name));
+  if (revoked.length > 0) return 0;
+  logLine("ollie token", `cannot revoke ${name}: ${file} has no such name or id; ollie token list ${file} shows all`);
+  return 1;
+}
+
+/** Writes the options as the words of a line. */
+function wordsOf({ topics, pub, sub, groups, link, expires }: OptionValues<typeof options>): string[] {
+  return [
+    ...[...topics, ...pub].map((filter) => `pub=${filter}`),
+    ...[...topics, ...sub].map((filter) => `sub=${filter}`),
+    ...groups.map((group) => `work=${group}`),
+    ...link ? ["link"] : [],
+    ...expires === undefined ? [] : [`expires=${parseExpires(expires)}`],
+  ];
+}
+
+function parseExpires(text: string): string {
+  const milliseconds = millisecondsOf(parseDue(text) ?? "");
+  if (!(milliseconds > Date.now())) {
+    throw new UsageError(
+      `--expires takes a time in the future, such as 90d or 2027-12-24T18:00Z, not ${JSON.stringify(text)}`,
+    );
+  }
+  return secondOf(milliseconds);
+}
+
+/** Changes or reads a file, and names it in errors. */
+async function attempt<Result>(file: string, action: () => Promise<Result>): Promise<Result> {
+  try {
+    return await action();
+  } catch (error) {
+    if (error instanceof TokensError) throw new CommandError(`${file}: ${error.message}`);
+    throw new CommandError(`cannot change ${file}: ${reasonOf(error)}`, { cause: error });
+  }
+}
+
+function table(tokens: readonly TokenLine[], isShown: boolean): string {
+  const rows = tokens.map(({ id, access: { name = "", expires }, words }) => {
+    const permissions = words.filter((word) => !word.startsWith("expires="));
+    return [
+      id,
+      name,
+      permissions.length === 0 ? "everything" : permissions.join(" "),
+      expires === undefined ? "never" : `${secondOf(expires)}${expires > Date.now() ? "" : " (expired)"}`,
+    ];
+  });
+  return isShown ? tableInColumns(COLUMNS, rows) : tableWithTabs(rows);
+}
+
+function secondOf(milliseconds: number): string {
+  return new Date(milliseconds).toISOString().replace(/\.\d+Z$/, "Z");
+}

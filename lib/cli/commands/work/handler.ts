@@ -1,0 +1,112 @@
+/**
+ * A handler: a command, and the jobs that it handles. `ollie work` reads it from its command line or from the first
+ * lines of a file.
+ *
+ * @module
+ */
+import { checkGroupName, type WorkOptions, type WorkOrder } from "../../../bus/work.ts";
+import { filterList } from "../../../filter/filter.ts";
+import { messageOf } from "../../../internal/errors.ts";
+import { parseWord } from "../../options/args.ts";
+import type { OptionTable, OptionValues } from "../../options/command.ts";
+import { UsageError } from "../../errors.ts";
+import { parseCount, parseDuration, parseTimeout } from "../../options/quantity.ts";
+
+/** Both values of `--order`. */
+const ORDERS: Readonly<Record<WorkOrder, string>> = { none: "", topic: "" };
+
+/** Highest exit status of a command. */
+const MAX_STATUS = 255;
+
+/** Options of a handler, on the command line and in a file. */
+export const HANDLER_OPTIONS = {
+  group: { short: "g", value: "GROUP", help: "join this work group; it is created if it is missing" },
+  event: { short: "e", value: "FILTER", many: true, help: "handle events whose topic matches (default: all)" },
+  new: { short: "n", help: "begin a new group without the stored events" },
+  jobs: { short: "j", value: "N", help: "run up to N commands at a time (default: 1)" },
+  timeout: { value: "DURATION", help: "end a command that takes longer; that is a failure" },
+  retries: { value: "N", help: "try N more times after a failure (default: 5)" },
+  backoff: { value: "MIN..MAX", help: "wait between two tries (default: 1s..5m); the time doubles from MIN to MAX" },
+  "dead-on": { value: "STATUS", many: true, help: "do not try again after this exit status" },
+  order: {
+    value: "ORDER",
+    suggestions: Object.keys(ORDERS),
+    help: "topic: handle one event of each topic at a time; in order",
+  },
+  reply: { help: "answer requests with the output of the command" },
+  sync: { help: "record the jobs so that they survive a power cut" },
+} as const satisfies OptionTable;
+
+/** The jobs that a worker takes. */
+export interface WorkerSettings {
+  /** Name of the group. */
+  readonly group: string;
+  /** Filters of the group; `undefined` stands for those that it has. */
+  readonly filters: readonly string[] | undefined;
+  /** Maximum number of jobs at a time. */
+  readonly concurrency: number;
+  /** Options of the worker. */
+  readonly options: Pick<WorkOptions, "from" | "retries" | "backoffMs" | "order" | "sync">;
+}
+
+/** A command for jobs. */
+export interface Handler extends WorkerSettings {
+  /** The program and its arguments. */
+  readonly command: readonly string[];
+  /** Maximum time that the command may take, in milliseconds. */
+  readonly timeoutMs: number | undefined;
+  /** Exit statuses after which a job is dead. */
+  readonly deadOn: readonly number[];
+  /** Whether the output of the command answers a request. */
+  readonly replies: boolean;
+}
+
+/**
+ * Reads the options of a handler.
+ *
+ * @param values their values
+ * @param command the program and its arguments
+ * @throws {UsageError} If a value is wrong, or there is no group.
+ * @throws {FilterError} If one of the filters is invalid.
+ */
+export function readHandler(
+  values: OptionValues<typeof HANDLER_OPTIONS>,
+  command: readonly string[],
+): Handler {
+  const { group, event, jobs, timeout, retries, backoff, order, reply, sync } = values;
+  if (group === undefined) throw new UsageError("name the work group: -g GROUP");
+  try {
+    checkGroupName(group);
+  } catch (error) {
+    throw new UsageError(messageOf(error));
+  }
+  return {
+    command,
+    group,
+    filters: event.length === 0 ? undefined : filterList(event),
+    concurrency: parseCount(jobs ?? "1", "--jobs"),
+    timeoutMs: timeout === undefined ? undefined : parseTimeout(timeout, "--timeout"),
+    deadOn: values["dead-on"].map(parseStatus),
+    replies: reply,
+    options: {
+      ...values.new ? { from: "now" } : {},
+      ...retries === undefined ? {} : { retries: parseCount(retries, "--retries", 0) },
+      ...backoff === undefined ? {} : { backoffMs: parseBackoff(backoff) },
+      ...order === undefined ? {} : { order: parseWord(ORDERS, order, "--order") },
+      sync,
+    },
+  };
+}
+
+function parseStatus(text: string): number {
+  const status = parseCount(text, "--dead-on");
+  if (status > MAX_STATUS) throw new UsageError(`--dead-on takes an exit status up to ${MAX_STATUS}, not ${status}`);
+  return status;
+}
+
+/** Reads the first and the longest time between two tries, or one for both. */
+function parseBackoff(text: string): [first: number, longest: number] {
+  const [first, longest = first] = text.split("..").map((part) => parseDuration(part, "--backoff"));
+  if (longest < first) throw new UsageError(`--backoff takes the shorter time first, not ${JSON.stringify(text)}`);
+  return [first, longest];
+}

@@ -1,0 +1,234 @@
+/**
+ * Handlers as files: the executable files in `BUS/handlers`. One of the first lines of each has its options, after any
+ * comment marker:
+ *
+ * ```sh
+ * #!/bin/sh
+ * # ollie: -g resize -e image.* -j 2
+ * ```
+ *
+ * @module
+ */
+import { messageOf, reasonOf } from "../../../internal/errors.ts";
+import { isSharedDirectory, openPlain } from "../../../internal/files/plain_file.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import { checkOperands, parseArgs } from "../../options/args.ts";
+import { logLine } from "../../output/failure.ts";
+import type { GroupWorker } from "./group_worker.ts";
+import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
+
+/** Time between two looks at the directory, in milliseconds. */
+const LOOK_MS = 1000;
+
+/** Time to wait before restarting a handler that has stopped with an error, in milliseconds. */
+const RESTART_MS = 10_000;
+
+/** Maximum number of bytes and of lines that may contain the options. */
+const HEAD_BYTES = 4096;
+const HEAD_LINES = 10;
+
+/** A line with options. The marker of a comment has no letters and digits. */
+const OPTIONS_LINE = /^[^\p{L}\p{N}]*ollie:(.*?)(?:\*\/|-->)?\s*$/u;
+
+/** A word, which may be in quotes as for a shell. */
+const WORD = /'([^']*)'|"([^"]*)"|(\S+)/g;
+
+/** The bits of a file that its users may run. */
+const EXECUTABLE = 0o111;
+
+/** Begins to take jobs for a handler. */
+export type StartHandler = (handler: Handler) => GroupWorker;
+
+/** A handler that runs. */
+interface Running {
+  readonly worker: GroupWorker;
+  /** Its options as text, to compare. */
+  readonly options: string;
+}
+
+/**
+ * Runs the handlers of a bus, and follows changes of their files.
+ *
+ * @param bus the directory of the bus, which exists
+ * @param start begins to take jobs for one
+ * @param stopped ends all of them once their jobs are handled
+ */
+export async function runHandlerFiles(bus: string, start: StartHandler, stopped: AbortSignal): Promise<void> {
+  // Resolve links once, so that a later change of one has no effect.
+  const path = Deno.realPathSync(bus);
+  const files = new HandlerFiles(`${path}/handlers`, await ownUserId(), start);
+  files.look();
+  const looking = setInterval(() => files.look(), LOOK_MS);
+  await new Promise<void>((resolve) => {
+    if (stopped.aborted) resolve();
+    stopped.addEventListener("abort", () => resolve());
+  });
+  clearInterval(looking);
+  await files.stop();
+}
+
+/** The files of one directory, and the handlers that run. */
+class HandlerFiles {
+  readonly #path: string;
+  readonly #user: number;
+  readonly #start: StartHandler;
+  readonly #running = new Map<string, Running>();
+  readonly #ending = new Set<Promise<void>>();
+  /** The last report on each file. */
+  readonly #reported = new Map<string, string>();
+
+  constructor(path: string, user: number, start: StartHandler) {
+    this.#path = path;
+    this.#user = user;
+    this.#start = start;
+  }
+
+  /** Begins the handlers of new files, and ends those of files that are gone. */
+  look(): void {
+    const found = this.#read();
+    for (const [path, { worker, options }] of this.#running) {
+      const handler = found.get(path);
+      if (handler !== undefined && JSON.stringify(handler) === options) continue;
+      this.#running.delete(path);
+      worker.stop();
+      if (handler === undefined) logLine("ollie work", `${path} takes no more jobs`);
+    }
+    for (const [path, handler] of found) if (!this.#running.has(path)) this.#begin(path, handler);
+  }
+
+  /** Ends all handlers once their jobs are handled. */
+  async stop(): Promise<void> {
+    for (const { worker } of this.#running.values()) worker.stop();
+    await Promise.all(this.#ending);
+  }
+
+  #begin(path: string, handler: Handler): void {
+    const worker = this.#start(handler);
+    const running = { worker, options: JSON.stringify(handler) };
+    this.#running.set(path, running);
+    worker.ready.then(() => logLine("ollie work", `${path} works on the group ${handler.group}`));
+    const ending = worker.ended.catch((error) => {
+      logLine("ollie work", `${path}: ${messageOf(error)}`);
+      setTimeout(() => {
+        if (this.#running.get(path) === running) this.#running.delete(path);
+      }, RESTART_MS);
+    }).finally(() => this.#ending.delete(ending));
+    this.#ending.add(ending);
+  }
+
+  /** Reads the handlers. Reports each file that should be a handler but cannot run, once. */
+  #read(): Map<string, Handler> {
+    const handlers = new Map<string, Handler>();
+    const entries = this.#check(this.#path, () => {
+      checkParents(this.#path, this.#user);
+      checkOwn(this.#path, this.#user);
+      return [...Deno.readDirSync(this.#path)];
+    });
+    for (const { name, isDirectory } of entries ?? []) {
+      const path = `${this.#path}/${name}`;
+      if (isDirectory || name.startsWith(".")) continue;
+      const handler = this.#check(path, () => readHandlerFile(path, this.#user));
+      if (handler !== undefined) handlers.set(path, handler);
+    }
+    return handlers;
+  }
+
+  /** Returns the result of a check; `undefined` if it fails, which is reported. */
+  #check<Result>(path: string, check: () => Result): Result | undefined {
+    try {
+      const result = check();
+      this.#reported.delete(path);
+      return result;
+    } catch (error) {
+      const isMissing = error instanceof Deno.errors.NotFound;
+      this.#report(path, isMissing ? "is missing; waiting for it" : `is not run: ${reasonOf(error)}`);
+      return undefined;
+    }
+  }
+
+  /** Reports on a file, unless this was the last report on it. */
+  #report(path: string, message: string): void {
+    if (this.#reported.get(path) === message) return;
+    this.#reported.set(path, message);
+    logLine("ollie work", `${path} ${message}`);
+  }
+}
+
+/**
+ * Reads the options of a handler. Returns `undefined` for another file, since notes and data may be beside handlers.
+ */
+function readHandlerFile(path: string, user: number): Handler | undefined {
+  const { isSymlink, isFile, mode } = Deno.lstatSync(path);
+  if (!isSymlink && ((mode ?? 0) & EXECUTABLE) === 0) {
+    if (isFile && readOptionLines(path).length > 0) {
+      throw new UsageError(`it is not executable; remedy: chmod +x ${path}`);
+    }
+    return undefined;
+  }
+  checkOwn(path, user);
+  const options = readOptionLines(path);
+  if (options.length === 0) {
+    throw new UsageError('its first lines have no options; write a comment such as "# ollie: -g resize -e image.*"');
+  }
+  const words = Array.from(options.join(" ").matchAll(WORD), ([, single, double, plain]) => single ?? double ?? plain);
+  const { values, operands } = parseArgs(HANDLER_OPTIONS, words);
+  checkOperands(operands, 0);
+  return readHandler(values, [path]);
+}
+
+/** Returns the options in the first lines of a file. */
+function readOptionLines(path: string): string[] {
+  using file = openPlain(path);
+  const head = new Uint8Array(HEAD_BYTES);
+  const lines = new TextDecoder().decode(head.subarray(0, file.readSync(head) ?? 0)).split("\n", HEAD_LINES);
+  return lines.flatMap((line) => OPTIONS_LINE.exec(line)?.[1] ?? []);
+}
+
+// Files that no other user can change: a program may run them as its own.
+
+/** The bit of a directory in which users can rename and remove only their own files, as in `/tmp`. */
+const STICKY = 0o1000;
+
+const ROOT_USER = 0;
+
+/** Returns the id of the user that runs this program. `Deno.uid` needs a permission that `id` does not. */
+async function ownUserId(): Promise<number> {
+  const { stdout } = await new Deno.Command("id", { args: ["-u"], stdin: "null", stderr: "inherit" }).output();
+  return Number(new TextDecoder().decode(stdout));
+}
+
+/**
+ * Checks that a file or directory belongs to a user, and that no other user can write to it.
+ *
+ * @param path the file
+ * @param user id of the user
+ * @returns the file
+ * @throws {CommandError} If it is a link, or another user can change it.
+ */
+function checkOwn(path: string, user: number): Deno.FileInfo {
+  const info = Deno.lstatSync(path);
+  if (info.isSymlink) throw new CommandError("it is a symbolic link");
+  if (info.uid !== user) throw new CommandError(`it belongs to the user ${info.uid}, and ollie runs as ${user}`);
+  if (isSharedDirectory(info)) throw new CommandError(`other users may write to it; remedy: chmod go-w ${path}`);
+  return info;
+}
+
+/**
+ * Checks that no other user can replace a directory by another one.
+ *
+ * @param path the directory, without links
+ * @param user id of the user
+ * @throws {CommandError} If one of its parent directories allows that.
+ */
+function checkParents(path: string, user: number): void {
+  for (let at = path.lastIndexOf("/"); at >= 0; at = path.lastIndexOf("/", at - 1)) {
+    const parent = path.slice(0, at) || "/";
+    const info = Deno.statSync(parent);
+    const isOwn = info.uid === user || info.uid === ROOT_USER;
+    const isSticky = ((info.mode ?? 0) & STICKY) !== 0;
+    if (!isOwn || (isSharedDirectory(info) && !isSticky)) {
+      throw new CommandError(`other users may replace it in ${parent}; remedy: chmod go-w ${parent}, or chmod +t`);
+    }
+    if (at === 0) return;
+  }
+}

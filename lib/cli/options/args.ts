@@ -1,0 +1,192 @@
+/**
+ * Parses the command line of a subcommand by the table of its options. `help.ts` explains the same table.
+ *
+ * Options behave as with `getopt_long`: `-m -e X`, `-meX`, `--event X`, `--event=X`, options among the operands, `--`
+ * before operands that start with a dash.
+ *
+ * @module
+ */
+import type { Command, Option, OptionTable, OptionValues, Words } from "./command.ts";
+import { UsageError } from "../errors.ts";
+
+/** The option of every subcommand. */
+export const HELP_OPTION = { help: { short: "h", help: "show this help" } } as const satisfies OptionTable;
+
+/** The given options of backends, by their long names. */
+export type GivenOptions = Readonly<Record<string, boolean | string | readonly string[] | undefined>>;
+
+/** The parts of a command line. */
+export interface ParsedArgs<Table extends OptionTable> {
+  /** Values of the subcommand's own options. */
+  readonly values: OptionValues<Table>;
+  /** Values of the given options of backends. */
+  readonly given: GivenOptions;
+  /** The other arguments, in their order. */
+  readonly operands: string[];
+}
+
+/**
+ * Parses the arguments that follow a subcommand.
+ *
+ * @param table the subcommand's own options
+ * @param args the arguments
+ * @param others options of backends
+ * @throws {UsageError} If an option is unknown, or has a value too many or too few. The error suggests the nearest option.
+ */
+export function parseArgs<const Table extends OptionTable>(
+  table: Table,
+  args: readonly string[],
+  others: OptionTable = {},
+): ParsedArgs<Table> {
+  const all: OptionTable = { ...others, ...table };
+  const values: Record<string, boolean | string | string[] | undefined> = {};
+  const given: typeof values = {};
+  for (const [name, option] of Object.entries(table)) {
+    values[name] = option.many ? [] : option.value === undefined ? false : undefined;
+  }
+  const operands: string[] = [];
+  const rest = args.values();
+
+  function set(name: string, option: Option, spelt: string, attached: string | undefined): void {
+    const found = Object.hasOwn(table, name) ? values : given;
+    if (option.value === undefined) {
+      if (attached !== undefined) throw new UsageError(`${spelt} takes no value, but was given ${quoted(attached)}`);
+      found[name] = true;
+      return;
+    }
+    const value = attached ?? rest.next().value;
+    if (value === undefined) throw new UsageError(`${spelt} needs a value: ${spelt} ${option.value}`);
+    if (option.words !== undefined && !option.takesOthers) parseWord(option.words, value, spelt);
+    const held = found[name];
+    if (Array.isArray(held)) held.push(value);
+    else if (held === undefined) found[name] = value;
+    else throw new UsageError(`${spelt} was given twice: it takes one ${option.value}`);
+  }
+
+  for (const arg of rest) {
+    if (arg === "--") {
+      operands.push(...rest);
+    } else if (arg.startsWith("--")) {
+      const [name, ...attached] = arg.slice(2).split("=");
+      if (!Object.hasOwn(all, name)) throw unknownOption(`--${name}`, all);
+      set(name, all[name], `--${name}`, attached.length > 0 ? attached.join("=") : undefined);
+    } else if (arg.startsWith("-") && arg !== "-") {
+      for (let at = 1; at < arg.length; at++) {
+        const found = Object.entries(all).find(([, { short }]) => short === arg[at]);
+        if (found === undefined) throw unknownOption(at === 1 ? arg : `-${arg[at]}`, all);
+        const [name, option] = found;
+        const attached = arg.slice(at + 1);
+        const takesRest = option.value !== undefined && attached !== "";
+        set(name, option, `-${arg[at]}`, takesRest ? attached : undefined);
+        if (takesRest) break;
+      }
+    } else {
+      operands.push(arg);
+    }
+  }
+  // The loop above has given each name a value of the type in the table, and only valid words.
+  return { values: values as OptionValues<Table>, given, operands };
+}
+
+function unknownOption(spelt: string, table: OptionTable): UsageError {
+  const names = Object.keys(table).map((name) => `--${name}`);
+  const near = nearest(spelt.startsWith("--") ? spelt : `-${spelt}`, names);
+  return new UsageError(`unknown option ${spelt}${near === undefined ? "" : `; did you mean ${near}?`}`);
+}
+
+/**
+ * Prints the help of a subcommand.
+ *
+ * @param command the subcommand
+ * @returns the exit status
+ */
+export async function printHelp(command: Command): Promise<number> {
+  const { commandHelp } = await import("../output/help.ts");
+  const { printAnswer } = await import("../output/stdout.ts");
+  // Load the descriptions of all backends only for the help.
+  const backends: typeof import("../../backends/registry.ts") = await import(
+    new URL("../../backends/registry.ts", import.meta.url).href
+  );
+  await printAnswer(`${commandHelp(command, backends.BACKENDS, Deno.stdout)}\n`);
+  return 0;
+}
+
+/**
+ * Reads a word that is one of a few.
+ *
+ * @param words all words
+ * @param text the argument
+ * @param what the option, or the placeholder of the operand, for the error
+ * @throws {UsageError} If it is none of them. The error suggests the nearest word.
+ */
+export function parseWord<Choice extends Words>(words: Choice, text: string, what: string): keyof Choice & string {
+  // The condition has checked that it is one of the words.
+  if (Object.hasOwn(words, text)) return text as keyof Choice & string;
+  const all = Object.keys(words);
+  const near = nearest(text, all);
+  throw new UsageError(
+    `${what} must be ${listed(all, "or")}, not ${quoted(text)}${near === undefined ? "" : `; did you mean ${near}?`}`,
+  );
+}
+
+/**
+ * Lists words as a sentence does: `a, b and c`.
+ *
+ * @param words at least one
+ * @param last the word between the last two
+ */
+export function listed(words: readonly string[], last: "and" | "or"): string {
+  const [end, ...others] = words.toReversed();
+  return others.length === 0 ? end : `${others.toReversed().join(", ")} ${last} ${end}`;
+}
+
+/**
+ * Refuses operands beyond those that a subcommand takes.
+ *
+ * @param operands the operands
+ * @param most the maximum number
+ * @param hint what the user may have meant
+ * @throws {UsageError} If there are more.
+ */
+export function checkOperands(operands: readonly string[], most: number, hint?: string): void {
+  if (operands.length <= most) return;
+  throw new UsageError(`unexpected argument ${quoted(operands[most])}${hint === undefined ? "" : `: ${hint}`}`);
+}
+
+/** Returns a text in quotes, on one line. */
+function quoted(text: string): string {
+  return JSON.stringify(text);
+}
+
+/**
+ * Finds the name that a user probably meant.
+ *
+ * @param typed what the user typed
+ * @param names all names
+ * @returns the nearest name; `undefined` if none is near
+ */
+export function nearest(typed: string, names: readonly string[]): string | undefined {
+  const small = typed.toLowerCase();
+  const [best] = names
+    .map((name) => ({ name, distance: small !== "" && name.startsWith(small) ? 0 : editDistance(small, name) }))
+    .filter(({ name, distance }) => distance <= Math.max(1, Math.floor(name.replace(/^-+/, "").length / 3)))
+    .sort((a, b) => a.distance - b.distance);
+  return best?.name;
+}
+
+/** Counts the letters to add, remove, change or swap with their neighbour to turn one word into another. */
+function editDistance(from: string, to: string): number {
+  let beforeLast: number[] = [];
+  let last = Array.from({ length: to.length + 1 }, (_, i) => i);
+  for (let i = 1; i <= from.length; i++) {
+    const row = [i];
+    for (let j = 1; j <= to.length; j++) {
+      const same = from[i - 1] === to[j - 1];
+      row[j] = Math.min(last[j] + 1, row[j - 1] + 1, last[j - 1] + (same ? 0 : 1));
+      const swapped = i > 1 && j > 1 && from[i - 1] === to[j - 2] && from[i - 2] === to[j - 1];
+      if (swapped) row[j] = Math.min(row[j], beforeLast[j - 2] + 1);
+    }
+    [beforeLast, last] = [last, row];
+  }
+  return last[to.length];
+}

@@ -1,0 +1,153 @@
+/**
+ * A subcommand as a table. `args.ts` parses the command line by it, and the help, the manual page and the completions
+ * of shells are made from it. On a directory, `ollie pub` and `ollie sub` need only the types, so they do not load this
+ * module.
+ *
+ * @module
+ */
+import type { Backend } from "../../bus/backend.ts";
+
+/** Words to choose from, each with its meaning. */
+export type Words = Readonly<Record<string, string>>;
+
+/** The value of an option, or an operand. */
+export interface Value {
+  /**
+   * Its placeholder in the help. Some placeholders select completions: files for `FILE`, directories for `DIR`, and
+   * directories and the schemes of other addresses for `BUS`, `FROM` and `TO`.
+   */
+  readonly value: string;
+  /**
+   * The names of the backends whose addresses the value may be. `@default {those that several processes
+   * can share}`
+   */
+  readonly backends?: readonly string[];
+  /** The only words that it may be. */
+  readonly words?: Words;
+  /** Further completions. */
+  readonly suggestions?: readonly string[];
+}
+
+/** One option. Its long name is its key in the table. An option without a `value` takes none. */
+export interface Option extends Partial<Value> {
+  /** The one-letter name. */
+  readonly short?: string;
+  /** Whether the value may be other than its `words`. The subcommand checks it. */
+  readonly takesOthers?: true;
+  /** Whether it may be repeated, each time with another value. */
+  readonly many?: true;
+  /**
+   * The help: a first clause that fits on one line and begins with a verb. The manual also shows the text after its
+   * first semicolon.
+   */
+  readonly help: string;
+}
+
+/** A subcommand's options, by their long names. */
+export type OptionTable = Readonly<Record<string, Option>>;
+
+/**
+ * Returns the names of an option on the command line.
+ *
+ * @param long its long name
+ * @param short its one-letter name
+ * @returns such as `-d` and `--data`
+ */
+export function namesOf(long: string, short: string | undefined): string[] {
+  return short === undefined ? [`--${long}`] : [`-${short}`, `--${long}`];
+}
+
+/** The values of the options of a table. */
+export type OptionValues<Table extends OptionTable> = {
+  readonly [Name in keyof Table]: Table[Name] extends { many: true } ? readonly string[]
+    : Table[Name] extends { takesOthers: true } ? string | undefined
+    : Table[Name] extends { words: infer Choice extends Words } ? keyof Choice & string | undefined
+    : Table[Name] extends { value: string } ? string | undefined
+    : boolean;
+};
+
+/** An argument that is not an option. */
+export interface Operand extends Value {
+  /** Whether it may be missing, with all that follow it. */
+  readonly optional?: true;
+  /**
+   * Whether it may be missing even if the next operand is given. Its `words` tell the two apart: the next operand must
+   * be none of them.
+   */
+  readonly skippable?: true;
+}
+
+/**
+ * Whether an operand is the address of a bus.
+ *
+ * @param operand of a subcommand
+ */
+export function isBus({ value }: Operand): boolean {
+  return value === "BUS" || value === "FROM" || value === "TO";
+}
+
+/**
+ * Whether a value may be the address of a bus of a backend.
+ *
+ * @param value of an option or an operand
+ * @param backend the backend
+ */
+export function mayName(value: Value, { name, isShared }: Pick<Backend, "name" | "isShared">): boolean {
+  return value.backends?.includes(name) ?? (isBus(value) && isShared);
+}
+
+/** A subcommand, as its help describes it. */
+export interface Command {
+  /** Its name. */
+  readonly name: string;
+  /** Its operands, after the options. */
+  readonly operands: readonly Operand[];
+  /** Its purpose in a few lines. An empty line begins a paragraph. The help shows the first paragraph. */
+  readonly description: string;
+  /** Its options. */
+  readonly options: OptionTable;
+  /** Commands, each with its effect. The help shows the first three. */
+  readonly examples: readonly (readonly [command: string, effect: string])[];
+}
+
+/** The exports of a subcommand's module. */
+export interface CommandModule {
+  /** Its command line. */
+  readonly command: Command;
+  /**
+   * Runs it.
+   *
+   * @param args the arguments after it
+   * @param subcommands all subcommands, for help, completions and the manual
+   * @returns the exit status
+   */
+  run(args: readonly string[], subcommands: Subcommands): Promise<number>;
+}
+
+/** A subcommand that is not loaded yet. */
+export interface Subcommand {
+  /** Its purpose, in a few words. */
+  readonly summary: string;
+  /** Loads it. */
+  load(): Promise<CommandModule>;
+}
+
+/** All subcommands, by their names. */
+export type Subcommands = Readonly<Record<string, Subcommand>>;
+
+/** A subcommand with its summary. */
+export interface DescribedCommand extends Command {
+  /** Its purpose, in a few words. */
+  readonly summary: string;
+}
+
+/**
+ * Loads all subcommands, and returns their descriptions.
+ *
+ * @param subcommands all subcommands
+ */
+export async function describeAll(subcommands: Subcommands): Promise<readonly DescribedCommand[]> {
+  return await Promise.all(
+    Object.values(subcommands).map(async ({ summary, load }) => ({ ...(await load()).command, summary })),
+  );
+}

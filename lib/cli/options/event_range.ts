@@ -1,0 +1,118 @@
+/**
+ * Selects the events that `ollie sub` prints, by its options.
+ *
+ * @module
+ */
+import type { SubscribeOptions } from "../../bus/bus.ts";
+import { parseSince, parseUntil } from "../../bus/subscription/period.ts";
+import { formatTime, systemClock } from "../../bus/event/time.ts";
+import { UsageError } from "../errors.ts";
+import { parseCount } from "./quantity.ts";
+
+/** The given options that select events. `ollie events` lacks the last four. */
+export interface RangeOptions {
+  readonly all: boolean;
+  readonly count: string | undefined;
+  readonly latest: boolean;
+  readonly last: string | undefined;
+  readonly since: string | undefined;
+  readonly after: string | undefined;
+  readonly until: string | undefined;
+  readonly cursor: string | undefined;
+  readonly monitor?: boolean;
+  readonly historic?: boolean;
+  readonly new?: boolean;
+  readonly speed?: string;
+}
+
+/** The selected events. */
+export interface EventRange {
+  /** The first event. `undefined` stands for the default of the bus: all stored ones, or new ones. */
+  readonly from: SubscribeOptions["from"];
+  /** Where the events end, if they do. */
+  readonly until: SubscribeOptions["until"];
+  /** Maximum number of events. */
+  readonly count: number;
+  /** Whether all of them are stored already, so that the subscription does not wait. */
+  readonly isStored: boolean;
+}
+
+/**
+ * Parses the options that select events.
+ *
+ * Without an option that selects several events, `ollie sub` prints one.
+ *
+ * @param options as they were given
+ * @throws {UsageError} If one of them cannot be read, or two do not go together.
+ */
+export function parseRange(options: RangeOptions): EventRange {
+  const { monitor, latest, last, since, until, cursor, speed } = options;
+  const from = parseStartPosition(options);
+  const end = until === undefined ? undefined : parseUntil(until);
+  if (until !== undefined && end === undefined) throw notTime("--until", until);
+  const isPeriod = latest || last !== undefined || since !== undefined;
+  const isAll = options.all || (isPeriod && !monitor && options.count === undefined && end === undefined);
+  const count = options.count !== undefined
+    ? parseCount(options.count, "--count")
+    : monitor || isAll || end !== undefined
+    ? Infinity
+    : 1;
+  const isPast = end === "now" || (end !== undefined && end.before <= formatTime(systemClock()));
+  const isStored = isAll || isPast;
+
+  if (options.all && monitor) refuse("--all", "--monitor", "--all exits after the stored events");
+  if (options.new && isStored && cursor === undefined) {
+    refuse("--new", options.all ? "--all" : "an --until in the past", "--new leaves out the stored events");
+  }
+  if (cursor !== undefined && (latest || last !== undefined)) {
+    refuse(latest ? "--latest" : "--last", "--cursor", "a cursor resumes after the events that have been printed");
+  }
+  if (latest && end !== undefined) {
+    refuse("--latest", "--until", "--latest prints the last events that there are now");
+  }
+  if (speed !== undefined && options.new) refuse("--speed", "--new", "--speed replays stored events");
+  if (speed !== undefined && count === 1) {
+    throw new UsageError("--speed needs several events: add --all, or --monitor to continue with live ones");
+  }
+  return {
+    // A bus that is not a directory might keep no events, so ask it for stored ones only with these options.
+    from: from ?? (isStored || speed !== undefined || cursor !== undefined ? "start" : undefined),
+    until: isAll && !isPast ? "now" : end,
+    count,
+    isStored,
+  };
+}
+
+/** Reads the option for the first event. */
+function parseStartPosition(options: RangeOptions): SubscribeOptions["from"] {
+  const { historic, latest, last, since, after } = options;
+  const given = [
+    historic && "--historic",
+    options.new && "--new",
+    latest && "--latest",
+    last !== undefined && "--last",
+    since !== undefined && "--since",
+    after !== undefined && "--after",
+  ];
+  const [first, second] = given.filter((name) => typeof name === "string");
+  if (second !== undefined) refuse(first, second, "events have one start");
+  if (historic) return "start";
+  if (options.new) return "now";
+  if (latest) return "latest";
+  if (last !== undefined) return { last: parseCount(last, "--last") };
+  if (after !== undefined) return { after };
+  if (since === undefined) return undefined;
+  const beginning = parseSince(since);
+  if (beginning === undefined) throw notTime("--since", since);
+  return beginning;
+}
+
+function refuse(one: string, other: string, reason: string): never {
+  throw new UsageError(`${one} and ${other} do not go together: ${reason}`);
+}
+
+function notTime(option: string, text: string): UsageError {
+  return new UsageError(
+    `${option} takes a time such as 2026-12-01T08:00, or how long ago it was, such as 10m, not ${JSON.stringify(text)}`,
+  );
+}

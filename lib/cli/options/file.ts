@@ -1,0 +1,22 @@
+/**
+ * Files that options name.
+ *
+ * @module
+ */
+import { reasonOf } from "../../internal/errors.ts";
+import { CommandError } from "../errors.ts";
+
+/**
+ * Reads a file that an option names.
+ *
+ * @param option the option, such as `--tokens`, for the error
+ * @param path the file
+ * @throws {CommandError} If it cannot be read.
+ */
+export async function readOptionFile(option: string, path: string): Promise<string> {
+  try {
+    return await Deno.readTextFile(path);
+  } catch (error) {
+    throw new CommandError(`cannot read ${option} ${path}: ${reasonOf(error)}`, { cause: error });
+  }
+}

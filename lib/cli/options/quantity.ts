@@ -1,0 +1,104 @@
+/**
+ * Parses the numbers, sizes and durations in the values of options.
+ *
+ * @module
+ */
+import { parseDuration as parseDurationText } from "../../internal/text/duration.ts";
+import { UsageError } from "../errors.ts";
+
+/**
+ * Reads a number of things.
+ *
+ * @param text such as `10`
+ * @param option the option, for the error
+ * @param least the smallest number that it takes
+ * @returns a whole number
+ * @throws {UsageError} If the text is not one, or the number is too small.
+ */
+export function parseCount(text: string, option: string, least = 1): number {
+  const count = /^\d+$/.test(text) ? Number(text) : -1;
+  if (!Number.isSafeInteger(count) || count < least) {
+    throw new UsageError(`${option} takes a whole number from ${least}, not ${JSON.stringify(text)}`);
+  }
+  return count;
+}
+
+const UNIT_BYTES: Readonly<Record<string, number>> = { "": 1, K: 1024, M: 1024 ** 2, G: 1024 ** 3 };
+
+/**
+ * Reads a number of bytes.
+ *
+ * @param text such as `65536`, `64K` or `1M`
+ * @param option the option, for the error
+ * @returns a whole number from 1
+ * @throws {UsageError} If the text is not one.
+ */
+export function parseBytes(text: string, option: string): number {
+  const [, digits, unit = ""] = /^(\d+)(?:([KMG])(?:i?B)?)?$/i.exec(text) ?? [];
+  const bytes = digits === undefined ? 0 : Number(digits) * UNIT_BYTES[unit.toUpperCase()];
+  if (!Number.isSafeInteger(bytes) || bytes < 1) {
+    throw new UsageError(`${option} takes a number of bytes such as 65536, 64K or 1M, not ${JSON.stringify(text)}`);
+  }
+  return bytes;
+}
+
+/** Maximum duration: a hundred years, so that each date is valid. */
+const MAX_DURATION_DAYS = 36_500;
+
+/** Maximum duration of the platform's timers. */
+const MAX_TIMER_DAYS = 24;
+
+const DAY_MS = 86_400_000;
+
+/**
+ * Reads a length of time.
+ *
+ * @param text such as `500ms`, `1.5s`, `2m`, `1h`, `7d`, or `5` for five seconds; a hundred years at most
+ * @param option the option, for the error
+ * @returns milliseconds
+ * @throws {UsageError} If the text is not one.
+ */
+export function parseDuration(text: string, option: string): number {
+  return parseDurationUpTo(MAX_DURATION_DAYS, text, option);
+}
+
+/**
+ * Reads an age, which needs a unit. Otherwise, a user could write `30` for 30 days, and lose all events that are older
+ * than 30 seconds.
+ *
+ * @param text such as `12h` or `7d`; a hundred years at most
+ * @param option the option, for the error
+ * @returns milliseconds
+ * @throws {UsageError} If the text is not one.
+ */
+export function parseAge(text: string, option: string): number {
+  if (parseDurationText(text)?.hasUnit !== true) {
+    throw new UsageError(
+      `${option} takes a duration with its unit, such as 12h, 7d or 365d, not ${JSON.stringify(text)}`,
+    );
+  }
+  return parseDuration(text, option);
+}
+
+/**
+ * Reads how long to wait.
+ *
+ * @param text as for {@linkcode parseDuration}; 24 days at most
+ * @param option the option, for the error
+ * @returns milliseconds that a timer can wait
+ * @throws {UsageError} If the text is not one.
+ */
+export function parseTimeout(text: string, option: string): number {
+  return parseDurationUpTo(MAX_TIMER_DAYS, text, option);
+}
+
+function parseDurationUpTo(days: number, text: string, option: string): number {
+  const milliseconds = parseDurationText(text)?.milliseconds;
+  if (milliseconds === undefined) {
+    throw new UsageError(`${option} takes a duration such as 500ms, 5s, 2m or 1h, not ${JSON.stringify(text)}`);
+  }
+  if (milliseconds > days * DAY_MS) {
+    throw new UsageError(`${option} takes at most ${days}d, not ${JSON.stringify(text)}`);
+  }
+  return milliseconds;
+}

@@ -1,0 +1,132 @@
+/**
+ * Counts the events of a bus by their topics, for `ollie topics` and `ollie stat`.
+ *
+ * @module
+ */
+import type { Bus } from "../../bus/bus.ts";
+import { type BusError, OversizedEventError } from "../../bus/errors.ts";
+import type { EventHead } from "../../bus/event/event.ts";
+import { DirectoryCatalog } from "../../backends/directory/catalog.ts";
+import { EventFiles } from "../../backends/directory/event_files.ts";
+import { compileFilters } from "../../filter/filter.ts";
+import { ProgressBar } from "./terminal.ts";
+
+/** Counts of the events of one topic, or of several together. */
+export interface EventCount {
+  /** Number of events. */
+  readonly events: number;
+  /** Size of all payloads together. */
+  readonly bytes: number;
+  /** The times of the first and the last event: ISO 8601, UTC. */
+  readonly first: string;
+  readonly last: string;
+}
+
+/** The counts of all topics. */
+export class EventCounts {
+  readonly #topics = new Map<string, { events: number; bytes: number; first: string; last: string }>();
+
+  /**
+   * Adds an event.
+   *
+   * @param event its topic and time
+   * @param bytes size of its payload
+   */
+  add({ topic, time }: Omit<EventHead, "id">, bytes: number): void {
+    const count = this.#topics.get(topic);
+    if (count === undefined) {
+      this.#topics.set(topic, { events: 1, bytes, first: time, last: time });
+      return;
+    }
+    count.events++;
+    count.bytes += bytes;
+    if (time < count.first) count.first = time;
+    if (time > count.last) count.last = time;
+  }
+
+  /** Each topic with its count, by name. */
+  get topics(): readonly (readonly [topic: string, count: EventCount])[] {
+    return [...this.#topics].sort(([a], [b]) => a < b ? -1 : 1);
+  }
+
+  /** The count of all topics together; `undefined` if there is no event. */
+  get total(): EventCount | undefined {
+    let total: EventCount | undefined;
+    for (const { events, bytes, first, last } of this.#topics.values()) {
+      total = total === undefined ? { events, bytes, first, last } : {
+        events: total.events + events,
+        bytes: total.bytes + bytes,
+        first: first < total.first ? first : total.first,
+        last: last > total.last ? last : total.last,
+      };
+    }
+    return total;
+  }
+}
+
+/**
+ * Counts the events in a directory.
+ *
+ * @param path the directory
+ * @param filters which topics to count
+ * @param before counts only events dated before this time; `undefined` counts all
+ * @throws {BusError} If the directory cannot be read.
+ */
+export async function countInDirectory(
+  path: string,
+  filters: readonly string[],
+  before?: string,
+): Promise<EventCounts> {
+  const counts = new EventCounts();
+  const matches = compileFilters(filters);
+  const catalog = new DirectoryCatalog(path, new EventFiles(path));
+  const isWanted = ({ topic, time }: Omit<EventHead, "id">) =>
+    matches(topic) && !(before !== undefined && time >= before);
+  using bar = new ProgressBar();
+  let done = 0;
+  for await (const events of catalog.events(isWanted)) {
+    for (const event of events) counts.add(event, event.bytes);
+    bar.show("counting", done += events.length, undefined);
+  }
+  return counts;
+}
+
+/**
+ * Counts the stored events of any bus, which sends all of them for that.
+ *
+ * @param bus the bus
+ * @param filters which topics to count
+ * @param onMissing receives each gap, and each event that cannot be read
+ * @throws {BusError} If the bus keeps no events, or cannot be reached.
+ */
+export async function countOnBus(
+  bus: Bus,
+  filters: readonly string[],
+  onMissing: (error: BusError) => void,
+): Promise<EventCounts> {
+  const counts = new EventCounts();
+  using bar = new ProgressBar();
+  let done = 0;
+  await using events = bus.subscribe(filters, { from: "start", until: "now", ...countingErrors(counts, onMissing) });
+  for await (const event of events) {
+    counts.add(event, event.payload.length);
+    bar.show("counting", ++done, undefined);
+  }
+  return counts;
+}
+
+/**
+ * Returns the callbacks of a subscription whose events are counted. An event that is too long to be read counts, too.
+ *
+ * @param counts where to count it
+ * @param onMissing receives the other errors
+ */
+export function countingErrors(counts: EventCounts, onMissing: (error: BusError) => void) {
+  return {
+    onGap: onMissing,
+    onUnreadable: (error: BusError) => {
+      if (error instanceof OversizedEventError) counts.add(error.event, error.bytes);
+      else onMissing(error);
+    },
+  };
+}

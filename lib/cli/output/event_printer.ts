@@ -1,0 +1,211 @@
+/**
+ * Prints the events of a bus, for `ollie sub` and `ollie events`.
+ *
+ * @module
+ */
+import type { Subscription } from "../../bus/bus.ts";
+import { type BusError, OversizedEventError } from "../../bus/errors.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
+import { filterList } from "../../filter/filter.ts";
+import { inOneLine, printable } from "../../internal/text/printable.ts";
+import type { GivenOptions } from "../options/args.ts";
+import { findBus } from "../options/bus.ts";
+import { UsageError } from "../errors.ts";
+import { parseRange, type RangeOptions } from "../options/event_range.ts";
+import { type EventWriter, eventWriter } from "./event_writer.ts";
+import { logLine, printError } from "./failure.ts";
+import { noteMissingBus, requireBus } from "../options/missing_bus.ts";
+import { Output } from "./stdout.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
+import { parseDuration, parseTimeout } from "../options/quantity.ts";
+import { readerGone } from "./reader_gone.ts";
+import type { ReplayPace } from "./replay_pace.ts";
+
+/** The given options. `ollie events` lacks the last three. */
+export interface PrintOptions extends RangeOptions {
+  readonly event: readonly string[];
+  readonly timeout: string | undefined;
+  readonly format: string | undefined;
+  readonly null: boolean;
+  readonly window?: string;
+  readonly "ready-fd"?: string;
+  readonly verbose?: boolean;
+}
+
+const MISSED = 1;
+const TIMED_OUT = 124;
+const GRACE_MS = 200;
+
+/**
+ * Prints events.
+ *
+ * @param who the program and subcommand, for messages
+ * @param address the bus's address
+ * @param given options of its backend
+ * @param values the subcommand's own options
+ * @returns the exit status
+ */
+export async function printEvents(
+  who: string,
+  address: string,
+  given: GivenOptions,
+  values: PrintOptions,
+): Promise<number> {
+  const filters = filterList(values.event.length > 0 ? values.event : ">");
+  warnOfLiteral(who, values.event);
+  if (values.window !== undefined && values.cursor === undefined) throw new UsageError("--window needs --cursor");
+  if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
+  const { from, until, count, isStored } = parseRange(values);
+  const timeout = values.timeout === undefined ? undefined : parseTimeout(values.timeout, "--timeout");
+  const window = parseDuration(values.window ?? "5s", "--window");
+  const stop = new AbortController();
+  const output = new Output(() => stop.abort());
+  // These may load modules or a library, for which the process still has the permissions here.
+  const pace = values.speed === undefined ? undefined : await loadPace(values.speed);
+  const reportReady = values["ready-fd"] === undefined ? () => {} : await loadReady(values["ready-fd"]);
+  const leaving = readerGone();
+  const found = await findBus(address, given);
+  const { path } = found;
+  const writer = await eventWriter(output, { format: values.format, nul: values.null, path });
+  const bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
+  keepPermissions(...found.permissions, ...values.cursor === undefined ? [] : ["read", "write"] as const);
+  if (path !== undefined && isStored) requireBus(path);
+
+  const timeUp = timeout === undefined ? new Promise<never>(() => {}) : abortAfter(timeout, stop);
+  let complete = true;
+  const onMissing = (error: BusError) => {
+    logLine(who, error.message);
+    complete = false;
+  };
+  const subscription = bus.subscribe(filters, {
+    from: from ?? (path === undefined ? "now" : "start"),
+    until,
+    ...values.cursor === undefined ? {} : { cursor: values.cursor, windowMs: window, ack: "manual" },
+    signal: stop.signal,
+    onGap: onMissing,
+    onUnreadable: (error) => {
+      if (writer.takesAnyLength && error instanceof OversizedEventError) throw error;
+      onMissing(error);
+    },
+  });
+  await subscription.ready;
+  if (path !== undefined) noteMissingBus(who, path);
+  if (values.verbose) logLine(who, `subscribed to ${address}`);
+  if (!stop.signal.aborted) reportReady();
+  const printing = print(subscription, {
+    count,
+    output,
+    writer,
+    pace,
+    signal: stop.signal,
+    isDurable: values.cursor !== undefined,
+    verbose: values.verbose,
+  });
+  const status = await Promise.race([printing, timeUp, leaving.then(() => 0)]);
+  // A script must learn of missing events, however the subcommand ended.
+  return complete ? status : MISSED;
+}
+
+/** Aborts the subscription when the time is up. Returns the exit status a moment later. */
+function abortAfter(milliseconds: number, stop: AbortController): Promise<number> {
+  return new Promise((resolve) => {
+    setTimeout(() => {
+      stop.abort();
+      // Events that came in time may still be written, but a slow reader must not delay the exit for long.
+      setTimeout(() => resolve(TIMED_OUT), GRACE_MS);
+    }, milliseconds);
+  });
+}
+
+/** Warns of a filter with a * that is not a wildcard. */
+function warnOfLiteral(who: string, filters: readonly string[]): void {
+  const literal = filters.find((filter) => /[^.:]\*|\*[^.]/.test(filter));
+  if (literal === undefined) return;
+  const quoted = JSON.stringify(literal);
+  logLine(
+    who,
+    `in the filter ${quoted}, * is not a wildcard: it is one only as a whole segment, or after a colon`,
+  );
+}
+
+async function loadPace(speed: string): Promise<ReplayPace | undefined> {
+  const { ReplayPace }: typeof import("./replay_pace.ts") = await import(
+    new URL("./replay_pace.ts", import.meta.url).href
+  );
+  return ReplayPace.parse(speed, "--speed");
+}
+
+async function loadReady(descriptor: string): Promise<() => void> {
+  const { readyDescriptor }: typeof import("./ready_descriptor.ts") = await import(
+    new URL("./ready_descriptor.ts", import.meta.url).href
+  );
+  return readyDescriptor(descriptor, "--ready-fd");
+}
+
+/** Options of {@linkcode print}. */
+interface Printing {
+  /** Number of events to print. */
+  readonly count: number;
+  readonly output: Output;
+  readonly writer: EventWriter;
+  /** When to print each event; `undefined` if at once. */
+  readonly pace: ReplayPace | undefined;
+  /** Aborted when the time is up, or the output fails. */
+  readonly signal: AbortSignal;
+  /** Whether the subscription has a cursor. */
+  readonly isDurable: boolean;
+  readonly verbose?: boolean;
+}
+
+/** Prints events until it has printed `count` of them or the subscription ends. Returns the exit status. */
+async function print(subscription: Subscription, printing: Printing): Promise<number> {
+  const { count, output, writer, pace, signal, isDurable, verbose } = printing;
+  let printed = 0;
+  try {
+    while (printed < count) {
+      const next = nextEvent(subscription);
+      if (!await isAtHand(next)) output.start();
+      const event = await next;
+      if (event === undefined) break;
+      if (pace !== undefined && pace.delayBefore(event.time) > 0) {
+        output.start();
+        await pace.until(event.time, signal);
+        if (signal.aborted) break;
+      }
+      if (verbose) printError(inOneLine(Deno.stderr.isTerminal() ? printable(event.id) : event.id));
+      await writer.write(event);
+      if (isDurable) {
+        // Record the event after the flush. A kill in between repeats the event but does not lose it.
+        await output.flush();
+        await subscription.ack(event);
+      }
+      printed++;
+    }
+    await output.flush();
+  } catch (error) {
+    // The reader has closed the pipe, as `head` does.
+    if (error instanceof Deno.errors.BrokenPipe) return 0;
+    throw error;
+  }
+  return printed < count && signal.aborted ? TIMED_OUT : 0;
+}
+
+/** Whether a promise has settled. Then there is a backlog, and printed events can wait to be written together. */
+async function isAtHand(promise: Promise<unknown>): Promise<boolean> {
+  let kept = false;
+  promise.then(() => kept = true, () => kept = true);
+  // An event in memory or in a file needs this many turns of the microtask queue.
+  for (let turn = 0; turn < 4; turn++) await undefined;
+  return kept;
+}
+
+/** Waits for the next event. An event that is too long for memory is returned without its payload. */
+async function nextEvent(subscription: Subscription): Promise<BusEvent | EventHead | undefined> {
+  try {
+    return (await subscription.next()).value;
+  } catch (error) {
+    if (error instanceof OversizedEventError) return error.event;
+    throw error;
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * The formats in which `ollie sub` prints events.
+ *
+ * @module
+ */
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import { jsonOf } from "../../bus/event/json.ts";
+import { textLineOf, textOf } from "../../bus/event/text.ts";
+import { payloadPieces } from "../../backends/directory/event_files.ts";
+import { printableBytes } from "../../internal/text/printable.ts";
+import { listed, nearest } from "../options/args.ts";
+import { UsageError } from "../errors.ts";
+import type { Output } from "./stdout.ts";
+
+/** The formats that have a name. */
+export const FORMATS = {
+  raw: "the payload as it is; on a terminal without --format, control characters are escaped, and a newline is added",
+  text: "the topic and the payload, on a line, for people: a newline inside the payload is shown as \\n",
+  json:
+    "an object with id, time, topic and payload, on a line; payload_base64 is added if payload cannot hold each byte",
+} as const;
+
+const NEWLINE = 10;
+
+/** Returns an event as bytes, in pieces. */
+type Formatter = (event: BusEvent) => readonly Uint8Array[];
+
+/** Writes events in one format. */
+export interface EventWriter {
+  /** Writes an event. If it was too long for memory, it has no payload, and is copied from its file. */
+  write(event: BusEvent | EventHead): Promise<void>;
+  /** Whether the writer can write an event that is too long for memory. */
+  readonly takesAnyLength: boolean;
+}
+
+/**
+ * Makes a writer. It may load a module, so call it before the process drops its permissions.
+ *
+ * @param output where the events are written
+ * @param options the `--format`, whether a NUL character ends each event, and the path of the bus if it is a directory
+ * @throws {UsageError} If there is no such format.
+ */
+export async function eventWriter(
+  output: Output,
+  { format, nul, path }: { readonly format: string | undefined; readonly nul: boolean; readonly path?: string },
+): Promise<EventWriter> {
+  // A terminal would obey control characters. Only `-f raw` asks for them.
+  const isShown = Deno.stdout.isTerminal() && format !== "raw";
+  const shown = isShown ? printableBytes : (bytes: Uint8Array) => bytes;
+  const formatted = await formatterOf(format ?? "raw", { nul, isShown, shown });
+  const directory = (format ?? "raw") === "raw" && !isShown ? path : undefined;
+  return {
+    takesAnyLength: directory !== undefined,
+    async write(event) {
+      if ("payload" in event) return await output.add(...formatted(event));
+      if (directory === undefined) return;
+      for (const piece of payloadPieces(directory, event.id)) await output.add(piece);
+      if (nul) await output.add(Uint8Array.of(0));
+    },
+  };
+}
+
+async function formatterOf(
+  format: string,
+  { nul, isShown, shown }: {
+    readonly nul: boolean;
+    readonly isShown: boolean;
+    readonly shown: (bytes: Uint8Array) => Uint8Array;
+  },
+): Promise<Formatter> {
+  const end = Uint8Array.of(nul ? 0 : NEWLINE);
+  // Any text with a brace is a template.
+  if (format.includes("{")) {
+    const { parseTemplate }: typeof import("./event_template.ts") = await import(
+      new URL("./event_template.ts", import.meta.url).href
+    );
+    const template = parseTemplate(format, "--format");
+    return (event) => nul || !template.hasEnd ? [...template.format(event, shown), end] : template.format(event, shown);
+  }
+  switch (format) {
+    case "raw":
+      if (nul) return ({ payload }) => [shown(payload), end];
+      return ({ payload }) => !isShown || payload.at(-1) === NEWLINE ? [shown(payload)] : [shown(payload), end];
+    case "text":
+      return (event) => [shown(nul ? textOf(event) : textLineOf(event)), end];
+    case "json":
+      return (event) => [jsonOf(event), end];
+    default:
+      throw unknownFormat(format);
+  }
+}
+
+function unknownFormat(format: string): UsageError {
+  const names = Object.keys(FORMATS);
+  const near = nearest(format, names);
+  return new UsageError(
+    `--format takes ${listed(names, "or")}, or a template such as '{time} {payload}', not ${JSON.stringify(format)}${
+      near === undefined ? "" : `; did you mean ${near}?`
+    }`,
+  );
+}

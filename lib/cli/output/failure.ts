@@ -1,0 +1,89 @@
+/**
+ * Reports a failure by one line on standard error and an exit status.
+ *
+ * @module
+ */
+import { BusError } from "../../bus/errors.ts";
+import { TopicError } from "../../bus/event/topic.ts";
+import { FilterError } from "../../filter/filter_error.ts";
+import { withoutLogin } from "../../bus/address.ts";
+import { missingPermission } from "../../internal/errors.ts";
+import { printable } from "../../internal/text/printable.ts";
+import { CommandError, UsageError } from "../errors.ts";
+
+/** The directory of the program, which loads its modules on request. */
+const OWN_DIRECTORY = new URL("../../..", import.meta.url).pathname;
+
+/** Exit status of a failure. */
+const FAILED = 1;
+/** Exit status of a wrong command line. */
+const USAGE = 2;
+
+/**
+ * Reports an error on standard error.
+ *
+ * @param who the program and subcommand, such as `ollie pub`
+ * @param error what was thrown
+ * @returns the exit status: 2 if the command line was wrong, else 1
+ */
+export function reportFailure(who: string, error: unknown): number {
+  if (error instanceof UsageError || error instanceof TopicError || error instanceof FilterError) {
+    logLine(who, `${error.message} (${who} --help explains)`, { level: "error" });
+    return USAGE;
+  }
+  const missing = error instanceof Error ? missingPermission(error.message, OWN_DIRECTORY) : undefined;
+  if (error instanceof BusError || error instanceof CommandError) logLine(who, error.message, { level: "error" });
+  // Errors of a bus already name missing permissions. The remaining ones are about modules of ollie.
+  else if (missing !== undefined) logLine(who, `cannot load a part of ollie: ${missing}`, { level: "error" });
+  // Any other error is a bug in ollie, and the stack helps to find it.
+  else logLine(who, `internal error: ${error instanceof Error ? error.stack : error}`, { level: "error" });
+  return FAILED;
+}
+
+/** What a message is about. Only a log in JSON has it. */
+export interface LogDetails {
+  /** How serious the message is. `@default {"info"}` */
+  readonly level?: "info" | "warning" | "error";
+  /** Further members, such as the number of a connection. */
+  readonly [name: string]: string | number | undefined;
+}
+
+type LogWriter = (who: string, message: string, details: LogDetails) => void;
+
+let write: LogWriter = writeLine;
+
+/** Sets the function that writes all further messages of this thread. */
+export function logWith(writer: LogWriter): void {
+  write = writer;
+}
+
+/**
+ * Writes a message on standard error. Removes the logins in its addresses, and escapes control characters for a
+ * terminal.
+ *
+ * @param who the program and subcommand
+ * @param message a sentence
+ * @param details what it is about
+ */
+export function logLine(who: string, message: string, details: LogDetails = {}): void {
+  write(who, message, details);
+}
+
+function writeLine(who: string, message: string): void {
+  const marked = Deno.stderr.isTerminal() && !Deno.noColor ? `\x1b[31m${who}:\x1b[0m` : `${who}:`;
+  printError(`${marked} ${printable(withoutLogin(message))}`);
+}
+
+/**
+ * Writes a line on standard error, if possible. A log on a full disk or in a closed terminal must not end a server or
+ * change an exit status.
+ *
+ * @param line the line, without a newline
+ */
+export function printError(line: string): void {
+  try {
+    console.error(line);
+  } catch {
+    // There is no other place to report this error.
+  }
+}

@@ -1,0 +1,216 @@
+/**
+ * The help, made from the tables that also parse the command line. That of a subcommand fits on one screen: it has at
+ * most 39 lines of 80 columns. The manual page has the rest.
+ *
+ * @module
+ */
+import type { Backend } from "../../bus/backend.ts";
+import {
+  type Command,
+  isBus,
+  mayName,
+  type Operand,
+  type Option,
+  type OptionTable,
+  type Subcommands,
+  type Words,
+} from "../options/command.ts";
+
+const WIDTH = 80;
+/** Column of the explanation of an option. */
+const EXPLANATION_COLUMN = 27;
+/** Maximum number of lines for a subcommand, without the empty line that `printHelp` adds. */
+const MAX_LINES = 38;
+/** Maximum number of examples for a subcommand. */
+const MAX_EXAMPLES = 3;
+/** The command that shows the manual. */
+const MANUAL = "ollie manual | man -l -";
+
+/** The stream that shows the help: standard output, or standard error after a mistake. */
+export type HelpStream = Pick<typeof Deno.stdout, "isTerminal">;
+
+/**
+ * Explains one subcommand.
+ *
+ * @param command the subcommand
+ * @param backends all backends; if the subcommand takes a BUS, the help lists their addresses
+ * @param stream where the help is shown
+ * @returns the output of `ollie SUBCOMMAND --help`
+ */
+export function commandHelp(command: Command, backends: readonly Backend[], stream: HelpStream): string {
+  const heading = headingFor(stream);
+  const choices = command.operands.flatMap(({ value, words }) =>
+    words === undefined ? [] : [`${heading(`${value}:`)}\n${wordLines(words)}`]
+  );
+  const [purpose] = splitParagraphs(command.description);
+  const before = [
+    `${heading("Usage:")} ollie ${command.name} [OPTIONS] ${usageOf(command.operands)}`.trimEnd() + "\n",
+    `${heading("Examples:")}\n${exampleLines(command.examples.slice(0, MAX_EXAMPLES))}`,
+    indented(purpose, 0),
+    ...choices,
+    `${heading("Options:")}\n`,
+  ].join("\n");
+  const after = `\n${references(command.operands.filter(isBus), backends)}`;
+  return before + briefOptions(command.options, MAX_LINES - countLines(before + after)) + after;
+}
+
+function countLines(text: string): number {
+  return text.split("\n").length - 1;
+}
+
+/**
+ * Explains the buses of one backend.
+ *
+ * @param backend the backend
+ * @param stream where the help is shown
+ * @returns the output of `ollie help NAME`
+ */
+export function backendHelp(backend: Backend, stream: HelpStream): string {
+  const heading = headingFor(stream);
+  const options = Object.values(backend.options).map(({ flag, value, help }) => [flag, { value, help }] as const);
+  return [
+    `${heading("BUS:")} ${backend.addresses.join(" or ")}\n`,
+    indented(`This is ${backend.summary}.`, 0),
+    ...splitParagraphs(backend.description).map((paragraph) => indented(paragraph, 0)),
+    ...options.length === 0 ? [] : [`${heading("Options:")}\n${optionLines(Object.fromEntries(options))}`],
+    `${heading("Examples:")}\n${exampleLines(backend.examples)}`,
+  ].join("\n");
+}
+
+/** Lists an address of each backend and the default of a BUS, and names further help. */
+function references(buses: readonly Operand[], backends: readonly Backend[]): string {
+  const [bus] = buses;
+  if (bus === undefined) return `More: ${MANUAL}\n`;
+  const taken = backends.filter((backend) => mayName(bus, backend) || bus.suggestions?.includes(backend.addresses[0]));
+  const shown = taken.map(({ addresses }) => addresses[0]);
+  const fallback = shown.includes("mem:") ? "mem:" : ".";
+  const value = bus.optional
+    ? `BUS (default: $OLLIE_BUS, or ${fallback})`
+    : buses.map(({ value }) => value).join(" and ");
+  return indented(`${value}: ${shown.join(", ")}`, 0) +
+    `More: ollie help ${taken.at(-1)?.name} (a kind of BUS), ${MANUAL} (everything)\n`;
+}
+
+function exampleLines(examples: Command["examples"]): string {
+  return examples.map(([typed, effect]) => `  ${typed}\n${indented(effect, 6)}`).join("");
+}
+
+/**
+ * Writes the operands of a subcommand, as its help shows them.
+ *
+ * @param operands in their order
+ * @returns such as `[BUS [TOPIC]]`
+ */
+export function usageOf(operands: readonly Operand[]): string {
+  const [first, ...others] = operands;
+  if (first === undefined) return "";
+  if (first.skippable) return `[${first.value}] ${usageOf(others)}`.trimEnd();
+  const all = `${first.value} ${usageOf(others)}`.trimEnd();
+  return first.optional ? `[${all}]` : all;
+}
+
+/** Headings stand out on a terminal, unless `NO_COLOR` asks that nothing does. */
+function headingFor(stream: HelpStream): (text: string) => string {
+  return stream.isTerminal() && !Deno.noColor ? (text) => `\x1b[1m${text}\x1b[0m` : (text) => text;
+}
+
+function indented(text: string, columns: number): string {
+  return wrapText(text, WIDTH - columns).map((line) => `${" ".repeat(columns)}${line}\n`).join("");
+}
+
+/** Lists options, each with the first clause of its help. Those beyond a number of lines are only named. */
+function briefOptions(table: OptionTable, maxLines: number): string {
+  const options = Object.entries(table);
+  const lines = options.map(([name, option]) => beside(`  ${spelt(name, option)}`, brief(option), EXPLANATION_COLUMN));
+  for (let shown = lines.length;; shown--) {
+    const others = options.slice(shown).filter(([name]) => name !== "help").map(([name, { value }]) =>
+      `--${name}${value === undefined ? "" : ` ${value}`}`
+    );
+    const text = lines.slice(0, shown).join("") + (others.length === 0 ? "" : indented(`and ${others.join(", ")}`, 2));
+    if (shown === 0 || countLines(text) <= maxLines) return text;
+  }
+}
+
+/** Returns the first clause of an option's help, with its words and its default. */
+function brief({ help, words }: Option): string {
+  const [clause] = help.split("; ");
+  const [fallback = ""] = / \(default: [^()]*\)/.exec(help) ?? [];
+  const choices = Object.keys(words ?? {}).filter((word) => !clause.includes(word));
+  const text = choices.length === 0 ? clause : `${clause}: ${choices.join(", ")}`;
+  return text.includes(fallback) ? text : text + fallback;
+}
+
+/** Returns the names of an option, and the placeholder of its value. */
+function spelt(name: string, { short, value }: Option): string {
+  return `${short === undefined ? "   " : `-${short},`} --${name}${value === undefined ? "" : ` ${value}`}`;
+}
+
+function optionLines(table: OptionTable): string {
+  return Object.entries(table)
+    .map(([name, option]) => beside(`  ${spelt(name, option)}`, option.help, EXPLANATION_COLUMN))
+    .join("");
+}
+
+function wordLines(words: Words): string {
+  const column = Math.max(...Object.keys(words).map((word) => word.length)) + 5;
+  return Object.entries(words).map(([word, meaning]) => beside(`  ${word}`, meaning, column)).join("");
+}
+
+/** Writes an explanation beside a term, or below if the term is too long. */
+function beside(what: string, explanation: string, column: number): string {
+  const lines = indented(explanation, column);
+  return what.length + 2 <= column ? what + lines.slice(what.length) : `${what}\n${lines}`;
+}
+
+/**
+ * Explains ollie as a whole.
+ *
+ * @param subcommands all subcommands
+ * @param stream where the help is shown
+ * @returns the output of `ollie --help`
+ */
+export function overview(subcommands: Subcommands, stream: HelpStream): string {
+  const heading = headingFor(stream);
+  const summaries = Object.fromEntries(Object.entries(subcommands).map(([name, { summary }]) => [name, summary]));
+  return [
+    `${heading("Usage:")} ollie SUBCOMMAND [OPTIONS] [ARGUMENTS]\n`,
+    "An event bus that needs nothing running: an event is a file in a directory.\n",
+    `${heading("Subcommands:")}\n${wordLines(summaries)}`,
+    `${heading("Options:")}\n  -h, --help     show this help; after a subcommand, show its help\n` +
+    `  -V, --version  show which version this is\n`,
+    `${heading("Examples:")}\n` +
+    "  echo red | ollie pub /tmp/a color\n      publish an event\n" +
+    "  ollie sub -m /tmp/a\n      print the stored events, then new ones\n",
+  ].join("\n");
+}
+
+// Wraps text at a width. In the texts of the tables, a single line break counts as a space.
+
+/**
+ * Breaks a text into lines.
+ *
+ * @param text words, between which any white space counts as one space
+ * @param width how many characters a line may have; a word that is longer has a line to itself
+ */
+export function wrapText(text: string, width: number): string[] {
+  const lines: string[] = [];
+  let line = "";
+  for (const word of text.split(/\s+/).filter((word) => word !== "")) {
+    if (line !== "" && line.length + 1 + word.length > width) {
+      lines.push(line);
+      line = word;
+    } else {
+      line = line === "" ? word : `${line} ${word}`;
+    }
+  }
+  return line === "" ? lines : [...lines, line];
+}
+
+/**
+ * Splits a text into its paragraphs, which empty lines separate.
+ *
+ * @param text such as a command's description
+ */
+export function splitParagraphs(text: string): string[] {
+  return text.split(/\n[ \t]*\n/).filter((paragraph) => paragraph.trim() !== "");
+}

@@ -1,0 +1,39 @@
+/**
+ * The log of a server, on standard error: lines for people, or JSON for programs.
+ *
+ * @module
+ */
+import { withoutLogin } from "../../bus/address.ts";
+import { safeJson } from "../../bus/event/json.ts";
+import { timeAt } from "../../bus/event/time.ts";
+import type { OptionTable } from "../options/command.ts";
+import { type LogDetails, logWith, printError } from "./failure.ts";
+
+/** `--log` of the servers. */
+export const LOG_OPTION = {
+  log: {
+    value: "FORMAT",
+    words: {
+      text: "lines for people, the default",
+      json: "an object on each line, with time, level, program, message and details",
+    },
+    help: "write messages on standard error in this format",
+  },
+} as const satisfies OptionTable;
+
+/** A format of the log. */
+export type LogFormat = keyof typeof LOG_OPTION.log.words;
+
+/**
+ * Selects the format for all that this thread logs from now on.
+ *
+ * @param format as the user has chosen it, if at all
+ */
+export function useLogFormat(format: LogFormat | undefined): void {
+  if (format === "json") logWith(writeJson);
+}
+
+function writeJson(program: string, message: string, { level = "info", ...details }: LogDetails): void {
+  const entry = { time: timeAt(Date.now()), level, program, message: withoutLogin(message), ...details };
+  printError(new TextDecoder().decode(safeJson(JSON.stringify(entry))));
+}

@@ -1,0 +1,29 @@
+/**
+ * Detects that the reader of standard output has closed it, as `head -1` does, while there is nothing to write.
+ *
+ * @module
+ */
+import { LIBRARY } from "../../internal/libc.ts";
+
+const STDOUT = 1;
+
+/**
+ * Waits until the reader of standard output has closed it. Without a write, only poll(2) reports that, and Deno has no
+ * function for it. So this calls the C library, which takes the permission to load a library. Call this function first,
+ * and drop the permission right after that.
+ *
+ * @returns never resolves without the permission, or on systems other than Linux. Then the caller learns of it only
+ * when the next write fails
+ */
+export async function readerGone(): Promise<void> {
+  const isGranted = Deno.permissions.querySync({ name: "ffi" }).state === "granted";
+  if (isGranted && Deno.build.os === "linux" && !Deno.stdout.isTerminal()) {
+    const { symbols } = Deno.dlopen(LIBRARY, {
+      poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true },
+    });
+    // One struct pollfd: the descriptor, and no events, since errors are reported unasked.
+    const descriptors = Int32Array.of(STDOUT, 0);
+    if (await symbols.poll(descriptors, 1n, -1) === 1) return;
+  }
+  await new Promise<never>(() => {});
+}

@@ -1,0 +1,66 @@
+/**
+ * Replays events at the speed at which they happened, or a multiple of it.
+ *
+ * @module
+ */
+import { MAX_TIMER_MS, millisecondsOf } from "../../bus/event/time.ts";
+import { UsageError } from "../errors.ts";
+
+/** When to print each event. */
+export class ReplayPace {
+  readonly #speed: number;
+  /** The time of the first event, and when it was printed: milliseconds of two clocks. */
+  #first: { readonly time: number; readonly printed: number } | undefined;
+
+  /** @param speed how many times as fast as they happened */
+  constructor(speed: number) {
+    this.#speed = speed;
+  }
+
+  /**
+   * Reads a pace.
+   *
+   * @param text such as `10x` or `0.5x`, or `max`
+   * @param option the option, for the error
+   * @returns `undefined` for `max`, which waits for no event
+   * @throws {UsageError} If the text is not one.
+   */
+  static parse(text: string, option: string): ReplayPace | undefined {
+    if (text === "max") return undefined;
+    const speed = Number(/^(\d+(?:\.\d+)?|\.\d+)x?$/.exec(text)?.[1]);
+    if (speed > 0 && speed < Infinity) return new ReplayPace(speed);
+    throw new UsageError(`${option} takes a speed such as 1x, 10x or 0.5x, or max, not ${JSON.stringify(text)}`);
+  }
+
+  /**
+   * Returns how long to wait before an event is printed. Each delay counts from the first event, so that small errors
+   * do not add up.
+   *
+   * @param time the event's time
+   * @returns milliseconds; 0 or less if the event is due, or has no time
+   */
+  delayBefore(time: string): number {
+    const happened = millisecondsOf(time);
+    if (Number.isNaN(happened)) return 0;
+    this.#first ??= { time: happened, printed: performance.now() };
+    return this.#first.printed + (happened - this.#first.time) / this.#speed - performance.now();
+  }
+
+  /**
+   * Waits until an event is due.
+   *
+   * @param time the event's time
+   * @param signal ends the wait at once
+   */
+  async until(time: string, signal: AbortSignal): Promise<void> {
+    for (let delay; !signal.aborted && (delay = this.delayBefore(time)) > 0;) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = setTimeout(resolve, Math.min(delay, MAX_TIMER_MS));
+      const stop = () => resolve();
+      signal.addEventListener("abort", stop);
+      await promise;
+      clearTimeout(timer);
+      signal.removeEventListener("abort", stop);
+    }
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Standard output: events of a backlog are written together, live ones one by one.
+ *
+ * @module
+ */
+import { concatenated } from "../../internal/bytes.ts";
+import { reasonOf } from "../../internal/errors.ts";
+import { CommandError } from "../errors.ts";
+
+/** Maximum bytes that are held back. */
+const HIGH_WATER_BYTES = 64 * 1024;
+
+/** Delay before another write to a full pipe, in milliseconds. */
+const RETRY_MS = 10;
+
+/** Collects bytes, and writes them together. */
+export class Output {
+  readonly #onFailure: () => void;
+  #waiting: Uint8Array[] = [];
+  #bytes = 0;
+  #writing: Promise<void> | undefined;
+  #failure: { readonly error: Error } | undefined;
+
+  /** @param onFailure called as soon as a write fails, so that the caller need not wait for the next event to learn of it */
+  constructor(onFailure: () => void) {
+    this.#onFailure = onFailure;
+  }
+
+  /**
+   * Adds bytes, and writes all once they are enough.
+   *
+   * @param parts the bytes, which the caller must not change afterwards
+   * @throws as {@linkcode flush} does
+   */
+  async add(...parts: readonly Uint8Array[]): Promise<void> {
+    for (const part of parts) {
+      this.#waiting.push(part);
+      this.#bytes += part.length;
+    }
+    if (this.#bytes >= HIGH_WATER_BYTES) await this.flush();
+  }
+
+  /** Begins to write all collected bytes. */
+  start(): void {
+    if (this.#bytes > 0) this.#writing ??= this.#writeAll();
+  }
+
+  /**
+   * Writes all collected bytes, and waits until that is done.
+   *
+   * @throws {Deno.errors.BrokenPipe} If the reader has closed the pipe.
+   * @throws {CommandError} If it cannot be written.
+   */
+  async flush(): Promise<void> {
+    this.start();
+    await this.#writing;
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  async #writeAll(): Promise<void> {
+    try {
+      while (this.#bytes > 0) {
+        const chunk = concatenated(this.#waiting);
+        this.#waiting = [];
+        this.#bytes = 0;
+        await writeAll(Deno.stdout, chunk);
+      }
+    } catch (error) {
+      const closed = error instanceof Deno.errors.BrokenPipe;
+      this.#failure = {
+        error: closed
+          ? error
+          : new CommandError(`cannot write to standard output: ${reasonOf(error)}`, { cause: error }),
+      };
+      this.#onFailure();
+    } finally {
+      this.#writing = undefined;
+    }
+  }
+}
+
+/**
+ * Writes to standard output at once.
+ *
+ * @param content bytes, or text that is written as UTF-8
+ * @throws {Deno.errors.BrokenPipe} If the reader has closed the pipe.
+ * @throws {CommandError} If it cannot be written.
+ */
+export async function print(content: Uint8Array | string): Promise<void> {
+  const output = new Output(() => {});
+  await output.add(typeof content === "string" ? new TextEncoder().encode(content) : content);
+  await output.flush();
+}
+
+/**
+ * Writes an answer to standard output at once. Its reader may close the pipe before the end.
+ *
+ * @param content bytes, or text that is written as UTF-8
+ * @throws {CommandError} If it cannot be written.
+ */
+export async function printAnswer(content: Uint8Array | string): Promise<void> {
+  try {
+    await print(content);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.BrokenPipe)) throw error;
+  }
+}
+
+/**
+ * Writes all bytes to a standard stream. It waits while the stream is full: another process may have made the pipe non-blocking.
+ *
+ * @param stream standard output or standard error
+ * @param bytes any bytes
+ * @throws {Error} If they cannot be written.
+ */
+export async function writeAll(stream: Pick<typeof Deno.stdout, "write">, bytes: Uint8Array): Promise<void> {
+  for (let done = 0; done < bytes.length;) {
+    try {
+      done += await stream.write(bytes.subarray(done));
+    } catch (error) {
+      if (!(error instanceof Deno.errors.WouldBlock)) throw error;
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    }
+  }
+}

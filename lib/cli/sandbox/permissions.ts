@@ -1,0 +1,36 @@
+/**
+ * Drops the permissions that a subcommand does not need.
+ *
+ * @module
+ */
+import type { BusAccess } from "../../bus/backend.ts";
+
+/** A kind of permission. The types of Deno do not list the last one yet. */
+export type PermissionKind = Deno.PermissionName | "import";
+
+/** All kinds of permissions. */
+const KINDS = ["read", "write", "net", "env", "run", "sys", "ffi", "import"] as Deno.PermissionName[];
+
+/**
+ * Returns the kinds of permission that a program needs to use a bus.
+ *
+ * @param access the resources that it uses
+ */
+export function permissionsFor({ directories = [], sockets = [], hosts = [] }: BusAccess): PermissionKind[] {
+  return [
+    ...directories.length + sockets.length > 0 ? ["read", "write"] as const : [],
+    // A socket in the file system is a file and a part of the network.
+    ...sockets.length + hosts.length > 0 ? ["net"] as const : [],
+  ];
+}
+
+/**
+ * Drops every kind of permission but those named. A subcommand calls it before it reads any input.
+ *
+ * @param kept the kinds that the subcommand needs
+ */
+export function keepPermissions(...kept: PermissionKind[]): void {
+  for (const name of KINDS) {
+    if (!kept.includes(name)) Deno.permissions.revokeSync({ name });
+  }
+}

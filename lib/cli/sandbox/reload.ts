@@ -1,0 +1,80 @@
+/**
+ * Reads the files of a running server again when one of them has changed, and at SIGHUP.
+ *
+ * @module
+ */
+import { messageOf } from "../../internal/errors.ts";
+import { logLine } from "../output/failure.ts";
+import { onSignal } from "../signals.ts";
+
+/**
+ * Time between two checks of the files, in milliseconds. `Deno.watchFs` would miss changes behind a symbolic link, as
+ * certbot and Kubernetes make them, and changes on network file systems.
+ */
+const LOOK_MS = 1000;
+
+/** Exit status of a process that SIGHUP ends, as in shells. */
+const HUNG_UP = 129;
+
+/**
+ * Follows files until the result is disposed of.
+ *
+ * @param who the program and subcommand, for standard error
+ * @param paths the files; they need not exist
+ * @param reload reads the files, if there are any. If it throws, the error is logged, and the server keeps the old contents
+ */
+export function reloadOnChange(who: string, paths: readonly string[], reload: () => void | Promise<void>): Disposable {
+  let known = versionsOf(paths);
+  let last = known;
+  // Read one after another. If two reads overlapped, the older contents could replace the newer ones.
+  let reading = Promise.resolve();
+  const readAgain = () => {
+    known = last = versionsOf(paths);
+    reading = reading.then(reload).catch((error) => {
+      logLine(who, `${messageOf(error)}; the server keeps the old contents`);
+    });
+  };
+  const looking = setInterval(() => {
+    const present = versionsOf(paths);
+    // A program may still be writing, so wait until two checks in a row find the same versions.
+    if (present !== known && present === last) readAgain();
+    last = present;
+  }, LOOK_MS);
+  const hadTerminal = Deno.stderr.isTerminal();
+  const signal = onSignal("SIGHUP", () => {
+    // The kernel also sends SIGHUP when a terminal closes. Then no user could end the server with Ctrl-C.
+    if (hadTerminal && !Deno.stderr.isTerminal()) Deno.exit(HUNG_UP);
+    readAgain();
+  });
+  return {
+    [Symbol.dispose]() {
+      clearInterval(looking);
+      signal[Symbol.dispose]();
+    },
+  };
+}
+
+/**
+ * Logs that a server has received SIGHUP and has no files.
+ *
+ * @param who the program and subcommand
+ */
+export function reportNothingToReload(who: string): void {
+  logLine(who, "there is nothing to read again: this server has neither tokens nor a certificate");
+}
+
+/**
+ * Describes the present versions of files. A replaced file has another inode number, and a changed file has another
+ * time. The permissions count, too, since the server may have failed to read the file because of them.
+ */
+function versionsOf(paths: readonly string[]): string {
+  return paths.map((path) => {
+    try {
+      const { ino, size, mode, mtime, ctime } = Deno.statSync(path);
+      // Deno returns `ctime` in whole seconds. Two changes in one second differ only in `mtime`.
+      return `${ino} ${size} ${mode} ${mtime?.getTime()} ${ctime?.getTime()}`;
+    } catch {
+      return "missing";
+    }
+  }).join();
+}

@@ -1,0 +1,133 @@
+/**
+ * The files that a server reads at its start, and again when they change: its certificate, its tokens, and for
+ * `ollie hub` the keys of JSON Web Tokens.
+ *
+ * @module
+ */
+import type { JwtOptions } from "../../auth/jwt_tokens.ts";
+import { hostOfUrl, isLoopback } from "../../internal/network/address.ts";
+import { type Certificate, freePort } from "../../internal/network/listener.ts";
+import { UsageError } from "../errors.ts";
+import type { OptionTable } from "../options/command.ts";
+import { readOptionFile } from "../options/file.ts";
+import { reloadOnChange } from "./reload.ts";
+
+/** The options that name files, and those that say how the hub checks JSON Web Tokens. */
+export const FILE_OPTIONS = {
+  cert: { value: "FILE", help: "speak TLS, with this certificate chain (PEM); goes with --key" },
+  key: { value: "FILE", help: "use this private key of the certificate (PEM)" },
+  tokens: {
+    value: "FILE",
+    help: "accept only clients with a token of FILE; ollie token writes it; a line is TOKEN NAME [pub=FILTER]... " +
+      "[sub=FILTER]... [work=GROUP]... [link] [expires=TIME], and TOKEN NAME alone allows everything; # begins a comment",
+  },
+  jwks: {
+    value: "FILE",
+    help: "also accept JSON Web Tokens, signed by keys in FILE; FILE may be a URL; goes with --jwt-audience",
+  },
+  "jwt-audience": { value: "NAME", help: "require the aud NAME, such as the URL of the hub" },
+  "jwt-issuer": { value: "NAME", help: "require the iss NAME (default: any)" },
+  "jwt-claim": {
+    value: "NAME",
+    help: 'read permissions from the claim NAME (default: ollie); such as "sub=light.> work=resize"',
+  },
+} as const satisfies OptionTable;
+
+/** The values of these options. */
+export type FileNames = { readonly [Name in keyof typeof FILE_OPTIONS]?: string };
+
+/** The contents of the files. */
+export interface HubFiles {
+  /** A certificate chain and its private key, PEM, to speak TLS. */
+  readonly tls: Certificate | undefined;
+  /** The file of --tokens and the text in it. */
+  readonly tokens: { readonly file: string; readonly text: string } | undefined;
+  /** The file or the URL of --jwks, and the options for its tokens. */
+  readonly jwt: { readonly file: string; readonly options: JwtOptions } | undefined;
+}
+
+/**
+ * Checks the combination of options.
+ *
+ * @throws {UsageError} If an option is missing or contradicts another one.
+ */
+export function checkFileNames(names: FileNames): void {
+  if ((names.cert === undefined) !== (names.key === undefined)) {
+    throw new UsageError("--cert and --key go together: TLS takes a certificate and its private key");
+  }
+  const { jwks } = names;
+  const alone = (["jwt-audience", "jwt-issuer", "jwt-claim"] as const).find((name) => names[name] !== undefined);
+  if (jwks === undefined && alone !== undefined) throw new UsageError(`--${alone} goes with --jwks`);
+  if (jwks !== undefined && names["jwt-audience"] === undefined) {
+    throw new UsageError("--jwks needs --jwt-audience: without it, tokens for other services would be accepted, too");
+  }
+  if (jwks === undefined || !isUrl(jwks)) return;
+  if (!URL.canParse(jwks)) throw new UsageError(`--jwks takes a file or a URL, not ${JSON.stringify(jwks)}`);
+  const { protocol, hostname } = new URL(jwks);
+  if (protocol === "http:" && !isLoopback(hostname)) {
+    throw new UsageError("--jwks takes a URL with https: otherwise the keys can be replaced on their way");
+  }
+}
+
+function isUrl(jwks: string): boolean {
+  return /^https?:/i.test(jwks);
+}
+
+/** Lists the files. */
+export function pathsOf({ cert, key, tokens, jwks }: FileNames): string[] {
+  return [cert, key, tokens, jwks !== undefined && isUrl(jwks) ? undefined : jwks].filter((path) => path !== undefined);
+}
+
+/** Lists the hosts from which the hub reads keys. */
+export function keyHostsOf({ jwks }: FileNames): string[] {
+  return jwks !== undefined && isUrl(jwks) ? [hostOfUrl(new URL(jwks))] : [];
+}
+
+/**
+ * Reads the files.
+ *
+ * @throws {CommandError} If a file cannot be read.
+ */
+export async function readHubFiles(names: FileNames): Promise<HubFiles> {
+  const { cert, key, tokens, jwks } = names;
+  return {
+    tls: cert === undefined || key === undefined ? undefined : {
+      cert: await readOptionFile("--cert", cert),
+      key: await readOptionFile("--key", key),
+    },
+    tokens: tokens === undefined ? undefined : { file: tokens, text: await readOptionFile("--tokens", tokens) },
+    jwt: jwks === undefined ? undefined : {
+      file: jwks,
+      options: {
+        keys: isUrl(jwks) ? { url: jwks } : { text: await readOptionFile("--jwks", jwks) },
+        audience: names["jwt-audience"] ?? "",
+        issuer: names["jwt-issuer"],
+        claim: names["jwt-claim"] ?? "ollie",
+      },
+    },
+  };
+}
+
+/**
+ * Reads the files again when one has changed, and at SIGHUP, until the result is disposed of.
+ *
+ * @param who the program and subcommand, for standard error
+ * @param names the files
+ * @param changes sends the contents to the worker, which passes them to `followChanges`
+ */
+export function reloadFiles(who: string, names: FileNames, changes: MessagePort): Disposable {
+  return reloadOnChange(who, pathsOf(names), async () => changes.postMessage(await readHubFiles(names)));
+}
+
+/**
+ * Returns the port where the worker of a server listens. For a new certificate, the worker listens again at the same
+ * port, so its permissions must name that port.
+ *
+ * @param hostname the host name or address, an IPv6 one without brackets
+ * @param port of `--listen`; 0 stands for any free port
+ * @param names the files of the server
+ * @throws {Deno.errors.AddrInUse} If there is no free port.
+ */
+export function portToServe(hostname: string, port: number, { cert }: FileNames): number {
+  return port === 0 && cert !== undefined ? freePort(hostname, port) : port;
+}

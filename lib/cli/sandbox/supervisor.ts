@@ -1,0 +1,257 @@
+/**
+ * Runs a server in a sandboxed worker, which may use only its bus and the addresses where it listens. So a hole in the
+ * code that parses clients' messages does not give access to the rest of the disk or the network. This module starts
+ * the worker, and `worker.ts` runs in it.
+ *
+ * @module
+ */
+import { type BusOptions, findBackend } from "../../backends/registry.ts";
+import type { BusAccess } from "../../bus/backend.ts";
+import type { Timer } from "../../bus/event/time.ts";
+import { withoutPermission } from "../../internal/errors.ts";
+import { raiseFileLimit } from "../../internal/libc.ts";
+import { hostOfUrl } from "../../internal/network/address.ts";
+import { serveShutDown } from "../../internal/network/shut_down.ts";
+import { CommandError } from "../errors.ts";
+import type { GivenOptions } from "../options/args.ts";
+import { readBusOptions } from "../options/backend.ts";
+import { parseRetain } from "../options/limits.ts";
+import { logLine, reportFailure } from "../output/failure.ts";
+import type { LogFormat } from "../output/log.ts";
+import { firstSignal, INTERRUPTED } from "../signals.ts";
+import { keepPermissions, type PermissionKind } from "./permissions.ts";
+import { notifyReady, notifySocket } from "./sd_notify.ts";
+import type { Report, ServedBus } from "./worker.ts";
+
+/**
+ * Maximum time for the worker to stop, in milliseconds. It is longer than the time that the worker gives its
+ * connections.
+ */
+const END_MS = 10_000;
+
+/**
+ * Reads the options for the bus of a server.
+ *
+ * @param address the bus's address
+ * @param given options of its backend
+ * @param policy the value of `--retain`
+ * @throws {UsageError} If they do not go together.
+ * @throws {CommandError} If a file that one of the options names cannot be read.
+ */
+export async function readServedBus(
+  address: string,
+  given: GivenOptions,
+  policy: string | undefined,
+): Promise<ServedBus> {
+  const options: BusOptions = await readBusOptions(address, given);
+  return { address, options, retained: parseRetain(policy, address) };
+}
+
+/** The state of a process that begins to serve. */
+export interface ServerProcess {
+  /** Where the service manager listens, as `notifySocket` has it. */
+  readonly manager: string | undefined;
+  /** The port over which its worker closes TLS connections. */
+  readonly shutDown: MessagePort;
+  /** Resolves when the server must stop. */
+  readonly signal: Promise<Deno.Signal>;
+}
+
+/**
+ * Begins to serve: drops the permissions that no server needs, and listens for signals. Call it before you create files
+ * that must be removed at the end.
+ */
+export function beginServer(): ServerProcess {
+  const manager = notifySocket();
+  raiseFileLimit();
+  const shutDown = serveShutDown();
+  // If this program was loaded over the network, so is the worker.
+  keepPermissions("read", "write", "net", "import");
+  return { manager, shutDown, signal: firstSignal() };
+}
+
+/** Options of a sandboxed worker. */
+export interface SandboxedWorker<Settings> {
+  /** The program and subcommand, such as `ollie hub`, for standard error. */
+  readonly who: string;
+  /** The worker's module, which calls `serveSandboxed`. */
+  readonly module: URL;
+  /** The bus. */
+  readonly served: ServedBus;
+  /** The resources that the worker may use besides the bus, such as the addresses where it listens. */
+  readonly access: BusAccess;
+  /** Further settings of the worker. */
+  readonly settings: Settings;
+  /** Resolves when the worker must stop. */
+  readonly signal: Promise<Deno.Signal>;
+  /** The format of its log. */
+  readonly log?: LogFormat;
+}
+
+/** Options of a sandboxed server. */
+export interface SandboxedServer<Settings> extends ServerProcess, SandboxedWorker<Settings> {
+  /** Permissions that this process still needs once the server listens. */
+  readonly kept: readonly PermissionKind[];
+  /**
+   * Called when the worker listens, unless the server is ending by then. If it throws, the server ends.
+   *
+   * @returns the addresses that clients use
+   */
+  readonly listening: (addresses: readonly string[]) => readonly string[];
+  /** Returns what to log before an address is announced. */
+  readonly remark: (address: string) => string | undefined;
+}
+
+/**
+ * Runs a server in a worker, until it ends or a signal ends it.
+ *
+ * @param server how it is started
+ * @param transferred ports in its settings
+ * @returns the exit status
+ */
+export function runSandboxed<Settings>(
+  server: SandboxedServer<Settings>,
+  transferred: readonly MessagePort[] = [],
+): Promise<number> {
+  return runSandboxedWorker(server, transferred, (listened) => announce(server, listened));
+}
+
+/**
+ * Runs a worker, until it ends or a signal ends it.
+ *
+ * @param worker how it is started
+ * @param transferred ports in its settings
+ * @param onListening called when the worker reports that it listens, unless it is ending by then. If this throws, the
+ * worker ends
+ * @returns the exit status
+ */
+export async function runSandboxedWorker<Settings>(
+  { who, module, served, access, settings, signal, log, shutDown }: SandboxedWorker<Settings> & Partial<ServerProcess>,
+  transferred: readonly MessagePort[],
+  onListening: (addresses: readonly string[]) => void | Promise<void>,
+): Promise<number> {
+  const backend = findBackend(served.address);
+  const others = { hosts: await backend.otherHosts?.(served.address) };
+  const worker = workerFor(module, await backend.access(served.address), others, access);
+  let overdue: Timer | undefined;
+  try {
+    const ended = Promise.withResolvers<number>();
+    worker.addEventListener("error", (event) => {
+      event.preventDefault();
+      logLine(who, `internal error: ${event.message}`, { level: "error" });
+      ended.resolve(1);
+    });
+    const { port1: port, port2: remote } = new MessageChannel();
+    let starting = true;
+    port.onmessage = async ({ data }: MessageEvent<Report>) => {
+      if ("ended" in data) return ended.resolve(data.ended);
+      // Accept only one report that the worker listens, since an attacker may control the worker. Accept none while it
+      // is stopping, since it may have closed its listener.
+      if (!starting) return;
+      starting = false;
+      try {
+        await onListening(data.listening);
+      } catch (error) {
+        ended.reject(error);
+      }
+    };
+    worker.postMessage([served, settings, log, shutDown], [remote, ...shutDown ? [shutDown] : [], ...transferred]);
+    const first = await Promise.race([signal, ended.promise]);
+    if (typeof first === "number") return first;
+    starting = false;
+    port.postMessage("stop");
+    overdue = setTimeout(() => {
+      const error = new CommandError(`the server did not stop within ${END_MS / 1000} seconds and was killed`);
+      ended.resolve(reportFailure(who, error));
+    }, END_MS);
+    const status = await ended.promise;
+    return status === 0 && first === "SIGINT" ? INTERRUPTED : status;
+  } finally {
+    clearTimeout(overdue);
+    worker.terminate();
+  }
+}
+
+/** Reports that the server listens, to the service manager and on standard error. */
+async function announce<Settings>(server: SandboxedServer<Settings>, listened: readonly string[]): Promise<void> {
+  const { who, manager, kept, listening, remark } = server;
+  const addresses = listening(listened);
+  await notifyReady(who, addresses, manager);
+  keepPermissions(...kept);
+  for (const address of addresses) {
+    const remarked = remark(address);
+    if (remarked !== undefined) logLine(who, remarked);
+    logLine(who, `listening on ${address}`, { address });
+  }
+}
+
+/** The resources that a worker may use. */
+type WorkerAccess = Required<Omit<BusAccess, "isNative">>;
+
+/**
+ * Starts a worker.
+ *
+ * @param module its module
+ * @param access the resources that it may use
+ * @throws {CommandError} If this program may not use one of the resources itself, if the name of a host is invalid, or
+ * if the bus does not work in a worker.
+ */
+function workerFor(module: URL, ...access: readonly BusAccess[]): Worker {
+  if (access.some(({ isNative }) => isNative)) {
+    throw new CommandError(
+      "cannot use this bus here: its library does not run in a Web Worker; " +
+        "copy the events to a directory with ollie link, and name that",
+    );
+  }
+  const all: WorkerAccess = {
+    directories: access.flatMap(({ directories = [] }) => directories),
+    sockets: access.flatMap(({ sockets = [] }) => sockets),
+    hosts: access.flatMap(({ hosts = [] }) => hosts),
+  };
+  try {
+    return startWorker(module, all);
+  } catch (error) {
+    const why = error instanceof Deno.errors.NotCapable
+      ? missingFor(all)
+      : error instanceof URIError
+      ? error.message
+      : undefined;
+    if (why === undefined) throw error;
+    throw new CommandError(`cannot start the server: ${why}`, { cause: error });
+  }
+}
+
+/** Finds the missing permission, since Deno only reports that one is missing. */
+function missingFor({ directories, sockets, hosts }: WorkerAccess): string {
+  const wanted: readonly (readonly ["read" | "write" | "net", string])[] = [
+    ...[...directories, ...sockets].flatMap((path) => [["read", path], ["write", path]] as const),
+    ...hosts.map((host) => ["net", host] as const),
+  ];
+  const missing = wanted.find(([name, what]) => {
+    const { state, partial } = Deno.permissions.querySync(
+      name === "net" ? { name, host: what } : { name, path: what },
+    );
+    // A path within a directory may be denied.
+    return state !== "granted" || partial;
+  });
+  // Otherwise the network permission for the Unix socket is missing.
+  const [name, what] = missing ?? ["net", sockets.map(unixScope).at(0)];
+  return withoutPermission(name, what);
+}
+
+function startWorker(module: URL, { directories, sockets, hosts }: WorkerAccess): Worker {
+  const paths = [...directories, ...sockets];
+  const rest = { import: originOf(module), env: false, ffi: false, run: false, sys: false };
+  const net = [...hosts, ...sockets.map(unixScope)];
+  return new Worker(module, { type: "module", deno: { permissions: { read: paths, write: paths, net, ...rest } } });
+}
+
+/** Names a socket as a part of the network, where Deno takes no relative path. */
+function unixScope(path: string): string {
+  return `unix:${path.startsWith("/") ? path : `${Deno.cwd()}/${path}`}`;
+}
+
+/** The host that the program's modules come from, if that is over the network. The worker may load them. */
+function originOf(module: URL): string[] {
+  return module.protocol === "file:" ? [] : [hostOfUrl(module)];
+}

@@ -1,0 +1,141 @@
+/**
+ * Runs a server in the worker that `supervisor.ts` starts.
+ *
+ * @module
+ */
+import { type BusOptions, findBackend, pathOfBus } from "../../backends/registry.ts";
+import type { Bus } from "../../bus/bus.ts";
+import { BusError } from "../../bus/errors.ts";
+import { DueSchedule } from "../../backends/directory/delayed/due_publisher.ts";
+import { makeBus } from "../../backends/directory/presence.ts";
+import { retain } from "../../backends/directory/prune/retention.ts";
+import { openBus } from "../../backends/open.ts";
+import { delegateShutDown } from "../../internal/network/shut_down.ts";
+import { reasonOf } from "../../internal/errors.ts";
+import { CommandError } from "../errors.ts";
+import { logLine, reportFailure } from "../output/failure.ts";
+import type { Retained } from "../options/limits.ts";
+import { type LogFormat, useLogFormat } from "../output/log.ts";
+import { describePortOwner } from "./port_owner.ts";
+
+/** The reports of the worker: that it listens, and in the end its exit status. */
+export type Report = { readonly listening: readonly string[] } | { readonly ended: number };
+
+/** The bus that a server serves. */
+export interface ServedBus {
+  /** Its address. */
+  readonly address: string;
+  /** Options that are not in the address. */
+  readonly options: BusOptions;
+  /** The limits that the server keeps it within, if it is a directory. */
+  readonly retained: Retained | undefined;
+}
+
+/** The process that has started the worker. */
+export interface Supervisor {
+  /** Resolves when the server must stop. */
+  readonly stopped: Promise<void>;
+
+  /**
+   * Opens the bus. A directory is made if it is missing, and kept within its limits for as long as the bus is open.
+   *
+   * @throws {BusError} If it cannot be opened, or the directory cannot be made.
+   */
+  openBus(): Promise<Bus>;
+
+  /** Reports where the server listens, once it does. */
+  listening(addresses: readonly string[]): void;
+}
+
+/**
+ * Serves in a worker that `runSandboxed` has started.
+ *
+ * @param who the program and subcommand, for standard error
+ * @param serve runs the server, and returns when everything has stopped. Its errors are reported like those of a
+ * subcommand
+ */
+export function serveSandboxed<Settings>(
+  who: string,
+  serve: (settings: Settings, supervisor: Supervisor) => Promise<void>,
+): void {
+  globalThis.addEventListener("message", async (event) => {
+    if (!(event instanceof MessageEvent)) return;
+    const [port] = event.ports;
+    const [served, settings, log, shutDown]: [ServedBus, Settings, LogFormat?, MessagePort?] = event.data;
+    if (shutDown !== undefined) delegateShutDown(shutDown);
+    useLogFormat(log);
+    const report = (report: Report) => port.postMessage(report);
+    const fail = (error: unknown) => report({ ended: reportFailure(who, error) });
+    const failed = (event: Event, error: unknown) => {
+      event.preventDefault();
+      fail(error);
+    };
+    globalThis.addEventListener("error", (event) => failed(event, event.error));
+    globalThis.addEventListener("unhandledrejection", (event) => failed(event, event.reason));
+    const stopped = Promise.withResolvers<void>();
+    port.onmessage = () => stopped.resolve();
+    try {
+      await using held = new AsyncDisposableStack();
+      await serve(settings, {
+        stopped: stopped.promise,
+        openBus: () => openServedBus(served, held, (message) => logLine(who, message, { level: "warning" })),
+        listening: (addresses) => report({ listening: addresses }),
+      });
+    } catch (error) {
+      return fail(error);
+    }
+    report({ ended: 0 });
+  }, { once: true });
+}
+
+async function openServedBus(
+  { address, options, retained }: ServedBus,
+  held: AsyncDisposableStack,
+  log: (message: string) => void,
+): Promise<Bus> {
+  const path = pathOfBus(address);
+  if (path !== undefined) makeBus(path);
+  // The worker may read no modules, and `openBus` hides the name of the module for NATS. So write the name as a literal
+  // here: Deno then loads the module in advance.
+  if (findBackend(address).name === "nats") await import("../../backends/nats/nats_bus.ts");
+  const bus = held.use(
+    path === undefined
+      ? await openBus(address, options)
+      : new (await import("../../backends/directory/directory_bus.ts")).DirectoryBus(path, { recordsArrivals: true }),
+  );
+  // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
+  // server has none until a client reads.
+  if (path !== undefined) held.use(new DueSchedule(path));
+  // Connect now, since a bus with a stream publishes its delayed events only while it is connected. If this fails, the
+  // next client makes the bus connect.
+  else if (bus.later !== undefined) bus.identity().catch(() => {});
+  if (retained !== undefined) held.use(retain(retained.path, { ...retained.limits, log }));
+  return bus;
+}
+
+/**
+ * Listens at an address. If the address is in use, the error describes the program that uses it.
+ *
+ * @param shown the address, for the error
+ * @param at the host and the port; `undefined` where it is a file
+ * @param listen begins to listen
+ * @throws {CommandError} If the server cannot listen there.
+ * @throws {BusError} If `listen` throws one for another reason.
+ */
+export async function listenOrNameOwner<Listening>(
+  shown: string,
+  at: { readonly hostname: string; readonly port: number } | undefined,
+  listen: () => Listening | Promise<Listening>,
+): Promise<Listening> {
+  try {
+    return await listen();
+  } catch (error) {
+    const cause = error instanceof BusError ? error.cause : error;
+    const isInUse = cause instanceof Deno.errors.AddrInUse && at !== undefined;
+    if (error instanceof BusError && !isInUse) throw error;
+    const reason = isInUse
+      ? `the address is in use, ${await describePortOwner(at.hostname, at.port)}`
+      : reasonOf(error);
+    throw new CommandError(`cannot listen at ${shown}: ${reason}`, { cause: error });
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * The callbacks and options of a `HubClient`.
+ *
+ * @module
+ */
+import { MAX_RETRY_MS, RETRY_MS } from "../../internal/async/timers.ts";
+import type { SubscribeOptions } from "../../bus/bus.ts";
+import type { EventKey } from "../../bus/event/event.ts";
+import type { ConnectionTiming, Ending } from "./connection.ts";
+import type { Received } from "./received.ts";
+
+/** Callbacks of a client. */
+export interface HubClientHandlers {
+  /** An event has been received. `text` is its envelope as the hub sent it. */
+  event(topic: string, received: Received, text: string): void;
+  /** A connection has opened. */
+  opened?(): unknown;
+  /**
+   * The filters of the first `__subscribe` are in force.
+   *
+   * @param position where they begin
+   * @param settled a moment: every event that had arrived before it has been received. `undefined` if the hub reports none
+   */
+  began?(position: EventKey | null | undefined, settled: string | undefined): void;
+  /**
+   * A connection has closed or could not be made.
+   *
+   * @param ending the code and the reason
+   * @param retryMs milliseconds until the client tries again; `undefined` if it does not, and has closed
+   */
+  ended?(ending: Ending, retryMs?: number): unknown;
+  /** The hub refused some filters. The client asks for them again on the next connection. */
+  refused?(filters: readonly string[], reason: string): void;
+  /** The client could not resume, so it may have missed events. */
+  missed?(reason: string): void;
+  /** Events that the client should have received had been removed. */
+  gap?(gap: HubGap): void;
+  /** Every event that had arrived on the bus before a moment has been received. */
+  settled?(time: string): void;
+  /** Stored events follow: those that the bus had at a moment, in order. */
+  listed?(time: string): void;
+  /** The hub has sent the last event before {@linkcode HubClientOptions.until}. */
+  finished?(): void;
+  /**
+   * The hub reported an error that concerns no filter and no event that the client has published.
+   *
+   * @param reason a sentence
+   * @param ref `ref` of the request that it answers, if there is one
+   * @param isRefused whether the same request would fail again
+   */
+  error?(reason: string, ref?: unknown, isRefused?: boolean): void;
+  /** The hub sent a control message that the client itself does not read. */
+  control?(type: string, payload: unknown): void;
+}
+
+/** A gap, as a hub reports it. */
+export interface HubGap {
+  /** Id of the event that the removed ones followed, if there is one. */
+  readonly after: string | undefined;
+  /** The last removed event. */
+  readonly until: EventKey;
+  /** A sentence that describes the gap. */
+  readonly reason: string;
+}
+
+/** Options of a {@linkcode HubClient}. */
+export interface HubClientOptions {
+  /**
+   * Maximum bytes of published events that the hub has not acknowledged.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxQueueBytes?: number;
+  /**
+   * Position where the subscriptions begin.
+   *
+   * @default {"now"}
+   */
+  readonly from?: SubscribeOptions["from"];
+  /** Where the subscriptions end, if they do. The client stays connected. */
+  readonly until?: SubscribeOptions["until"];
+  /** Texts that an event must contain. An older hub ignores them. They need an `until`. */
+  readonly texts?: readonly string[];
+  /**
+   * Whether the subscriptions begin again at `from` after a reconnect, instead of resuming.
+   *
+   * @default {false}
+   */
+  readonly beginsAnew?: boolean;
+  /**
+   * Whether the hub sends `via` with each event.
+   *
+   * @default {false}
+   */
+  readonly via?: boolean;
+  /**
+   * Parses an envelope.
+   *
+   * @default {JSON.parse}
+   */
+  readonly parse?: (text: string) => unknown;
+  /** Timeouts that differ from the defaults. */
+  readonly timing?: Partial<ClientTiming>;
+}
+
+/** Timeouts of a client, in milliseconds. */
+export interface ClientTiming extends ConnectionTiming {
+  /** Wait before the first attempt to reconnect. It doubles with each further attempt. */
+  readonly retryMs: number;
+  /** Maximum wait between two attempts. */
+  readonly maxRetryMs: number;
+  /** Maximum time that `HubClient.close` waits for the hub to acknowledge events. */
+  readonly drainMs: number;
+}
+
+/** The default timeouts. */
+export const TIMING: ClientTiming = {
+  connectMs: 10_000,
+  idleMs: 15_000,
+  answerMs: 10_000,
+  retryMs: RETRY_MS,
+  maxRetryMs: MAX_RETRY_MS,
+  drainMs: 5000,
+};

@@ -1,0 +1,46 @@
+/**
+ * The parts of a hub that all its sessions share.
+ *
+ * @module
+ */
+import type { Bus } from "../bus/bus.ts";
+import type { LongWork } from "../internal/async/event_loop.ts";
+import type { Quota, WriteBudget } from "../internal/memory.ts";
+import type { FilterQuota } from "../serving/filter_quota.ts";
+import type { LatencyHistogram } from "../serving/latency_histogram.ts";
+import type { FrameCache } from "./delivery/frames.ts";
+import type { Scheduler } from "./delivery/scheduler.ts";
+import type { UnreadFrames } from "./delivery/send_queue.ts";
+import type { HubLimits, HubOptions } from "./options.ts";
+import type { OpenGroups } from "./session/open_groups.ts";
+import type { HubCounters } from "./stats.ts";
+
+/** Parts of one hub. */
+export interface HubContext {
+  /** Where events come from and go to. */
+  readonly bus: Bus;
+  /** The options of the hub. */
+  readonly options: HubOptions;
+  /** Limits of each client. */
+  readonly limits: HubLimits;
+  /** The counters of the hub. */
+  readonly counters: HubCounters;
+  /** How late events are sent. */
+  readonly lateness: LatencyHistogram;
+  /** Flushes the queues. */
+  readonly scheduler: Scheduler;
+  /** The long work that clients ask for. */
+  readonly work: LongWork;
+  /** Limits the filters of all clients. */
+  readonly filters: FilterQuota;
+  /** Limits the bytes of messages that wait for the hub or the bus. */
+  readonly messages: Pick<Quota<unknown>, "add">;
+  /** Makes frames that several clients receive. */
+  readonly frames: FrameCache;
+  /** The work groups that clients work in. */
+  readonly groups: OpenGroups;
+  /** The number of bytes that a socket may hold. */
+  readonly writeBudget: WriteBudget;
+  /** The frames that are queued for slow clients. */
+  readonly unread: UnreadFrames;
+}

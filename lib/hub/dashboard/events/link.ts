@@ -1,0 +1,41 @@
+/**
+ * The view of the page as the end of its URL, so that a link shows the same view:
+ * `#search=red&topic=color.wall&since=2026-12-01T08:00:00.000Z`.
+ *
+ * @module
+ */
+import { parseTime } from "../../../bus/event/parse_time.ts";
+
+/** The view of the page. */
+export interface View {
+  /** The text of the search field. */
+  readonly search: string;
+  /** The only topic of which it shows events, if there is one. */
+  readonly topic: string | undefined;
+  /** The time from which on it shows events: ISO 8601, UTC. `undefined` for the latest, as they are published. */
+  readonly since: string | undefined;
+  /** The time up to which it shows events, if `since` is not set. */
+  readonly until: string | undefined;
+}
+
+/**
+ * Reads the end of a URL. A time that cannot be read counts as none. `10m` stands for ten minutes ago.
+ *
+ * @param hash the end, from its # on
+ */
+export function viewOf(hash: string): View {
+  const members = new URLSearchParams(hash.slice(1));
+  return {
+    search: members.get("search") ?? "",
+    topic: members.get("topic") || undefined,
+    since: parseTime(members.get("since") ?? ""),
+    until: parseTime(members.get("until") ?? ""),
+  };
+}
+
+/** Writes the end of a URL: the inverse of {@linkcode viewOf}. */
+export function hashOf({ search, topic, since, until }: View): string {
+  const members = new URLSearchParams();
+  for (const [name, value] of Object.entries({ search, topic, since, until })) if (value) members.set(name, value);
+  return `#${members}`;
+}

@@ -1,0 +1,87 @@
+/**
+ * Reads events that the hub's bus keeps: the last ones, those from a time on, or the last one of each topic.
+ *
+ * @module
+ */
+import type { SubscribeOptions } from "../../../bus/bus.ts";
+import { BusError } from "../../../bus/errors.ts";
+import type { HubAddress } from "../../client/address.ts";
+import { HubClient } from "../../client/hub_client.ts";
+import { readAnswer } from "../../client/received.ts";
+import { transportTo } from "../../client/transport.ts";
+import type { PageEvent } from "./ring.ts";
+
+/** Some events of a bus. */
+export interface StoredRequest {
+  /** Filters, of which an event must match one. */
+  readonly filters: readonly string[];
+  /** Where they begin. */
+  readonly from: SubscribeOptions["from"];
+  /**
+   * The time at which they end.
+   *
+   * @default now
+   */
+  readonly before?: string;
+  /**
+   * Texts that the hub searches for: it sends only events that contain each of them.
+   *
+   * @default {[]}
+   */
+  readonly texts?: readonly string[];
+  /** Called during such a search with the time that it has reached: first that of the first event, then once a second. */
+  readonly onReach?: (time: string) => void;
+}
+
+/** Reads events, as {@linkcode readStored} does, from the page's hub. */
+export type ReadStored = (
+  request: StoredRequest,
+  onEvent: (event: PageEvent) => boolean,
+  signal: AbortSignal,
+) => Promise<boolean>;
+
+/**
+ * Reads events in the order of the bus. If the connection closes, it connects again and goes on.
+ *
+ * @param address address of the hub
+ * @param request which events
+ * @param onEvent called with each event; returns whether it wants more
+ * @param signal ends the reading
+ * @returns whether `onEvent` has had the last of them
+ * @throws {BusError} If the hub refuses: the bus keeps no events, or the user may not read them.
+ */
+export async function readStored(
+  address: HubAddress,
+  { filters, from, before, texts = [], onReach }: StoredRequest,
+  onEvent: (event: PageEvent) => boolean,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (filters.length === 0) return true;
+  const { promise, resolve, reject } = Promise.withResolvers<boolean>();
+  const client = new HubClient({ ...transportTo(address), name: "the hub" }, {
+    event: (topic, { at, time = "" }, line) => {
+      if (onEvent({ id: at, topic, time, line })) return;
+      // Closes the client at once, since more events may be on their way.
+      client.close();
+      resolve(false);
+    },
+    finished: () => resolve(true),
+    control: (type, payload) => {
+      const { time } = readAnswer(payload);
+      if (type === "__searched" && time !== undefined) onReach?.(time);
+    },
+    refused: (_filters, reason) => reject(new BusError(reason)),
+    ended: ({ reason }, retryMs) => {
+      if (retryMs === undefined) reject(new BusError(reason));
+    },
+  }, { from, until: before === undefined ? "now" : { before }, texts: texts.length > 0 ? texts : undefined });
+  const stop = () => resolve(false);
+  signal.addEventListener("abort", stop);
+  for (const filter of filters) client.add(filter);
+  try {
+    return signal.aborted ? false : await promise;
+  } finally {
+    signal.removeEventListener("abort", stop);
+    client.close();
+  }
+}

@@ -1,0 +1,321 @@
+/**
+ * Reads the events that clients want from the bus, each once, and gives them to the sessions that subscribed to them.
+ *
+ * Events in a row that have the same receivers are gathered and delivered together: when the {@linkcode Scheduler} flushes, or when a
+ * control message must come after them.
+ *
+ * @module
+ */
+import type { Access } from "../../auth/access.ts";
+import type { Published, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import { checkedPayload } from "../../bus/event/payload.ts";
+import type { Timer } from "../../bus/event/time.ts";
+import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import { isTurnOver, LONG_BYTES } from "../../internal/async/event_loop.ts";
+import type { HubContext } from "../context.ts";
+import { guarded } from "../guarded.ts";
+import type { ClientSession } from "../session/session.ts";
+import { DeliveryGroup } from "./frames.ts";
+import { ReadablePositions, type ResumePosition } from "./readable_positions.ts";
+import { SubscriptionIndex } from "./subscription_index.ts";
+
+/**
+ * Maximum bytes that were published through the hub and that it has yet to read from the bus. Each event counts as its payload and
+ * {@linkcode EVENT_BYTES}.
+ */
+const MAX_AHEAD_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Maximum bytes of events that the bus has yet to take, counted likewise. A short queue keeps one client from delaying the events of the others
+ * for long.
+ */
+const MAX_UNTAKEN_BYTES = 1024 * 1024;
+
+/**
+ * Time between two checks whether a subscription has caught up, in milliseconds. It can do so without a further event,
+ * and does not report that.
+ */
+const LOOK_MS = 100;
+
+/** The events of a bus, for the sessions of a hub. */
+export class FanOut {
+  /** Callbacks that the hub calls once, when it has next received every event that the bus holds. */
+  readonly #onCaughtUp = new Set<() => void>();
+  /** Callbacks that the hub calls every {@linkcode LOOK_MS}. */
+  readonly #looks = new Set<() => void>();
+  #lookTimer: Timer | undefined;
+  readonly #shared: HubContext;
+  #index = new SubscriptionIndex<ClientSession>();
+  readonly #positions: ReadablePositions;
+  #subscription: Subscription | undefined;
+  /** The same, if the hub reads only what its clients want. */
+  #selection: Selection | undefined;
+  #position: ResumePosition;
+  #settled: string | undefined;
+  /** Events that have yet to be delivered, and to whom. */
+  #group: DeliveryGroup | undefined;
+  #receivers: readonly ClientSession[] = [];
+  /** Bytes published through the hub since it last had received every event. */
+  #aheadBytes = 0;
+  /** Whether the hub is about to close, so that it need not catch up. */
+  #isClosing = false;
+  /** Bytes published through the hub that the bus has yet to take. */
+  #untakenBytes = 0;
+  /** Resolves when publishers should look for {@linkcode room} again. Made when one waits. */
+  #room: PromiseWithResolvers<void> | undefined;
+
+  /** @param shared parts of the hub */
+  constructor(shared: HubContext) {
+    this.#shared = shared;
+    this.#positions = new ReadablePositions(shared.bus, () => this.catchUp());
+  }
+
+  /** Whether the hub has received every event that the bus holds: {@linkcode Subscription.caughtUp}. */
+  get caughtUp(): boolean | undefined {
+    return this.#subscription?.caughtUp;
+  }
+
+  /**
+   * Waits until the hub has received every event that the bus holds. While clients publish without a pause, that is so
+   * only for an instant now and then.
+   */
+  async catchUp(): Promise<void> {
+    if (this.caughtUp !== false) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const look = () => {
+      if (this.caughtUp !== false) resolve();
+    };
+    this.whenCaughtUp(look);
+    this.look(look);
+    await promise;
+    this.forget(look);
+  }
+
+  /**
+   * Calls a function once, when the hub has next received an event and then every one that the bus holds. Thousands of
+   * clients may have replays, so do not ask for a call at each event.
+   */
+  whenCaughtUp(callback: () => void): void {
+    this.#onCaughtUp.add(callback);
+  }
+
+  /** Calls a function every {@linkcode LOOK_MS}, to check whether a subscription has caught up. */
+  look(callback: () => void): void {
+    this.#looks.add(callback);
+    this.#lookLater();
+  }
+
+  /** Does not call a function any more. */
+  forget(callback: () => void): void {
+    this.#onCaughtUp.delete(callback);
+    this.#looks.delete(callback);
+  }
+
+  #lookLater(): void {
+    this.#lookTimer ??= setTimeout(() => {
+      this.#lookTimer = undefined;
+      for (const callback of this.#looks) callback();
+      if (this.#looks.size > 0) this.#lookLater();
+    }, LOOK_MS);
+  }
+
+  /** A moment: the hub has received every event that had arrived before it. `undefined` while it is unknown. */
+  get settled(): string | undefined {
+    return this.#settled;
+  }
+
+  /** The newest event; `null` if the bus held none yet; `undefined` if the bus cannot report it. */
+  get position(): ResumePosition {
+    return this.#position;
+  }
+
+  /** Returns the newest event that a client may read; a promise if the hub has to look it up. */
+  positionFor(access: Access | undefined): ResumePosition | Promise<ResumePosition> {
+    return access === undefined ? this.#position : this.#positions.of(access);
+  }
+
+  /**
+   * Subscribes a session to a filter that it does not have yet.
+   *
+   * @returns a promise that resolves once the session receives each new event, or a gap in its place; `undefined` if it
+   * does already
+   * @throws {BusError} If the server of the bus refuses the filter. The session still has it.
+   */
+  subscribe(filter: string, session: ClientSession): Promise<void> | undefined {
+    this.#index.add(filter, session);
+    return this.#selection?.add(filter);
+  }
+
+  /** Unsubscribes a session from a filter. */
+  unsubscribe(filter: string, session: ClientSession): void {
+    if (this.#index.delete(filter, session)) this.#selection?.delete(filter);
+  }
+
+  /** Finds the sessions that have subscribed to a topic by its name, and not by a pattern. */
+  namedSubscribers(topic: string): Iterable<ClientSession> {
+    return this.#index.literal(topic);
+  }
+
+  // From the bus.
+
+  /**
+   * Begins to read the bus: only the events that clients want, if it can select them. Call it only while no client has
+   * a filter.
+   *
+   * @param options of the subscription
+   * @returns the subscription
+   * @throws {BusError} If it could not begin.
+   */
+  async begin(options: SubscribeOptions): Promise<Subscription> {
+    const { bus } = this.#shared;
+    // A closed session may cancel the filters of the last selection only later. That must not affect the new selection.
+    this.#index = new SubscriptionIndex();
+    this.#selection = bus.select?.(options);
+    const subscription = this.#subscription = this.#selection ?? bus.subscribe(">", { ...options, windowMs: 0 });
+    const position = await subscription.ready;
+    this.#settled = subscription.settled;
+    this.#position ??= position === undefined ? undefined : position.after ?? null;
+    return subscription;
+  }
+
+  /**
+   * Delivers the events of a subscription until it ends.
+   *
+   * @throws {Error} When it ends.
+   */
+  async run(subscription: Subscription): Promise<never> {
+    for (;;) {
+      const next = subscription.next();
+      if (subscription.caughtUp) this.#reportCaughtUp();
+      const { value, done } = await next;
+      if (done) throw new Error("the bus has closed");
+      // The hub may have parsed the same large event in this turn.
+      if (value.payload.length > LONG_BYTES && isTurnOver()) await this.#shared.scheduler.turn();
+      const bytes = this.#gather(value);
+      this.#settled = subscription.settled;
+      const pause = this.#shared.scheduler.pause(bytes);
+      if (pause !== undefined) await pause;
+    }
+  }
+
+  /** Adds an event to those that are to be delivered. Returns its length in bytes; 0 if no client wants it. */
+  #gather(event: BusEvent): number {
+    const receivers = this.#receiversOf(event);
+    if (receivers.length === 0) return 0;
+    const encoded = guarded(this.#shared.options, () => this.#shared.frames.event(event));
+    if (encoded === undefined) return 0;
+    if (this.#group === undefined || this.#receivers !== receivers) {
+      this.distribute();
+      this.#group = new DeliveryGroup(event.topic);
+      this.#receivers = receivers;
+    }
+    this.#group.events.push(encoded);
+    this.#shared.scheduler.gather();
+    return encoded.plain.bytes;
+  }
+
+  #receiversOf(event: EventHead): readonly ClientSession[] {
+    this.#position = event;
+    this.#positions.note(event);
+    return this.#index.match(event.topic);
+  }
+
+  /** Delivers the gathered events. */
+  distribute(): void {
+    const group = this.#group;
+    if (group === undefined) return;
+    const receivers = this.#receivers;
+    this.#group = undefined;
+    // Sessions that close must not stay in memory until the next event.
+    this.#receivers = [];
+    for (const session of receivers) {
+      guarded(this.#shared.options, () => session.deliver(group, this.#settled));
+    }
+  }
+
+  /**
+   * Passes by an event that cannot be read.
+   *
+   * @returns the sessions that would have received it
+   */
+  skip(event: EventHead): readonly ClientSession[] {
+    this.distribute();
+    return this.#receiversOf(event);
+  }
+
+  /** Cancels the subscription. */
+  async close(): Promise<void> {
+    const subscription = this.#subscription;
+    this.#subscription = undefined;
+    this.#callBack();
+    clearTimeout(this.#lookTimer);
+    await subscription?.return();
+  }
+
+  #reportCaughtUp(): void {
+    this.letPublish();
+    if (this.#onCaughtUp.size === 0) return;
+    // From here on, replays return the live events that match them.
+    this.distribute();
+    this.#callBack();
+  }
+
+  #callBack(): void {
+    const callbacks = [...this.#onCaughtUp];
+    this.#onCaughtUp.clear();
+    for (const callback of callbacks) callback();
+  }
+
+  // To the bus.
+
+  /** Resolves when there may be room for one more event; `undefined` if there is. The last event may exceed the limits. */
+  get room(): Promise<void> | undefined {
+    // A bus in another process cannot report that the hub is behind. It has a limit of its own.
+    const isBehind = !this.#isClosing && this.#aheadBytes >= MAX_AHEAD_BYTES && this.caughtUp === false;
+    if (!isBehind && this.#untakenBytes < MAX_UNTAKEN_BYTES) return undefined;
+    this.#room ??= Promise.withResolvers();
+    return this.#room.promise;
+  }
+
+  /** Publishes an event, as {@linkcode Hub.publish} does. If there is {@linkcode room}, the bus has the event when the call returns its promise. */
+  async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    const content = checkedPayload(topic, payload);
+    const bytes = content.length + EVENT_BYTES;
+    for (let room; (room = this.room) !== undefined;) await room;
+    this.#aheadBytes += bytes;
+    this.#untakenBytes += bytes;
+    try {
+      const published = await this.#shared.bus.publish(topic, content, options);
+      this.#shared.counters.published++;
+      return published;
+    } catch (error) {
+      this.#aheadBytes = Math.max(0, this.#aheadBytes - bytes);
+      throw error;
+    } finally {
+      this.#untakenBytes -= bytes;
+      // Wake the publishers only once there is room for many events.
+      if (this.#untakenBytes <= MAX_UNTAKEN_BYTES / 2) this.#wakePublishers();
+      // All other publishers may wait for the hub, which can catch up without a further event.
+      if (this.#untakenBytes === 0 && this.#aheadBytes >= MAX_AHEAD_BYTES) this.catchUp().then(() => this.letPublish());
+    }
+  }
+
+  /** Lets all publishers finish, however far the hub is behind. It may have lost its bus, and never catch up. */
+  finishPublishing(): void {
+    this.#isClosing = true;
+    this.letPublish();
+  }
+
+  /** Wakes the publishers that wait because the hub is behind. */
+  letPublish(): void {
+    if (this.#aheadBytes === 0) return;
+    this.#aheadBytes = 0;
+    this.#wakePublishers();
+  }
+
+  #wakePublishers(): void {
+    this.#room?.resolve();
+    this.#room = undefined;
+  }
+}

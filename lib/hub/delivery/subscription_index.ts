@@ -1,0 +1,80 @@
+/**
+ * Finds the subscribers of a topic: with a map for filters that match one topic, and a tree for the others.
+ *
+ * @module
+ */
+import { FilterTree, isLiteral } from "../../filter/filter.ts";
+
+/** Maximum number of subscribers in all remembered results together. */
+const MAX_REMEMBERED = 100_000;
+
+/**
+ * Subscribers by filter.
+ *
+ * @typeParam Subscriber compared as a `Set` compares
+ */
+export class SubscriptionIndex<Subscriber> {
+  readonly #exact = new Map<string, Set<Subscriber>>();
+  readonly #patterns = new FilterTree<Subscriber>();
+  readonly #remembered = new Map<string, readonly Subscriber[]>();
+  #rememberedSize = 0;
+
+  /**
+   * Subscribes.
+   *
+   * @throws {FilterError} If it is not a filter.
+   */
+  add(filter: string, subscriber: Subscriber): void {
+    if (isLiteral(filter)) {
+      const subscribers = this.#exact.get(filter);
+      if (subscribers === undefined) this.#exact.set(filter, new Set([subscriber]));
+      else subscribers.add(subscriber);
+      this.#remembered.delete(filter);
+    } else {
+      this.#patterns.add(filter, subscriber);
+      this.#forgetAll();
+    }
+  }
+
+  /** Unsubscribes. Returns whether the subscriber had the filter. */
+  delete(filter: string, subscriber: Subscriber): boolean {
+    if (!isLiteral(filter)) {
+      this.#forgetAll();
+      return this.#patterns.delete(filter, subscriber);
+    }
+    const subscribers = this.#exact.get(filter);
+    const had = subscribers?.delete(subscriber) ?? false;
+    if (subscribers?.size === 0) this.#exact.delete(filter);
+    this.#remembered.delete(filter);
+    return had;
+  }
+
+  /** Finds the subscribers of a filter that matches one topic. */
+  literal(filter: string): Iterable<Subscriber> {
+    return this.#exact.get(filter) ?? [];
+  }
+
+  /**
+   * Finds the subscribers of a topic.
+   *
+   * @param topic of an event
+   * @returns each once; the same array as long as nothing changes
+   */
+  match(topic: string): readonly Subscriber[] {
+    const remembered = this.#remembered.get(topic);
+    if (remembered !== undefined) return remembered;
+    const subscribers = this.#patterns.match(topic);
+    this.#exact.get(topic)?.forEach((subscriber) => subscribers.add(subscriber));
+    const found = [...subscribers];
+    // A topic without subscribers takes memory, too.
+    this.#rememberedSize += found.length + 1;
+    if (this.#rememberedSize > MAX_REMEMBERED) this.#forgetAll();
+    else this.#remembered.set(topic, found);
+    return found;
+  }
+
+  #forgetAll(): void {
+    this.#remembered.clear();
+    this.#rememberedSize = 0;
+  }
+}

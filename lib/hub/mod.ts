@@ -1,0 +1,32 @@
+/**
+ * A bus for browsers and services, over WebSocket and HTTP. {@linkcode serveHub} does what `ollie hub` does. A
+ * {@linkcode Hub} takes the WebSockets of any other server. {@linkcode HubBus} is the bus of a client of a hub.
+ *
+ * ```ts
+ * import { openBus } from "@ollie/ollie";
+ * import { serveHub } from "@ollie/ollie/hub";
+ *
+ * await using bus = await openBus("mem:");
+ * await using served = await serveHub(bus, { port: 0 });
+ * console.log(`open ${served.url} to see what is published`);
+ * ```
+ *
+ * @module
+ */
+export { type ServedHub, serveHub, type ServeHubOptions } from "./serve.ts";
+export type { Certificate } from "../internal/network/listener.ts";
+export { Tokens } from "../auth/tokens.ts";
+export { TokensError } from "../auth/tokens.ts";
+export type { TokenVerifier } from "../auth/access.ts";
+export { Access, type AccessOptions } from "../auth/access.ts";
+export { Hub } from "./hub.ts";
+export type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
+export type { HubStats } from "./stats.ts";
+export type { LatencyStats } from "../serving/latency_histogram.ts";
+export type { ConnectionKind, ConnectionStatus, PresenceChange } from "../serving/connection_status.ts";
+export type { HubSocket, MessagePortSocket, TellsEvents, TextSocket } from "./transports/socket.ts";
+export { BATCH_PROTOCOL } from "./protocol/subprotocols.ts";
+export { HubBus, type HubBusOptions } from "./client/hub_bus.ts";
+export type { ClientSocket, OtherWebSocket, Transport } from "./client/transport.ts";
+export type { HubResponse } from "./client/http_request.ts";
+export type { ByteStream, DuplexStream } from "../internal/network/input.ts";

@@ -1,0 +1,83 @@
+/**
+ * The options of a {@linkcode Hub}, and its callbacks.
+ *
+ * @module
+ */
+import type { Access } from "../auth/access.ts";
+import type { HubSocket } from "./transports/socket.ts";
+
+/** A connection, as the hub reports it to its caller. */
+export interface HubConnection {
+  /** Number of the connection, unique within its hub. */
+  readonly id: number;
+  /** The socket that was added to the hub. */
+  readonly socket: HubSocket;
+  /** Name of the client, if it is known. */
+  readonly name: string | undefined;
+  /** The filters that the client has subscribed to. */
+  readonly filters: Iterable<string>;
+  /** Bytes queued for the connection. */
+  readonly queuedBytes: number;
+}
+
+/** Options of a {@linkcode Hub}. */
+export interface HubOptions {
+  /**
+   * Maximum bytes queued for a connection. The hub closes one that exceeds it, with code 1013.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxQueueBytes?: number;
+  /**
+   * Maximum bytes of a message to the hub.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxMessageBytes?: number;
+  /**
+   * Maximum filters that a connection may subscribe to.
+   *
+   * @default {10_000}
+   */
+  readonly maxSubscriptions?: number;
+  /**
+   * How long a socket may send nothing while events are queued for it, in milliseconds. The hub then closes the connection, with code 1013.
+   *
+   * @default {60_000}
+   */
+  readonly stallTimeoutMs?: number;
+  /** Is called when a connection has been added. */
+  readonly onConnect?: (connection: HubConnection) => void;
+  /** Is called when a connection has closed, whichever side closed it. */
+  readonly onDisconnect?: (connection: HubConnection) => void;
+  /** Is called when a client has subscribed to a filter. */
+  readonly onSubscribe?: (connection: HubConnection, filter: string) => void;
+  /** Is called when the hub has closed a connection that reads too slowly, with the bytes that were queued for it. */
+  readonly onBackpressure?: (connection: HubConnection, queuedBytes: number) => void;
+  /** Receives messages for the operator, as sentences. Without it they are dropped. */
+  readonly log?: (message: string) => void;
+}
+
+/** Options of a connection. */
+export interface AddConnectionOptions {
+  /** What the client may do. Without it, the client may do everything. */
+  readonly access?: Access;
+  /** The IP address of the client, for the list of connections. */
+  readonly address?: string;
+  /**
+   * Whether the client may report the buses that an event has been on, as a link does. No link copies the event to
+   * these buses again.
+   *
+   * @default what its access says; true without one
+   */
+  readonly link?: boolean;
+  /**
+   * Whether the client accepts several envelopes in a frame.
+   *
+   * @default whether its subprotocol says so
+   */
+  readonly batch?: boolean;
+}
+
+/** Limits of each connection of a hub, in the units of {@linkcode HubOptions}. */
+export type HubLimits = Required<Pick<HubOptions, "maxQueueBytes" | "maxMessageBytes" | "maxSubscriptions">>;

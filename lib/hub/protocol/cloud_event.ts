@@ -1,0 +1,189 @@
+/**
+ * CloudEvents 1.0 as JSON: the structured mode of their HTTP binding. On the bus, the attributes of a CloudEvent are headers of the event,
+ * with the names and values that the binary mode gives them: `ce-id`, `ce-source` and so on, and `content-type`.
+ *
+ * @see https://github.com/cloudevents/spec
+ * @module
+ */
+import type { Bus } from "../../bus/bus.ts";
+import type { BusEvent, EventHeaders } from "../../bus/event/event.ts";
+import { MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
+import { jsonOnOneLine, safeJson } from "../../bus/event/json.ts";
+import { readPayload } from "../../bus/event/readable_payload.ts";
+import { wordOfTopic } from "../../bus/event/topic.ts";
+import { messageOf } from "../../internal/errors.ts";
+import { ExactJson, writeJson } from "../../internal/text/json.ts";
+import { contentTypeOf } from "../../serving/http_event.ts";
+
+/** The media type of one CloudEvent as JSON. */
+export const CLOUD_EVENT_TYPE = "application/cloudevents+json";
+
+/** A text is not a CloudEvent. The message says why. */
+export class CloudEventError extends Error {
+  /** `"CloudEventError"`. */
+  override name = "CloudEventError";
+
+  /** @param reason the rule that it breaks */
+  constructor(reason: string) {
+    super(`this is not a CloudEvent: ${reason}`);
+  }
+}
+
+/** The content of a CloudEvent, as an event has it. */
+export interface CloudEventParts {
+  /** Its data. */
+  readonly payload: Uint8Array | string;
+  /** Its attributes. */
+  readonly headers: EventHeaders;
+}
+
+/** The attributes that a CloudEvent must have. */
+const REQUIRED = ["id", "source", "type"];
+
+/** The members that are not attributes with a header `ce-NAME`. */
+const DATA = ["data", "data_base64", "datacontenttype"];
+
+/** A media type of JSON. */
+const JSON_TYPE = /^[^/;]+\/(?:[^;]+\+)?json\s*(?:;|$)/i;
+/** A parameter that names an encoding other than UTF-8 and its subset ASCII. */
+const OTHER_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
+
+/**
+ * Parses a CloudEvent.
+ *
+ * @param text JSON
+ * @throws {CloudEventError} If it is not a CloudEvent 1.0.
+ */
+export function parseCloudEvent(text: string): CloudEventParts {
+  const json = parsed(text);
+  const { value: said } = json;
+  if (typeof said !== "object" || said === null || Array.isArray(said)) {
+    throw new CloudEventError("it is not an object; send one event in a request");
+  }
+  const members = said as Readonly<Record<string, unknown>>;
+  const { data, data_base64, datacontenttype } = members;
+  if (members.specversion !== "1.0") throw new CloudEventError('"specversion" must be "1.0"');
+  const missing = REQUIRED.find((name) => typeof members[name] !== "string" || members[name] === "");
+  if (missing !== undefined) throw new CloudEventError(`${JSON.stringify(missing)} must be a text`);
+  const headers: Record<string, string> = {};
+  let characters = 0;
+  // Not `Object.entries`, since the list of a million members would take longer than to parse them.
+  for (const name in members) {
+    if (DATA.includes(name)) continue;
+    const value = json.exact(members[name], name);
+    const text = value === null ? "" : attributeText(name, value);
+    characters += name.length + text.length;
+    // The bus would refuse such headers, but the hub would first encode them. For a megabyte, that could take a second.
+    if (characters > MAX_HEADER_CHARACTERS) {
+      throw new CloudEventError(
+        `its attributes have more than ${MAX_HEADER_CHARACTERS} characters; put the rest into "data"`,
+      );
+    }
+    if (value !== null) headers[`ce-${name}`] = encodeAttribute(text);
+  }
+  const isTyped = datacontenttype !== undefined && datacontenttype !== null;
+  const type = isTyped ? attributeText("datacontenttype", datacontenttype) : undefined;
+  const payload = data_base64 === undefined ? textOfData(json.exact(data, "data"), type) : bytesOfData(data_base64);
+  // Data without a type is JSON in this format, but not on the bus. So the event needs a header with the type.
+  const contentType = type ?? (data === undefined ? undefined : "application/json");
+  return { payload, headers: contentType === undefined ? headers : { ...headers, "content-type": contentType } };
+}
+
+function parsed(text: string): ExactJson {
+  try {
+    return new ExactJson(text);
+  } catch (error) {
+    throw new CloudEventError(`it is not JSON: ${messageOf(error)}`);
+  }
+}
+
+function attributeText(name: string, value: unknown): string {
+  if (!/^[a-z0-9]+$/.test(name)) {
+    throw new CloudEventError(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
+  }
+  const text = typeof value === "string" ? value : writeJson(value);
+  if (typeof value === "string" || /^(?:true|false|-?\d+)$/.test(text)) return text;
+  throw new CloudEventError(`${JSON.stringify(name)} must be a text, a whole number, true or false`);
+}
+
+function textOfData(data: unknown, type = "application/json"): string {
+  if (data === undefined) return "";
+  if (JSON_TYPE.test(type)) return writeJson(data);
+  if (typeof data !== "string") throw new CloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
+  if (!OTHER_CHARSET.test(type)) return data;
+  throw new CloudEventError(`"data_base64" must hold the data, since "datacontenttype" is not UTF-8`);
+}
+
+function bytesOfData(data: unknown): Uint8Array {
+  try {
+    if (typeof data === "string") return Uint8Array.fromBase64(data);
+  } catch {
+    // As below.
+  }
+  throw new CloudEventError('"data_base64" is not base64');
+}
+
+/**
+ * Returns the source of the events of a bus that were not published as CloudEvents.
+ *
+ * @param bus the bus
+ * @throws {BusError} If the bus cannot report its identity.
+ */
+export async function cloudEventSource(bus: Bus): Promise<string> {
+  return `ollie:${await bus.identity()}`;
+}
+
+/**
+ * Formats an event as a CloudEvent. An event that was not published as one gets its attributes from the bus. `ollietopic` is its topic, if
+ * that is not its type.
+ *
+ * @param event any event
+ * @param source of events that do not name theirs
+ * @returns JSON on one line, without a newline
+ */
+export function cloudEventOf({ id, time, topic, payload, headers = {} }: BusEvent, source: string): Uint8Array {
+  const type = wordOfTopic(topic);
+  const attributes: Record<string, string> = { specversion: "1.0", id, source, type, time };
+  for (const [name, value] of Object.entries(headers)) {
+    const [, attribute] = /^ce-(?!specversion$|data)([a-z0-9]+)$/.exec(name) ?? [];
+    if (attribute !== undefined) attributes[attribute] = decodeAttribute(value);
+  }
+  if (attributes.type !== type) attributes.ollietopic = type;
+  const data = dataMembers(payload, headers["content-type"]);
+  return safeJson(`${JSON.stringify(attributes).slice(0, -1)}${data}}`);
+}
+
+/** Formats the data and its type as members that follow others. */
+function dataMembers(payload: Uint8Array, declared: string | undefined): string {
+  const typed = (type: string | undefined) => type === undefined ? "" : `,"datacontenttype":${JSON.stringify(type)}`;
+  if (payload.length === 0) return typed(declared);
+  const read = readPayload(payload);
+  const type = declared ?? contentTypeOf(payload, read);
+  if (read !== undefined && type !== undefined) {
+    if (JSON_TYPE.test(type)) {
+      if (read.json !== undefined) return `${typed(type)},"data":${jsonOnOneLine(read.text)}`;
+    } else if (!OTHER_CHARSET.test(type)) return `${typed(type)},"data":${JSON.stringify(read.text)}`;
+  }
+  return `${typed(declared)},"data_base64":"${payload.toBase64()}"`;
+}
+
+/** Encodes an attribute for a header: a space, `"`, `%`, and all that is not printable ASCII. */
+function encodeAttribute(text: string): string {
+  return text.toWellFormed().replace(/[^\x21\x23\x24\x26-\x7e]/gu, encodeURIComponent);
+}
+
+/**
+ * Decodes the value of a `ce-` header.
+ *
+ * @param value in percent-encoding, and in quotes if an old client has sent it
+ * @returns the value itself if it cannot be decoded
+ */
+export function decodeAttribute(value: string): string {
+  const [, quoted] = /^"(.*)"$/s.exec(value) ?? [];
+  const text = quoted === undefined ? value : quoted.replace(/\\(.)/gs, "$1");
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

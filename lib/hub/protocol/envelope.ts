@@ -1,0 +1,290 @@
+/**
+ * The envelope: the JSON text that a hub and its clients send each other.
+ *
+ * ```json
+ * { "type": "message.sent", "id": "conv-123", "payload": { "text": "hello" } }
+ * ```
+ *
+ * An event's topic is its `type` if `id` is empty, else `type:id`. So an id is the end of a topic's last segment. A payload is a JSON
+ * value. {@linkcode payloadOf} makes bytes of it and {@linkcode envelopeOf} reads them, so that every JSON value and every byte string
+ * passes every interface unchanged.
+ *
+ * @module
+ */
+import type { PublishOptions } from "../../bus/bus.ts";
+import type { BusEvent, EventHeaders, EventKey } from "../../bus/event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
+import { headersMember, originalTimeMember, payloadMembers, viaMember } from "../../bus/event/json.ts";
+import { parseDue } from "../../bus/event/parse_time.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
+import { payloadOfJson } from "../../bus/event/readable_payload.ts";
+import { RESERVED_PREFIX, wordOfTopic } from "../../bus/event/topic.ts";
+import { isVia, MAX_HOPS } from "../../bus/identity.ts";
+import { messageOf } from "../../internal/errors.ts";
+import { fromBase64 } from "../../internal/text/base64.ts";
+import { ExactJson, JsonText, keepsNumbers, parseJson, withoutSpace, writeJson } from "../../internal/text/json.ts";
+
+/** A parsed envelope. */
+export interface Envelope {
+  /** Type of the event. A type that begins with `__` is a control message. */
+  readonly type: string;
+  /** Id that the event concerns, such as that of a user; empty if there is none. */
+  readonly id: string;
+  /**
+   * Any JSON value. It is a `JsonText` if JavaScript would write its numbers in another way. In control messages, that
+   * is so only for a `__ping`, since the answer repeats its payload.
+   */
+  readonly payload: unknown;
+  /** The bytes of the payload in base64, where the JSON value does not determine them. */
+  readonly payload_base64?: string;
+  /** Identities of the buses that the event has been on, if a link copied it. */
+  readonly via?: readonly string[];
+  /** Headers of the event, by names in lower case. */
+  readonly headers?: EventHeaders;
+  /** When the event was published first, if this is a copy. */
+  readonly time?: string;
+  /** The name by which the bus publishes an event once. */
+  readonly deduplication_id?: string;
+  /** When the bus is to publish the event. */
+  readonly due?: string;
+  /** Asks for an answer, which repeats the value. */
+  readonly ref?: unknown;
+}
+
+/** Maximum characters of a `ref`, as JSON. The hub keeps it until it answers. */
+const MAX_REF_CHARACTERS = 1000;
+
+/** A text is not an envelope. The message names the reason. */
+export class EnvelopeError extends Error {
+  /** `"EnvelopeError"`. */
+  override name = "EnvelopeError";
+  /** The topic or filter that is wrong, if the envelope has several. */
+  readonly topic: string | undefined;
+
+  /**
+   * @param message a sentence
+   * @param options the topic or filter that is wrong, and the cause
+   */
+  constructor(message: string, options: ErrorOptions & { readonly topic?: string } = {}) {
+    super(message, options);
+    this.topic = options.topic;
+  }
+}
+
+/**
+ * Reads an envelope. If the text has no `id`, that of the envelope is empty.
+ *
+ * @param text a frame
+ * @throws {EnvelopeError} If it is not an envelope.
+ *
+ * @example
+ * ```ts
+ * import { EnvelopeError, parseEnvelope } from "./envelope.ts";
+ * import assert from "node:assert/strict";
+ *
+ * assert.deepEqual(parseEnvelope('{"type":"color","payload":"red"}'), { type: "color", id: "", payload: "red" });
+ * assert.throws(() => parseEnvelope('{"type":5}'), EnvelopeError);
+ * ```
+ */
+export function parseEnvelope(text: string): Envelope {
+  const json = parsed(text);
+  const { value: said } = json;
+  if (typeof said !== "object" || said === null || Array.isArray(said)) {
+    throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
+  }
+  const members = said as Readonly<Record<string, unknown>>;
+  const { type, id = "", payload_base64, via, headers, at, time, deduplication_id, due, ref } = members;
+  if (typeof type !== "string" || type === "") throw new EnvelopeError('an envelope needs a "type", which is a string');
+  if (typeof id !== "string") throw new EnvelopeError('"id" takes a string');
+  if (payload_base64 === undefined && !("payload" in said)) {
+    throw new EnvelopeError('an envelope needs a "payload", which may be null');
+  }
+  if (payload_base64 !== undefined && typeof payload_base64 !== "string") {
+    throw new EnvelopeError('"payload_base64" takes a string');
+  }
+  if (via !== undefined && !isVia(via)) {
+    throw new EnvelopeError(`"via" takes a list of identities of buses, ${MAX_HOPS} at most`);
+  }
+  if (headers !== undefined && !isHeaders(headers)) {
+    throw new EnvelopeError(
+      `"headers" takes an object with a text for each name in lower case, ${MAX_HEADER_CHARACTERS} characters at most`,
+    );
+  }
+  if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
+    throw new EnvelopeError(`"deduplication_id" takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
+  }
+  const dueTime = typeof due === "string" ? parseDue(due) : undefined;
+  if (due !== undefined && dueTime === undefined) {
+    throw new EnvelopeError('"due" takes a time, or a length of time such as "10m"');
+  }
+  const isRead = type.startsWith(RESERVED_PREFIX) && type !== "__ping";
+  const payload = isRead ? members.payload : json.exact(members.payload, "payload");
+  // Most envelopes have no further members, and spreading them all costs a tenth of the time.
+  const envelope: { -readonly [Member in keyof Envelope]: Envelope[Member] } = { type, id, payload: payload ?? null };
+  if (payload_base64 !== undefined) envelope.payload_base64 = payload_base64;
+  if (via !== undefined) envelope.via = via;
+  if (headers !== undefined) envelope.headers = headers;
+  // An envelope with `at` is one that the hub sent. A client that publishes it again publishes a new event.
+  if (typeof time === "string" && at === undefined) envelope.time = time;
+  if (deduplication_id !== undefined) envelope.deduplication_id = deduplication_id;
+  if (dueTime !== undefined) envelope.due = dueTime;
+  if (ref !== undefined) envelope.ref = refIn(json.exact(ref, "ref"));
+  return envelope;
+}
+
+function parsed(text: string): ExactJson {
+  try {
+    return new ExactJson(text);
+  } catch (error) {
+    throw new EnvelopeError(`this is not JSON that can be read: ${messageOf(error)}`);
+  }
+}
+
+function refIn(ref: unknown): unknown {
+  if (typeof ref === "number") return ref;
+  const text = writeJson(ref);
+  if (text.length <= MAX_REF_CHARACTERS) return ref instanceof JsonText ? parseJson(text) : ref;
+  throw new EnvelopeError(`"ref" has more than ${MAX_REF_CHARACTERS} characters`);
+}
+
+/**
+ * Whether an envelope is a control message, not an event.
+ *
+ * @param envelope any
+ */
+export function isControl({ type }: Envelope): boolean {
+  return type.startsWith(RESERVED_PREFIX);
+}
+
+/**
+ * Returns the topic of an envelope.
+ *
+ * @param envelope any
+ * @throws {EnvelopeError} If {@linkcode partsOf} would find another `type` and `id` in the topic.
+ *
+ * @example
+ * ```ts
+ * import { topicOf } from "./envelope.ts";
+ * import assert from "node:assert/strict";
+ *
+ * assert.equal(topicOf({ type: "message.sent", id: "conv-123" }), "message.sent:conv-123");
+ * assert.equal(topicOf({ type: "color", id: "" }), "color");
+ * ```
+ */
+export function topicOf({ type, id }: Pick<Envelope, "type" | "id">): string {
+  if (id === "") return type;
+  if (id.includes(".")) {
+    throw new EnvelopeError(`the id ${JSON.stringify(id)} holds a dot, which would begin another segment of the topic`);
+  }
+  if (partsOf(type).id !== "") {
+    throw new EnvelopeError(`the type ${JSON.stringify(type)} ends with an id already, so it cannot have another`);
+  }
+  return `${type}:${id}`;
+}
+
+/**
+ * Returns the type and id of a topic: the inverse of {@linkcode topicOf}.
+ *
+ * @param topic any string
+ */
+export function partsOf(topic: string): Pick<Envelope, "type" | "id"> {
+  const colon = topic.indexOf(":", topic.lastIndexOf(".") + 1);
+  if (colon <= 0 || colon === topic.length - 1) return { type: topic, id: "" };
+  return { type: topic.slice(0, colon), id: topic.slice(colon + 1) };
+}
+
+/**
+ * Returns the payload of an envelope for the bus. A string that is not JSON stays as it is. Any other value becomes its
+ * JSON text.
+ *
+ * @param envelope any
+ * @throws {EnvelopeError} If its `payload_base64` is not base64.
+ */
+export function payloadOf({ payload, payload_base64 }: Envelope): Uint8Array | string {
+  if (payload_base64 === undefined) return payloadOfJson(payload);
+  try {
+    return fromBase64(payload_base64);
+  } catch {
+    throw new EnvelopeError('"payload_base64" is not base64');
+  }
+}
+
+/**
+ * Writes the envelope of an event. Its payload is the JSON value of the bytes, else a string. Where
+ * {@linkcode payloadOf} would not return the same bytes, `payload_base64` has them as well. That is so for bytes that
+ * are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
+ *
+ * @param event any
+ * @returns the text of a frame
+ */
+export function envelopeOf({ topic, payload, headers }: Pick<BusEvent, "topic" | "payload" | "headers">): string {
+  const parts = JSON.stringify(partsOf(wordOfTopic(topic))).slice(0, -1);
+  return `${parts},${payloadMembers(payload, isKeptByEnvelope)}${headersMember(headers)}}`;
+}
+
+/**
+ * Adds the event's id and time to an envelope, for a client that can resume after the event.
+ *
+ * @param envelope a result of {@linkcode envelopeOf}
+ * @param key id and time of the event
+ */
+export function withPosition(envelope: string, { id, time }: EventKey): string {
+  return `${envelope.slice(0, -1)},"at":${JSON.stringify(id)},"time":${JSON.stringify(time)}}`;
+}
+
+/**
+ * Adds where an event comes from: the buses that it has been on, and the time of the original of a copy.
+ *
+ * @param envelope a result of {@linkcode withPosition}
+ * @param event the event
+ */
+export function withOrigin(envelope: string, { via, originalTime }: Pick<BusEvent, "via" | "originalTime">): string {
+  const members = `${via === undefined ? "" : `,${viaMember(via)}`}${originalTimeMember(originalTime)}`;
+  return `${envelope.slice(0, -1)}${members}}`;
+}
+
+/**
+ * Adds the options of a published event to its envelope.
+ *
+ * @param envelope a result of {@linkcode envelopeOf}
+ * @param options as {@linkcode Publisher.publish} takes them
+ */
+export function withOptions(
+  envelope: string,
+  { via, time, deduplicationId: deduplication_id, due }: Omit<PublishOptions, "sync" | "headers">,
+): string {
+  const members = JSON.stringify({ via, time, deduplication_id, due });
+  return members === "{}" ? envelope : `${envelope.slice(0, -1)},${members.slice(1)}`;
+}
+
+/** Whether {@linkcode payloadOf} returns a JSON payload unchanged. */
+function isKeptByEnvelope(text: string, value: unknown): boolean {
+  // JavaScript may write a number of `value` in another way.
+  return payloadOfJson(value) === text || (!keepsNumbers(text) && withoutSpace(text) === text);
+}
+
+/** Maximum number of texts that a hub searches for at once. */
+export const MAX_TEXTS = 10;
+/** Maximum characters of each. */
+export const MAX_TEXT_CHARACTERS = 100;
+
+/**
+ * The `payload_base64` of an envelope. In the text that is searched, only the envelope's `headers` can follow it. If
+ * the payload itself has a member `payload_base64` with `headers` after it, that matches, too.
+ */
+const BASE64 = /,"payload_base64":"[\w+/=]*"(?=$|,"headers":)/;
+
+/**
+ * Finds the payload in an envelope as the hub writes it, with the headers that follow it. It does not parse the
+ * envelope, since the dashboard searches thousands of them each time that the user presses a key.
+ *
+ * The hub and the dashboard share it.
+ *
+ * @param line an envelope with `at` and `time`
+ */
+export function searchedText(line: string): string {
+  // Within a string, the quotes would have backslashes.
+  const start = line.indexOf(',"payload":') + ',"payload":'.length;
+  const end = line.lastIndexOf(',"at":"');
+  return line.slice(start, end < start ? -1 : end).replace(BASE64, "");
+}

@@ -1,0 +1,18 @@
+/**
+ * Names and numbers that a hub and its clients agree on: a close code, and the subprotocols that a client
+ * offers in `Sec-WebSocket-Protocol`.
+ *
+ * @module
+ */
+
+/** For a client that accepts several envelopes in a frame, one a line. */
+export const BATCH_PROTOCOL = "ollie.batch.v1";
+
+/**
+ * For a client that accepts one envelope in a frame. A client that offers its token as a subprotocol must also offer a
+ * real one, which the hub can select.
+ */
+export const PLAIN_PROTOCOL = "ollie.v1";
+
+/** Close code for a client whose token does not allow the connection any more. It has to reconnect with another token, if at all. */
+export const UNAUTHORIZED = 4401;

@@ -1,0 +1,167 @@
+/**
+ * Reads the payloads of `__subscribe` and `__unsubscribe`.
+ *
+ * @module
+ */
+import type { SubscribeOptions } from "../../bus/bus.ts";
+import { resumeAfter } from "../../bus/position/position.ts";
+import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
+import { checkFilter, FilterError } from "../../filter/filter.ts";
+import type { Work } from "../../internal/async/event_loop.ts";
+import { EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS } from "./envelope.ts";
+
+/**
+ * Maximum characters of an id or a time, as JSON. The hub keeps them until the replay is done, and a client may send
+ * 10,000 requests meanwhile.
+ */
+const MAX_KEPT_CHARACTERS = 1000;
+
+/** A `__subscribe`. */
+export interface SubscribeRequest {
+  /** The filter, or the list of filters, that the answer repeats. */
+  readonly topic: unknown;
+  /** The `ref` that the answer repeats. */
+  readonly ref: unknown;
+  /** The filters. */
+  readonly filters: readonly string[];
+  /** The first event. `undefined` if the client did not name one; it then needs no answer and no positions. */
+  readonly from: SubscribeOptions["from"];
+  /** Where the subscription ends, if it does. */
+  readonly until?: SubscribeOptions["until"];
+  /** The texts that an event must contain, if there are some. Only a subscription with an end has them. */
+  readonly texts?: readonly string[];
+  /** Whether to send the buses that an event has been on. */
+  readonly via: boolean;
+  /** Whether to send `__settled`. */
+  readonly settled: boolean;
+}
+
+/**
+ * Reads the payload of a `__subscribe`: `{ "topic": FILTER or [FILTER...], "after"?: ID or null, "settled"?: TIME or true,
+ * "listed"?: TIME, "replay"?: "all", "latest" or N, "since"?: TIME, "until"?: "now" or TIME, "text"?: TEXT or [TEXT...],
+ * "via"?: true }`.
+ *
+ * @param payload a JSON value
+ * @param ref the `ref` of the envelope
+ * @throws {EnvelopeError} If a member is missing or wrong.
+ */
+export function* parseSubscribe(payload: unknown, ref: unknown): Work<SubscribeRequest> {
+  const filters = yield* parseFilters(payload);
+  const { topic, after, settled = false, listed, replay, since, until, text, via = false } = membersOf(payload);
+  for (const [name, value] of Object.entries({ after, settled, listed })) {
+    if (value === undefined || JSON.stringify(value).length <= MAX_KEPT_CHARACTERS) continue;
+    throw new EnvelopeError(`"${name}" has more than ${MAX_KEPT_CHARACTERS} characters`);
+  }
+  if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
+  if (typeof settled !== "boolean" && typeof settled !== "string") {
+    throw new EnvelopeError('"settled" takes a time, or true or false');
+  }
+  if (listed !== undefined && typeof listed !== "string") throw new EnvelopeError('"listed" takes a time');
+  // A list may name a filter a hundred thousand times.
+  const named = typeof topic === "string" ? topic : filters;
+  const asked = {
+    topic: named,
+    ref,
+    filters,
+    via,
+    settled: settled !== false || listed !== undefined,
+    until: until === undefined ? undefined : untilIn(until),
+    texts: text === undefined ? undefined : textsIn(text),
+  };
+  if (asked.texts !== undefined && asked.until === undefined) throw new EnvelopeError('"text" needs an "until"');
+  if (after === undefined) return { ...asked, from: storedIn(replay, since) };
+  if (replay !== undefined || since !== undefined) {
+    throw new EnvelopeError(
+      `"after" and "${replay === undefined ? "since" : "replay"}" both say where to begin; use one of them`,
+    );
+  }
+  if (after !== null && typeof after !== "string") {
+    throw new EnvelopeError('"after" takes the id of an event as a string, or null');
+  }
+  return {
+    ...asked,
+    from: resumeAfter(after ?? undefined, { settled: typeof settled === "string" ? settled : undefined, listed }),
+  };
+}
+
+/**
+ * Reads the filters of a `__subscribe` or an `__unsubscribe`.
+ *
+ * @param payload a JSON value
+ * @returns each filter once, at least one
+ * @throws {EnvelopeError} If there are none, or one of them is not a filter.
+ */
+export function* parseFilters(payload: unknown): Work<readonly string[]> {
+  const { topic } = membersOf(payload);
+  const filters: readonly unknown[] = Array.isArray(topic) ? topic : [topic];
+  const parsed = new Set<string>();
+  for (const filter of filters) {
+    if (typeof filter !== "string") throw noFilters();
+    checkFilterOfMany(filter);
+    parsed.add(filter);
+    yield;
+  }
+  if (parsed.size === 0) throw noFilters();
+  return [...parsed];
+}
+
+function noFilters(): EnvelopeError {
+  return new EnvelopeError('its payload needs a "topic", which is a filter or a list of filters');
+}
+
+function checkFilterOfMany(filter: string): void {
+  try {
+    checkFilter(filter);
+  } catch (error) {
+    if (!(error instanceof FilterError)) throw error;
+    throw new EnvelopeError(error.message, { topic: filter, cause: error });
+  }
+}
+
+/** Reads which stored events to replay; `undefined` if the client names none. */
+function storedIn(replay: unknown, since: unknown): SubscribeOptions["from"] {
+  if (since === undefined) return replay === undefined ? undefined : replayIn(replay);
+  if (replay !== undefined && replay !== "all") {
+    throw new EnvelopeError('"since" replays all events from a time on: "replay" can only be "all" beside it');
+  }
+  const from = typeof since === "string" ? parseSince(since) : undefined;
+  if (from !== undefined) return from;
+  throw new EnvelopeError('"since" takes a time, such as "2026-12-01T08:00Z" or "10m"');
+}
+
+function untilIn(until: unknown): SubscribeOptions["until"] {
+  const end = typeof until === "string" ? parseUntil(until) : undefined;
+  if (end !== undefined) return end;
+  throw new EnvelopeError('"until" takes "now", or a time such as "2026-12-01T08:00Z"');
+}
+
+function textsIn(text: unknown): readonly string[] {
+  const texts: readonly unknown[] = Array.isArray(text) ? text : [text];
+  if (texts.length <= MAX_TEXTS && texts.every(isSearchable)) return texts;
+  throw new EnvelopeError(
+    `"text" takes a text of 1 to ${MAX_TEXT_CHARACTERS} characters, or a list of ${MAX_TEXTS} at most`,
+  );
+}
+
+function isSearchable(text: unknown): text is string {
+  return typeof text === "string" && text !== "" && text.length <= MAX_TEXT_CHARACTERS;
+}
+
+/**
+ * Reads how many stored events to replay.
+ *
+ * @param replay `"all"`, `"latest"`, or a number of events
+ * @throws {EnvelopeError} If it is neither.
+ */
+function replayIn(replay: unknown): SubscribeOptions["from"] {
+  // A number in a string is not accepted.
+  const words = typeof replay === "string" ? replay.replace(/^\d+$/, "") : JSON.stringify(replay);
+  const from = parseReplay(words);
+  if (from !== undefined) return from;
+  throw new EnvelopeError('"replay" takes "all", "latest", or a number of events');
+}
+
+/** Returns the members of a payload; none, if it is not an object. */
+export function membersOf(payload: unknown): Readonly<Record<string, unknown>> {
+  return typeof payload === "object" && payload !== null ? payload as Readonly<Record<string, unknown>> : {};
+}

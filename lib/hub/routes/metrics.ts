@@ -1,0 +1,187 @@
+/**
+ * The hub's counters in the text format of Prometheus, version 0.0.4.
+ *
+ * @module
+ */
+import type { Bus } from "../../bus/bus.ts";
+import { millisecondsOf } from "../../bus/event/time.ts";
+import type { GroupStatus } from "../../bus/work.ts";
+import { waitAtMost } from "../../internal/async/timers.ts";
+import { messageOf } from "../../internal/errors.ts";
+import { VERSION } from "../../internal/version.ts";
+import type { ResponseCounters } from "../../serving/active_responses.ts";
+import type { ConnectionKind } from "../../serving/connection_status.ts";
+import type { LatencyStats } from "../../serving/latency_histogram.ts";
+import type { HubStats } from "../stats.ts";
+
+/** The counters of a server besides those of its hub. */
+export interface ServerStats {
+  /** Open event streams, and requests that wait for an event. */
+  readonly streams: number;
+  /** Open sockets. They include those that the hub has closed and whose peers have not. */
+  readonly sockets: number;
+  /** Clients that read events by HTTP, and what they were sent, for each kind of connection. */
+  readonly clients: readonly (readonly [kind: ConnectionKind, connections: number, sent: ResponseCounters])[];
+}
+
+/** A value of a metric. */
+interface Sample {
+  /** Its labels, as Prometheus writes them. */
+  readonly labels: string;
+  /** The number. */
+  readonly value: number;
+  /** What follows the name of the metric: a histogram has values of several names. */
+  readonly suffix?: "_bucket" | "_sum" | "_count";
+}
+
+/** A metric: a value, or one for each of its labels. */
+export interface Metric {
+  /** Its name. */
+  readonly name: string;
+  /** Whether it only grows. A histogram counts in buckets. */
+  readonly type: "gauge" | "counter" | "histogram";
+  /** Explains it to the operator. */
+  readonly help: string;
+  /** The values. */
+  readonly values: readonly Sample[];
+}
+
+/**
+ * Writes the counters.
+ *
+ * @param hub counters of the hub
+ * @param server counters of its server
+ * @param others further metrics
+ */
+export function metricsText(hub: HubStats, server: ServerStats, others: readonly Metric[]): string {
+  const clients = [["websocket", hub.connections, hub] as const, ...server.clients];
+  const byKind = (valueOf: (client: typeof clients[number]) => number) =>
+    clients.map((client) => ({ labels: `{kind="${client[0]}"}`, value: valueOf(client) }));
+  const single = (value: number) => [{ labels: "", value }];
+  const metrics: readonly (readonly [name: string, type: Metric["type"], help: string, values: readonly Sample[]])[] = [
+    ["connections", "gauge", "Clients, by how they are connected.", byKind(([, connections]) => connections)],
+    ["sockets", "gauge", "WebSockets that are open or closing.", single(server.sockets)],
+    ["streams", "gauge", "Event streams, and requests that wait for an event.", single(server.streams)],
+    ["subscriptions", "gauge", "Filters that WebSockets are subscribed to.", single(hub.subscriptions)],
+    ["events_published_total", "counter", "Events published through this hub.", single(hub.published)],
+    ["received_bytes_total", "counter", "Bytes received over WebSockets.", single(hub.receivedBytes)],
+    ["events_delivered_total", "counter", "Events sent, once for each client.", byKind(([, , sent]) => sent.delivered)],
+    ["delivered_bytes_total", "counter", "Bytes of events sent.", byKind(([, , sent]) => sent.deliveredBytes)],
+    [
+      "slow_consumers_total",
+      "counter",
+      "Clients disconnected because they read too slowly.",
+      byKind(([, , sent]) => sent.slowConsumers),
+    ],
+    [
+      "delivery_lateness_seconds",
+      "histogram",
+      "Time from the date of an event until it was sent, for the oldest of the events that were sent together.",
+      clients.flatMap(([kind, , { lateness }]) => samplesOf(kind, lateness)),
+    ],
+    ["errors_total", "counter", "Errors reported to clients.", single(hub.errors)],
+    ["queued_bytes", "gauge", "Bytes queued for all WebSockets.", single(hub.queuedBytes)],
+    ["queued_bytes_max", "gauge", "Bytes queued for the WebSocket that has most.", single(hub.maxQueuedBytes)],
+    ["build_info", "gauge", "The version of this hub.", [{ labels: `{version="${VERSION}"}`, value: 1 }]],
+  ];
+  const own = metrics.map(([name, type, help, values]) => ({ name: `ollie_${name}`, type, help, values }));
+  return [...own, ...others].map(({ name, type, help, values }) => {
+    const lines = values.map(({ suffix = "", labels, value }) => `${name}${suffix}${labels} ${value}\n`);
+    return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join("")}`;
+  }).join("");
+}
+
+/** Writes a histogram. Each of its buckets counts those before it, too. */
+function samplesOf(kind: ConnectionKind, { bounds, counts, sum }: LatencyStats): Sample[] {
+  let count = 0;
+  const buckets = counts.map((more, i) => {
+    count += more;
+    return { suffix: "_bucket", labels: `{kind="${kind}",le="${bounds[i] ?? "+Inf"}"}`, value: count } as const;
+  });
+  const labels = `{kind="${kind}"}`;
+  return [...buckets, { suffix: "_sum", labels, value: sum }, { suffix: "_count", labels, value: count }];
+}
+
+/** How long a request waits for new counts, in milliseconds. After that, it gets the last ones. */
+const WAIT_MS = 1000;
+
+/**
+ * After each count, the hub rests this many times as long as the count took. So counting takes 5 % of a processor at
+ * most.
+ */
+const REST = 20;
+
+/** Maximum number of groups: a client can create any number, and Prometheus keeps each one. */
+const MAX_GROUPS = 1000;
+
+/**
+ * The work groups for Prometheus. To count the jobs of a group can take long, so the hub does it in the background and
+ * not for each request.
+ */
+export class GroupMetrics {
+  readonly #bus: Bus;
+  readonly #log: (message: string) => void;
+  #groups: readonly GroupStatus[] = [];
+  #counting: Promise<void> | undefined;
+  #restsUntil = 0;
+  /** Whether the last attempt failed. The operator is told once. */
+  #hasFailed = false;
+
+  /**
+   * @param bus the bus that has the groups
+   * @param log receives messages for the operator
+   */
+  constructor(bus: Bus, log: (message: string) => void) {
+    this.#bus = bus;
+    this.#log = log;
+  }
+
+  /**
+   * Returns the metrics.
+   *
+   * @param maySee whether the client may see a group
+   */
+  async list(maySee: (group: string) => boolean): Promise<readonly Metric[]> {
+    if (performance.now() >= this.#restsUntil) this.#counting ??= this.#count();
+    if (this.#counting !== undefined) await waitAtMost(WAIT_MS, this.#counting);
+    const groups = this.#groups.filter(({ name }) => maySee(name)).slice(0, MAX_GROUPS);
+    if (groups.length === 0) return [];
+    const now = Date.now();
+    const metric = (name: string, type: Metric["type"], help: string, valueOf: (group: GroupStatus) => number) => ({
+      name: `ollie_group_${name}`,
+      type,
+      help,
+      values: groups.map((group) => ({ labels: `{group="${group.name}"}`, value: valueOf(group) })),
+    });
+    return [
+      metric("waiting", "gauge", "Jobs that wait for a worker.", ({ jobs }) => jobs.waiting),
+      metric("running", "gauge", "Jobs that a worker has.", ({ jobs }) => jobs.running),
+      metric("retrying", "gauge", "Jobs that wait for their next attempt.", ({ jobs }) => jobs.retrying),
+      metric("dead", "gauge", "Jobs that wait for an operator.", ({ jobs }) => jobs.dead),
+      metric("done_total", "counter", "Jobs that workers have acknowledged.", ({ done }) => done),
+      metric("workers", "gauge", "Workers.", ({ workers }) => workers),
+      metric(
+        "oldest_seconds",
+        "gauge",
+        "Age of the oldest event that is not done, without dead jobs.",
+        ({ oldest }) => {
+          return oldest === undefined ? 0 : Math.max(0, now - millisecondsOf(oldest)) / 1000;
+        },
+      ),
+    ];
+  }
+
+  async #count(): Promise<void> {
+    const began = performance.now();
+    try {
+      this.#groups = await this.#bus.groups?.list() ?? [];
+      this.#hasFailed = false;
+    } catch (error) {
+      if (!this.#hasFailed) this.#log(`cannot count the jobs of the work groups: ${messageOf(error)}`);
+      this.#hasFailed = true;
+    }
+    const ended = performance.now();
+    this.#restsUntil = ended + REST * (ended - began);
+    this.#counting = undefined;
+  }
+}

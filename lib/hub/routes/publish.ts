@@ -1,0 +1,136 @@
+/**
+ * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and the name by which the bus finds repetitions.
+ *
+ * @module
+ */
+import type { PublishOptions } from "../../bus/bus.ts";
+import { RefusedEventError } from "../../bus/errors.ts";
+import type { EventHeaders } from "../../bus/event/event.ts";
+import { checkedHeaders } from "../../bus/event/headers.ts";
+import { parseDue } from "../../bus/event/parse_time.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
+import { checkTopic, TopicError } from "../../bus/event/topic.ts";
+import { HttpError } from "../../http/head.ts";
+import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../serving/http_event.ts";
+import {
+  CLOUD_EVENT_TYPE,
+  CloudEventError,
+  type CloudEventParts,
+  decodeAttribute,
+  parseCloudEvent,
+} from "../protocol/cloud_event.ts";
+
+/** An event that is to be published. */
+export interface PublishRequest {
+  readonly topic: string;
+  readonly payload: Uint8Array | string;
+  readonly options: PublishOptions;
+}
+
+/** Options of {@linkcode readPublishRequest}. */
+export interface ReadPublishOptions extends BodyLimits {
+  /** Throws if the client may not publish on a topic. */
+  readonly authorize: (topic: string) => void;
+}
+
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+
+/**
+ * Reads a request.
+ *
+ * @param request a `POST`
+ * @param topic in the path; if it is `undefined`, the type of the CloudEvent is the topic
+ * @param options limits
+ * @throws {HttpError} If the event cannot be published, or its body does not arrive.
+ * @throws {TopicError} If the topic in the path breaks a rule.
+ */
+export async function readPublishRequest(
+  request: Request,
+  topic: string | undefined,
+  options: ReadPublishOptions,
+): Promise<PublishRequest> {
+  if (topic !== undefined) {
+    checkTopic(topic);
+    options.authorize(topic);
+  }
+  const isStructured = isCloudEvent(request.headers.get("content-type") ?? "");
+  const deduplicationId = idempotencyKeyOf(request.headers);
+  const due = dueOf(new URL(request.url));
+  const body = await readBody(request, options);
+  const sent = eventHeadersOf(request.headers);
+  const { payload, headers } = isStructured
+    ? withoutAttributes(sent, parsedCloudEvent(body))
+    : { payload: body, headers: sent };
+  const named = topic ?? topicOfType(headers["ce-type"]);
+  if (topic === undefined) options.authorize(named);
+  return { topic: named, payload, options: { headers: acceptedHeaders(named, headers), deduplicationId, due } };
+}
+
+/** Whether the body is a CloudEvent in structured mode. */
+function isCloudEvent(contentType: string): boolean {
+  const type = contentType.split(";", 1)[0].trim().toLowerCase();
+  if (type === CLOUD_EVENT_TYPE) return true;
+  if (!type.startsWith("application/cloudevents")) return false;
+  throw new HttpError(415, `this hub does not read ${type}; send one event as ${CLOUD_EVENT_TYPE}`);
+}
+
+function idempotencyKeyOf(headers: Headers): string | undefined {
+  const key = headers.get("idempotency-key") ?? undefined;
+  if (key === undefined || isDeduplicationId(key)) return key;
+  throw new HttpError(
+    400,
+    `the Idempotency-Key takes 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters; send a text that no other event has`,
+  );
+}
+
+/** Reads the only parameter, `due`. */
+function dueOf({ searchParams }: URL): string | undefined {
+  const text = searchParams.get("due");
+  if (text === null) return undefined;
+  const due = parseDue(withPlus(text));
+  if (due !== undefined) return due;
+  throw new HttpError(400, `due= takes a time, or a length of time such as 10m, not ${JSON.stringify(text)}`);
+}
+
+function parsedCloudEvent(body: Uint8Array): CloudEventParts {
+  try {
+    return parseCloudEvent(strictUtf8.decode(body));
+  } catch (error) {
+    if (error instanceof CloudEventError) throw new HttpError(400, error.message);
+    throw new HttpError(400, "this is not a CloudEvent: it is not UTF-8");
+  }
+}
+
+/**
+ * Adds the attributes of a CloudEvent to the headers that were sent with it. Only the attributes in its JSON count, so
+ * `ce-` headers are dropped.
+ */
+function withoutAttributes(sent: EventHeaders, { payload, headers }: CloudEventParts): CloudEventParts {
+  const others = Object.entries(sent).filter(([name]) => name !== "content-type" && !name.startsWith("ce-"));
+  return { payload, headers: { ...Object.fromEntries(others), ...headers } };
+}
+
+/** Returns the topic of a CloudEvent that was sent without one. */
+function topicOfType(type: string | undefined): string {
+  if (type === undefined) {
+    throw new HttpError(400, "the topic is missing; write /pub/TOPIC, or send a CloudEvent whose type is the topic");
+  }
+  const topic = decodeAttribute(type);
+  try {
+    checkTopic(topic);
+  } catch (error) {
+    if (!(error instanceof TopicError)) throw error;
+    throw new HttpError(400, `the type of this CloudEvent is not a topic; write /pub/TOPIC: ${error.message}`);
+  }
+  return topic;
+}
+
+function acceptedHeaders(topic: string, headers: EventHeaders): EventHeaders | undefined {
+  try {
+    return checkedHeaders(topic, headers);
+  } catch (error) {
+    // A wrong header is answered with 400. From a bus, the same error means that the event is too large: 413.
+    if (error instanceof RefusedEventError) throw new HttpError(400, error.message);
+    throw error;
+  }
+}

@@ -1,0 +1,289 @@
+/**
+ * `GET /sub/FILTER`: opens an event stream. It begins where the client asks, or where the client was before.
+ *
+ * @module
+ */
+import type { Access } from "../../auth/access.ts";
+import { type AccessListener, checkMaySubscribe } from "../../auth/client_access.ts";
+import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
+import { BusError } from "../../bus/errors.ts";
+import { formatTime, systemClock } from "../../bus/event/time.ts";
+import type { StartPosition } from "../../bus/position/position.ts";
+import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
+import { filterList } from "../../filter/filter.ts";
+import type { Peer } from "../../http/connection.ts";
+import { HttpError } from "../../http/head.ts";
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { waitAtMost } from "../../internal/async/timers.ts";
+import type { ActiveResponses } from "../../serving/active_responses.ts";
+import { EventStream, type StreamFormat, type StreamSelection } from "../../serving/event_stream.ts";
+import { decodeHeader, withPlus } from "../../serving/http_event.ts";
+import { formatStreamId, parseStreamId } from "../../serving/stream_id.ts";
+import type { Hub } from "../hub.ts";
+import { CLOUD_EVENT_TYPE, cloudEventSource } from "../protocol/cloud_event.ts";
+import { JsonLines, SERVER_SENT_EVENTS } from "./stream_format.ts";
+
+/** Maximum time for which a response waits for its subscription, in milliseconds. The server of the bus may be away. */
+const READY_MS = 1000;
+
+/** The hub and the client, for one response. */
+export interface RequestContext extends Peer {
+  /** The bus that has the events. */
+  readonly bus: Bus;
+  /** The hub on that bus. */
+  readonly hub: Hub;
+  /** What the client may do; everything if it is `undefined`. */
+  readonly access: Access | undefined;
+  /**
+   * Returns what the client may do by now, for a request whose body or whose response has taken long.
+   *
+   * @throws {HttpError} If its token is not valid any more.
+   */
+  readonly accessNow: () => Promise<Access | undefined>;
+  /** Follows the permissions of the client, as `ClientAccess.keep` does. */
+  readonly keep: (listener: AccessListener) => () => void;
+  /** The responses that stay open. */
+  readonly responses: ActiveResponses;
+}
+
+/**
+ * Opens a stream.
+ *
+ * @param request a `GET`
+ * @param filter in the path, if there is one
+ * @param context the hub and the client
+ * @throws {HttpError} If the stream cannot be what the client asks for.
+ * @throws {FilterError} If one of the filters is not a filter.
+ */
+export async function streamResponse(
+  request: Request,
+  filter: string | undefined,
+  { address, bus, hub, access: before, accessNow, responses }: RequestContext,
+): Promise<Response> {
+  const asked = parseStreamRequest(request, filter);
+  await checkMaySubscribeAll(before, asked.filters);
+  const newest = await hub.positionFor(before);
+  const format = await formatNamed(asked.format, bus);
+  // The permissions may have changed meanwhile.
+  const access = await accessNow();
+  if (access !== before) await checkMaySubscribeAll(access, asked.filters);
+  const position = newest === undefined
+    ? undefined
+    : formatStreamId(newest?.id, newest === null ? {} : { settled: hub.settled });
+
+  const mayRead = (changed: Access) => asked.filters.every((filter) => changed.maySubscribe(filter));
+  const open = async (from: typeof asked.from, warning?: string) => {
+    const kind = isBrief(asked) ? "poll" : "stream";
+    const stream: EventStream = responses.add(
+      { request, access, address, kind, filters: asked.filters, mayRead },
+      () =>
+        new EventStream({
+          ...asked,
+          bus,
+          from,
+          format,
+          mayReceive: (topic) => access?.mayReceive(topic) ?? true,
+          isPrivate: access !== undefined,
+          position: from === "now" ? position : undefined,
+          warning,
+          counters: responses.counters[kind],
+          onEnd: () => responses.delete(stream),
+        }),
+    );
+    if (from !== "now") return responseOf(stream, format, undefined);
+    // A client that has the head of the response must not miss an event.
+    await waitAtMost(READY_MS, stream.ready);
+    return responseOf(stream, format, position);
+  };
+
+  const lastId = request.headers.get("last-event-id") || undefined;
+  try {
+    return await open(lastId === undefined ? asked.from : parseStreamId(decodeHeader(lastId)));
+  } catch (error) {
+    if (!(error instanceof BusError)) throw error;
+    if (lastId === undefined) throw new HttpError(400, error.message);
+    // An EventSource does not reconnect after a refusal. So begin with the live events, and report that some may be missing.
+    return await open("now", `events may have been missed: ${error.message}`);
+  }
+}
+
+/** Checks each filter, as {@linkcode checkMaySubscribe} does, while other clients have their turn. */
+async function checkMaySubscribeAll(access: Access | undefined, filters: readonly string[]): Promise<void> {
+  for (const filter of filters) {
+    if (isTurnOver()) await yieldToEventLoop();
+    checkMaySubscribe(access, filter);
+  }
+}
+
+/** Whether the stream ends by itself. The client may then ask again, so it counts as a `poll`. */
+function isBrief({ until, waitMs, limit }: StreamRequest): boolean {
+  return until !== undefined || waitMs !== undefined || limit !== Infinity;
+}
+
+async function formatNamed(name: StreamFormatName, bus: Bus): Promise<StreamFormat> {
+  if (name === "sse") return SERVER_SENT_EVENTS;
+  return new JsonLines(name === "ndjson" ? undefined : await cloudEventSource(bus));
+}
+
+function responseOf(stream: EventStream, { contentType }: StreamFormat, position: string | undefined): Response {
+  return new Response(stream.body, {
+    headers: {
+      "content-type": contentType,
+      "cache-control": "no-store",
+      "x-accel-buffering": "no",
+      // In percent-encoding, so that it can follow `after=` in a URL.
+      ...position === undefined ? {} : { "ollie-position": encodeURIComponent(position) },
+    },
+  });
+}
+
+/** How long a client may ask the hub to wait for an event, in seconds. */
+export const MAX_WAIT_SECONDS = 300;
+
+/** The formats of events: Server-Sent Events, and two with a JSON object on each line. */
+export type StreamFormatName = "sse" | "ndjson" | "cloudevents";
+
+/**
+ * A request for a stream.
+ */
+export interface StreamRequest extends StreamSelection {
+  /** The format of the events. */
+  readonly format: StreamFormatName;
+}
+
+/** Formats by their media types. */
+const FORMATS: ReadonlyMap<string, StreamFormatName> = new Map([
+  ["text/event-stream", "sse"],
+  ["application/x-ndjson", "ndjson"],
+  ["application/ndjson", "ndjson"],
+  ["application/jsonl", "ndjson"],
+  [CLOUD_EVENT_TYPE, "cloudevents"],
+]);
+
+/** The parameters that say where a stream begins. */
+const START_PARAMETERS = ["after", "replay", "since"];
+const PARAMETERS = ["topic", ...START_PARAMETERS, "until", "limit", "wait", "format"];
+
+/**
+ * Reads a request.
+ *
+ * @param request its `Accept` and the parameters of its URL
+ * @param filter in the path, if there is one
+ * @throws {HttpError} If a parameter cannot be read, or two of them contradict each other.
+ * @throws {FilterError} If one of the filters is not a filter.
+ */
+function parseStreamRequest(request: Request, filter: string | undefined): StreamRequest {
+  const parameters = parametersOf(request, PARAMETERS);
+  const filters = [...filter === undefined ? [] : [filter], ...parameters.getAll("topic").map(withPlus)];
+  if (filters.length === 0) throw new HttpError(400, "the filter is missing; write /sub/FILTER or /sub?topic=FILTER");
+  const from = startPositionOf(parameters);
+  const until = readParameter(parameters, "until", parseUntil, "now, a length of time such as 10m, or a time");
+  const wait = readParameter(parameters, "wait", parseWait, `a number of seconds, at most ${MAX_WAIT_SECONDS}`);
+  if (until !== undefined && wait !== undefined) {
+    throw new HttpError(400, "until= and wait= both say where to end; use one of them");
+  }
+  checkPeriod(from, until);
+  return {
+    filters: filterList(filters),
+    from: from ?? "now",
+    until: wait === 0 ? "now" : until,
+    limit: readParameter(parameters, "limit", parseLimit, "a number of events, at least 1") ?? Infinity,
+    waitMs: wait ? wait * 1000 : undefined,
+    format: formatOf(request, parameters),
+  };
+}
+
+/**
+ * Returns the parameters of a URL.
+ *
+ * @param request any
+ * @param known names of the parameters that the path has
+ * @param repeated name of the one that can be there more than once
+ * @throws {HttpError} If there is another one.
+ */
+export function parametersOf(request: Request, known: readonly string[], repeated = "topic"): URLSearchParams {
+  const { searchParams } = new URL(request.url);
+  for (const name of new Set(searchParams.keys())) {
+    if (!known.includes(name)) {
+      const remedy = known.length === 0 ? "this path has none" : `use ${known.join("=, ")}=`;
+      throw new HttpError(400, `unknown parameter ${JSON.stringify(name)}; ${remedy}`);
+    }
+    if (name !== repeated && searchParams.getAll(name).length > 1) {
+      throw new HttpError(400, `${name}= is there more than once; only ${repeated}= can be repeated`);
+    }
+  }
+  return searchParams;
+}
+
+/**
+ * Finds the format that a client asks for: by `format=`, else by its `Accept`.
+ *
+ * @returns `sse` if neither names a format of the hub
+ * @throws {HttpError} If the parameter names another one.
+ */
+export function formatOf(request: Request, parameters: URLSearchParams): StreamFormatName {
+  const names = [...new Set(FORMATS.values())];
+  const named = readParameter(parameters, "format", (text) => names.find((name) => name === text), names.join(", "));
+  const accepted = (request.headers.get("accept") ?? "").split(",").map((type) => type.split(";", 1)[0].trim());
+  return named ?? accepted.map((type) => FORMATS.get(type.toLowerCase())).find((name) => name !== undefined) ?? "sse";
+}
+
+function startPositionOf(parameters: URLSearchParams): StartPosition | undefined {
+  const [first, second] = START_PARAMETERS.filter((name) => parameters.has(name));
+  if (second !== undefined) {
+    throw new HttpError(400, `${first}= and ${second}= both say where to begin; use one of them`);
+  }
+  const after = parameters.get("after");
+  // A position has one space, before its settled or listed moment. Keep it. The ids that Ollie makes have no space.
+  if (after !== null) return parseStreamId(withPlus(after).replace(/\+(settled|listed)=/, " $1="));
+  return readParameter(parameters, "replay", parseReplay, "all, latest or a number of events") ??
+    readParameter(parameters, "since", parseSince, "a length of time such as 10m, or a time");
+}
+
+/** Refuses a stream that could have no event. */
+function checkPeriod(from: StartPosition | undefined, until: SubscribeOptions["until"]): void {
+  if (until === undefined) return;
+  // Read the clock once, since it can go back.
+  const now = formatTime(systemClock());
+  const end = until === "now" ? now : until.before;
+  const begin = from === undefined || from === "now"
+    ? now
+    : typeof from === "object" && "since" in from
+    ? from.since
+    : "";
+  if (begin < end) return;
+  throw new HttpError(400, "the stream would end before it begins; say where to begin with replay=, since= or after=");
+}
+
+/**
+ * Reads a parameter.
+ *
+ * @param parameters of the URL
+ * @param name of the parameter
+ * @param parse returns `undefined` for a text that it cannot read
+ * @param expected what it can read, for the error
+ * @returns `undefined` if the parameter is not there
+ * @throws {HttpError} If it cannot be read.
+ */
+export function readParameter<Value>(
+  parameters: URLSearchParams,
+  name: string,
+  parse: (text: string) => Value | undefined,
+  expected: string,
+): Value | undefined {
+  const text = parameters.get(name);
+  if (text === null) return undefined;
+  const value = parse(withPlus(text));
+  if (value !== undefined) return value;
+  throw new HttpError(400, `${name}= takes ${expected}, not ${JSON.stringify(text)}`);
+}
+
+/** Reads how long to wait, in seconds. */
+export function parseWait(text: string): number | undefined {
+  return /^\d+$/.test(text) && Number(text) <= MAX_WAIT_SECONDS ? Number(text) : undefined;
+}
+
+/** Reads a number of events or jobs. */
+export function parseLimit(text: string): number | undefined {
+  return /^\d+$/.test(text) && Number(text) > 0 ? Number(text) : undefined;
+}

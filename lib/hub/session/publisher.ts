@@ -1,0 +1,138 @@
+/**
+ * Publishes the events of one client in the order in which it sent them.
+ *
+ * It publishes an event before the bus has answered the last one. So a bus in another process takes many events in one
+ * round trip, and returns them together. The hub then sends them together, which costs less for each socket.
+ *
+ * @module
+ */
+import { Queue } from "../../internal/async/queue.ts";
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import type { PublishOptions } from "../../bus/bus.ts";
+import { RefusedEventError } from "../../bus/errors.ts";
+import { messageOf } from "../../internal/errors.ts";
+import type { FanOut } from "../delivery/fan_out.ts";
+import type { ClientSession } from "./session.ts";
+import type { HubContext } from "../context.ts";
+
+/** Beyond so many bytes, the hub's own sockets read no further event from the client. */
+const BUSY_BYTES = 1024 * 1024;
+
+/** An event of a client. */
+export interface ClientEvent {
+  readonly topic: string;
+  readonly payload: Uint8Array | string;
+  readonly options: PublishOptions;
+  /** The reference that the answer repeats. Without it, the client gets no answer. */
+  readonly ref: unknown;
+  /** The size of the event for the limits, in bytes. */
+  readonly bytes: number;
+}
+
+/** Publishes the events of one client. */
+export class ClientPublisher {
+  readonly #session: ClientSession;
+  readonly #fanOut: FanOut;
+  readonly #shared: HubContext;
+  readonly #waiting = new Queue<ClientEvent>();
+  #bytes = 0;
+  /** Number of events that the bus has not answered. */
+  #unanswered = 0;
+  /** Whether the bus may take so long for the last unanswered event that a later one would overtake it. */
+  #isSlow = false;
+  /** Resolves when the bus has answered all its events. It exists only while a caller waits for it. */
+  #answered: PromiseWithResolvers<void> | undefined;
+  #giving: Promise<void> | undefined;
+
+  /**
+   * @param session the session of the client, which receives the answers
+   * @param fanOut publishes the events
+   * @param shared parts of the hub
+   */
+  constructor(session: ClientSession, fanOut: FanOut, shared: HubContext) {
+    this.#session = session;
+    this.#fanOut = fanOut;
+    this.#shared = shared;
+  }
+
+  /** Bytes of events that the bus has not answered. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Resolves when the bus has taken the client's events; `undefined` while the client may send more. */
+  get busy(): Promise<void> | undefined {
+    return this.#bytes > BUSY_BYTES ? this.#giving : undefined;
+  }
+
+  /** Resolves when the bus has stored or refused every event that the client has sent so far. */
+  async settled(): Promise<void> {
+    await this.#giving;
+    if (this.#unanswered > 0) await this.#allAnswered();
+  }
+
+  /** Drops the events that the bus has yet to take. */
+  drop(): void {
+    for (let event; (event = this.#waiting.shift()) !== undefined;) this.#bytes -= event.bytes;
+  }
+
+  /** Publishes an event as soon as the bus has room. */
+  publish(event: ClientEvent): void {
+    this.#bytes += event.bytes;
+    this.#shared.messages.add(event.bytes);
+    if (this.#giving === undefined && this.#turn(event) === undefined) {
+      this.#give(event);
+    } else {
+      this.#waiting.push(event);
+      this.#giving ??= this.#giveAll();
+    }
+  }
+
+  async #giveAll(): Promise<void> {
+    for (let first; (first = this.#waiting.first) !== undefined;) {
+      for (let turn; (turn = this.#turn(first)) !== undefined;) await turn;
+      const next = this.#waiting.shift();
+      if (next === undefined) break;
+      this.#give(next);
+      // Let the other clients have their turn. All of them may have waited for the same room on the bus.
+      await (isTurnOver() ? yieldToEventLoop() : undefined);
+    }
+    this.#giving = undefined;
+  }
+
+  /** Returns the promise for which an event must wait; `undefined` if there is none. */
+  #turn(event: ClientEvent): Promise<void> | undefined {
+    const mayOvertake = this.#unanswered > 0 && (this.#isSlow || isSlow(event));
+    return mayOvertake ? this.#allAnswered() : this.#fanOut.room;
+  }
+
+  #allAnswered(): Promise<void> {
+    this.#answered ??= Promise.withResolvers();
+    return this.#answered.promise;
+  }
+
+  async #give(event: ClientEvent): Promise<void> {
+    const { topic, payload, options, ref, bytes } = event;
+    this.#unanswered++;
+    this.#isSlow = isSlow(event);
+    try {
+      const { id, time } = await this.#fanOut.publish(topic, payload, options);
+      if (ref !== undefined) this.#session.tell("__published", { ref, at: id, time });
+    } catch (error) {
+      // Do not count this error against the client: the bus has failed, or does not store such an event.
+      this.#session.tellError(messageOf(error), topic, ref, error instanceof RefusedEventError);
+    }
+    this.#bytes -= bytes;
+    if (--this.#unanswered > 0) return;
+    this.#answered?.resolve();
+    this.#answered = undefined;
+  }
+}
+
+/**
+ * Whether a directory looks for an earlier event with the same deduplication id before it stores this one. It ignores
+ * the id if the event has a time of its own.
+ */
+function isSlow({ options: { deduplicationId, time } }: ClientEvent): boolean {
+  return deduplicationId !== undefined && time === undefined;
+}

@@ -1,0 +1,389 @@
+/**
+ * What one client sends to the hub: events to publish, and control messages. Messages are handled one after another. One that asks for
+ * much is done in slices, and those behind it wait, so that other clients have their turn.
+ *
+ * @module
+ */
+import { type Access, ownDeduplicationId } from "../../auth/access.ts";
+import { BusError } from "../../bus/errors.ts";
+import { canonicalTime } from "../../bus/event/parse_time.ts";
+import { checkTopic, TopicError } from "../../bus/event/topic.ts";
+import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import { FilterError } from "../../filter/filter.ts";
+import {
+  finishWork,
+  isTurnOver,
+  LONG_BYTES,
+  someSteps,
+  type Work,
+  workSlice,
+  yieldForLongStep,
+  yieldToEventLoop,
+} from "../../internal/async/event_loop.ts";
+import { Queue } from "../../internal/async/queue.ts";
+import { messageOf, stackOf } from "../../internal/errors.ts";
+import { type ConnectionStatus, listedFilters } from "../../serving/connection_status.ts";
+import { type FilterOwner, MOST_FILTERS } from "../../serving/filter_quota.ts";
+import type { HubContext } from "../context.ts";
+import type { FanOut } from "../delivery/fan_out.ts";
+import { type Envelope, EnvelopeError, isControl, parseEnvelope, payloadOf, topicOf } from "../protocol/envelope.ts";
+import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
+import { parseFilters, parseSubscribe } from "../protocol/subscribe_request.ts";
+import { SessionJobs } from "./jobs.ts";
+import { ClientPublisher } from "./publisher.ts";
+import type { ClientSession } from "./session.ts";
+import { SessionSubscriptions } from "./subscriptions.ts";
+
+/** The answers to a job, by the types of their messages. */
+const ANSWERS = { __done: "done", __retry: "retry", __fail: "fail", __release: "release", __extend: "extend" } as const;
+
+/** Options of {@linkcode ClientRequests}. */
+export interface ClientRequestsOptions {
+  /**
+   * Whether the client may report the buses that an event has been on, and when it was published first; `undefined` if
+   * its permissions decide.
+   */
+  readonly link: boolean | undefined;
+  /** Resolves when messages may be handled; `undefined` means at once. */
+  readonly begun: Promise<void> | undefined;
+}
+
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+
+/** The requests of one client. */
+export class ClientRequests implements FilterOwner {
+  /** The client. */
+  readonly session: ClientSession;
+  readonly #publisher: ClientPublisher;
+  readonly #shared: HubContext;
+  readonly #link: boolean | undefined;
+  readonly #subscriptions: SessionSubscriptions;
+  readonly #jobs: SessionJobs;
+  readonly #waiting = new Queue<{ readonly data: unknown; readonly bytes: number }>();
+  /** Bytes of these messages. Each counts {@linkcode EVENT_BYTES} more than its length. */
+  #waitingBytes = 0;
+  /** Exists while a message takes long or waits for the bus. Resolves when it and all messages behind it are done. */
+  #working: Promise<void> | undefined;
+  /** Whether the filters of a request are being added. */
+  #isSubscribing = false;
+  /** Exists while the hub is about to close the connection. Resolves when the session has closed. */
+  #leaving: PromiseWithResolvers<void> | undefined;
+
+  /**
+   * @param session of the client
+   * @param fanOut where events are published and live events come from
+   * @param shared parts of the hub
+   * @param options what the client may do, and from when on
+   */
+  constructor(session: ClientSession, fanOut: FanOut, shared: HubContext, { link, begun }: ClientRequestsOptions) {
+    this.session = session;
+    this.#publisher = new ClientPublisher(session, fanOut, shared);
+    this.#shared = shared;
+    this.#link = link;
+    this.#subscriptions = new SessionSubscriptions(session, fanOut, shared);
+    this.#jobs = new SessionJobs(session, shared);
+    this.#working = begun?.then(() => this.#finish());
+  }
+
+  /** Exists while the client should send nothing, and resolves when it may send more. */
+  get busy(): Promise<void> | undefined {
+    // If the hub read on, it would answer a client that leaves now as if its last events had been published.
+    return this.#leaving?.promise ?? this.#working ?? this.#publisher.busy;
+  }
+
+  /**
+   * Resolves when the bus has taken or refused every event that the client has sent so far. The caller closes the
+   * connection then.
+   */
+  async published(): Promise<void> {
+    this.#subscriptions.leave();
+    await this.#working;
+    await this.#publisher.settled();
+  }
+
+  /** Changes what the client may do. Closes the session if it has a subscription or group that is now forbidden. */
+  async changeAccess(access: Access): Promise<void> {
+    this.session.access = access;
+    this.session.isChecked = false;
+    const work = this.#check(access);
+    const isWanted = () => this.session.isOpen && this.session.access === access;
+    if (!someSteps(work)) await this.#shared.work.finish(work, isWanted);
+  }
+
+  *#check(access: Access): Work {
+    const filter = yield* this.#subscriptions.forbidden(access);
+    const refusal = filter === undefined
+      ? yield* this.#jobs.refusal(access)
+      : `may not subscribe to ${JSON.stringify(filter)}`;
+    // The permissions may have changed again meanwhile. Then another check is under way.
+    if (this.session.access !== access) return;
+    // A request under way can add filters that only the old permissions allow.
+    if (refusal === undefined) this.session.isChecked = !this.#isSubscribing;
+    else this.session.close(UNAUTHORIZED, `the permissions have changed: ${this.#name} ${refusal}`);
+  }
+
+  /** Takes no more messages. Resolves when the bus has taken or refused every event that the client has sent before. */
+  async leave(): Promise<void> {
+    if (this.session.isOpen) this.#leaving ??= Promise.withResolvers();
+    await this.published();
+  }
+
+  /** Number of its filters. */
+  get filters(): number {
+    return this.#subscriptions.count;
+  }
+
+  /** Bytes of its messages that wait for the hub or the bus. */
+  get waitingBytes(): number {
+    return this.#waitingBytes + this.#publisher.bytes;
+  }
+
+  /** Closes the connection, since all clients together have too many filters. */
+  dropFilters(): void {
+    this.session.close(1013, MOST_FILTERS);
+  }
+
+  /** Closes the connection and drops the messages that wait, since those of all clients together take too much memory. */
+  dropMessages(): void {
+    this.session.close(1013, "messages are sent faster than the hub and its bus take them, and most by this client");
+    this.#dropWaiting();
+    this.#publisher.drop();
+  }
+
+  /** The client, as the hub reports it. */
+  get status(): ConnectionStatus {
+    const { id, name, address, since, filters, behindMs, queuedBytes } = this.session;
+    return {
+      id: `${id}`,
+      kind: "websocket",
+      name,
+      address,
+      since,
+      filters: listedFilters(filters),
+      groups: this.#jobs.groups,
+      behindMs,
+      queuedBytes,
+    };
+  }
+
+  /**
+   * Drops all subscriptions, and gives back all jobs, once the session has closed. If the client has closed it, the hub
+   * still publishes the events that wait.
+   */
+  close(): void {
+    this.#leaving?.resolve();
+    if (!this.session.hasLeft) this.#dropWaiting();
+    this.#subscriptions.close();
+    this.#jobs.close();
+  }
+
+  #dropWaiting(): void {
+    this.#waiting.clear();
+    this.#waitingBytes = 0;
+  }
+
+  /**
+   * Handles a message.
+   *
+   * @param data text, or its bytes
+   * @param bytes its length
+   */
+  receive(data: unknown, bytes: number): void {
+    if (this.#leaving !== undefined) return;
+    if (this.#working !== undefined || (bytes > LONG_BYTES && isTurnOver())) {
+      this.#wait(data, bytes);
+      this.#working ??= this.#finish();
+      return;
+    }
+    const work = this.#handle(data, bytes);
+    if (work === undefined) return;
+    const isDone = workSlice(work);
+    if (!isDone || this.#subscriptions.starting !== undefined) this.#working = this.#finish(work);
+  }
+
+  #wait(data: unknown, bytes: number): void {
+    this.#waiting.push({ data, bytes });
+    this.#waitingBytes += bytes + EVENT_BYTES;
+    this.#shared.messages.add(bytes + EVENT_BYTES);
+  }
+
+  /** Does the rest of some work, then handles the messages that have come meanwhile. */
+  async #finish(work?: Work): Promise<void> {
+    const isOpen = () => this.session.isOpen;
+    if (work !== undefined) await finishWork(work, isOpen);
+    await this.#subscriptions.starting;
+    for (let first; (first = this.#waiting.first) !== undefined;) {
+      if (first.bytes > LONG_BYTES) await yieldForLongStep();
+      else if (isTurnOver()) await yieldToEventLoop();
+      // The messages may have been dropped meanwhile.
+      if (this.#waiting.first !== first) break;
+      this.#waiting.shift();
+      this.#waitingBytes -= first.bytes + EVENT_BYTES;
+      const more = this.#handle(first.data, first.bytes);
+      if (more !== undefined && !workSlice(more)) await finishWork(more, isOpen);
+      await this.#subscriptions.starting;
+    }
+    this.#working = undefined;
+  }
+
+  /** Handles a message. Returns the work that it asks for, if that can take long. */
+  #handle(data: unknown, bytes: number): Work | undefined {
+    let envelope: Envelope | undefined;
+    try {
+      const { maxMessageBytes } = this.#shared.limits;
+      if (bytes > maxMessageBytes) {
+        throw new EnvelopeError(`this message is too large: ${maxMessageBytes} bytes are allowed`);
+      }
+      envelope = parseEnvelope(textOf(data));
+      if (isControl(envelope)) return this.session.isOpen ? this.#control(envelope) : undefined;
+      this.#publish(envelope, bytes + EVENT_BYTES);
+    } catch (error) {
+      this.#refuse(error, envelope, envelope?.ref ?? refAtEnd(data));
+    }
+    return undefined;
+  }
+
+  #refuse(error: unknown, envelope: Envelope | undefined, ref: unknown): void {
+    if (!isRefusal(error)) {
+      // This is a bug in the hub. The other clients stay connected.
+      this.#shared.options.log?.(`internal error: ${stackOf(error)}`);
+      return this.session.close(1011, "the hub has failed to handle a message");
+    }
+    const topic = error instanceof EnvelopeError ? error.topic : undefined;
+    this.session.refuse(error.message, topic ?? (envelope && subjectOf(envelope)), ref);
+  }
+
+  *#control(envelope: Envelope): Work {
+    const { type, payload, ref } = envelope;
+    // The request concerns the events that come after it.
+    this.#shared.scheduler.distribute();
+    try {
+      switch (type) {
+        case "__subscribe":
+          return yield* this.#subscribe(payload, ref);
+        case "__unsubscribe":
+          return yield* this.#subscriptions.cancel(yield* parseFilters(payload));
+        case "__work":
+          return yield* this.#jobs.work(payload, ref);
+        case "__done":
+        case "__retry":
+        case "__fail":
+        case "__release":
+        case "__extend":
+          return this.#jobs.answer(ANSWERS[type], payload, ref);
+        case "__leave":
+          return this.#jobs.leave(payload, ref);
+        case "__ping":
+          return this.session.tell("__pong", payload);
+        case "__identify":
+          this.#identify(ref);
+          return;
+        default:
+          throw new EnvelopeError(
+            `the type ${JSON.stringify(type)} is reserved: a client sends __subscribe, __unsubscribe, __ping, ` +
+              "__identify, __work, __leave, answers to jobs, and events",
+          );
+      }
+    } catch (error) {
+      this.#refuse(error, envelope, ref);
+    }
+  }
+
+  *#subscribe(payload: unknown, ref: unknown): Work {
+    const request = yield* parseSubscribe(payload, ref);
+    this.#isSubscribing = true;
+    try {
+      const { access } = this.session;
+      for (const filter of request.filters) {
+        if (access?.maySubscribe(filter) === false) {
+          const others = access.insteadOf(filter);
+          throw new EnvelopeError(`${this.#name} may not subscribe to ${JSON.stringify(filter)}${others}`, {
+            topic: filter,
+          });
+        }
+        yield;
+      }
+      yield* this.#subscriptions.add(request);
+    } finally {
+      this.#isSubscribing = false;
+      // The permissions may have changed between two slices.
+      if (!this.session.isChecked && this.session.access !== undefined) yield* this.#check(this.session.access);
+    }
+  }
+
+  async #identify(ref: unknown): Promise<void> {
+    try {
+      this.session.tell("__identity", { identity: await this.#shared.bus.identity(), ref });
+    } catch (error) {
+      this.session.tellError(messageOf(error), undefined, ref);
+    }
+  }
+
+  #publish(envelope: Envelope, bytes: number): void {
+    const topic = topicOf(envelope);
+    checkTopic(topic);
+    const payload = payloadOf(envelope);
+    const { ref, via, headers, deduplication_id, due } = envelope;
+    if (this.session.access?.mayPublish(topic) === false) {
+      throw new EnvelopeError(`${this.#name} may not publish ${JSON.stringify(topic)}`);
+    }
+    if (via !== undefined && !this.#mayLink) {
+      // Not refused for good: the link retries until the operator trusts it, and does not skip the event.
+      return this.session.tellError(
+        `cannot publish ${JSON.stringify(topic)} with "via": ${this.#name} is not a link; ` +
+          "the operator of this hub can add the word link to its token",
+        topic,
+        ref,
+      );
+    }
+    const copied = this.#mayLink && envelope.time !== undefined ? canonicalTime(envelope.time) : undefined;
+    const deduplicationId = ownDeduplicationId(this.session.access, deduplication_id);
+    this.#publisher.publish({
+      topic,
+      payload,
+      options: { via, headers, time: copied, deduplicationId, due },
+      ref,
+      bytes,
+    });
+  }
+
+  get #mayLink(): boolean {
+    return this.#link ?? this.session.access?.mayLink ?? true;
+  }
+
+  get #name(): string {
+    return this.session.name ?? "this connection";
+  }
+}
+
+/** Whether an error is the client's. Any other is a bug in the hub. */
+function isRefusal(error: unknown): error is Error {
+  return error instanceof EnvelopeError || error instanceof TopicError || error instanceof FilterError ||
+    error instanceof BusError;
+}
+
+/** The topic or filter of a refused message. */
+function subjectOf(envelope: Envelope): unknown {
+  if (!isControl(envelope)) return envelope.id === "" ? envelope.type : `${envelope.type}:${envelope.id}`;
+  const { payload } = envelope;
+  return typeof payload === "object" && payload !== null && "topic" in payload ? payload.topic : undefined;
+}
+
+/**
+ * The `ref` of a message that cannot be read, if it is a number and comes last. The client waits for an answer with it. A message that is
+ * too large is not worth more than a look at its end.
+ */
+function refAtEnd(data: unknown): number | undefined {
+  const [, ref] = /"ref":\s*(\d{1,15})\s*\}\s*$/.exec(typeof data === "string" ? data.slice(-100) : "") ?? [];
+  return ref === undefined ? undefined : Number(ref);
+}
+
+function textOf(data: unknown): string {
+  if (typeof data === "string") return data;
+  if (!(data instanceof ArrayBuffer || ArrayBuffer.isView(data))) throw new EnvelopeError("this is not text");
+  try {
+    return strictUtf8.decode(data);
+  } catch {
+    throw new EnvelopeError("this is not UTF-8");
+  }
+}

@@ -1,0 +1,184 @@
+/**
+ * The last event of each topic, for a page that shows how things are now.
+ *
+ * @module
+ */
+import { isAfter } from "../../bus/position/position.ts";
+import { checkFilter } from "../../filter/filter.ts";
+import { parseHubAddress } from "../client/address.ts";
+import { HubClient } from "../client/hub_client.ts";
+import type { Received } from "../client/received.ts";
+import { SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
+import { type Transport, transportTo } from "../client/transport.ts";
+
+/** Options of a {@linkcode SpokeState}. */
+export interface SpokeStateOptions {
+  /** Token for the hub, if the URL has none. */
+  readonly token?: string;
+  /** Closes the state when it is aborted. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * The last event of each topic that matches a filter, by topics, kept up to date. `Spoke.state` makes one, too.
+ *
+ * It dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus has stored, then for those
+ * that follow. It reconnects whenever its connection closes, and then dispatches a `change` for each topic that has changed meanwhile.
+ * A `CustomEvent` of the type `error` reports that the hub refuses the filter, for example because its bus stores no
+ * events. It also reports that the token is not valid any more. Then the state receives no more events.
+ *
+ * @typeParam Detail type of the payloads
+ *
+ * @example
+ * ```ts
+ * import { DirectoryBus } from "@ollie/ollie/directory";
+ * import { serveHub } from "@ollie/ollie/hub";
+ * import { SpokeState } from "@ollie/ollie/spoke";
+ * import assert from "node:assert/strict";
+ *
+ * const bus = new DirectoryBus(Deno.makeTempDirSync());
+ * for (const color of ["red", "green"]) await bus.publish("light.north", color);
+ * const hub = await serveHub(bus, { port: 0 });
+ *
+ * const lights = new SpokeState<string>(hub.url.replace("http", "ws"), "light.>");
+ * await lights.ready;
+ * assert.equal(lights.get("light.north")?.detail, "green");
+ *
+ * const changed = new Promise((resolve) => lights.addEventListener("change", ({ topic }) => resolve(topic)));
+ * await bus.publish("light.south", "red");
+ * assert.equal(await changed, "light.south");
+ *
+ * await lights.close();
+ * await hub.close();
+ * await bus.close();
+ * ```
+ */
+export class SpokeState<Detail = unknown> extends EventTarget
+  implements Iterable<[topic: string, last: SpokeEvent<Detail>]>, AsyncDisposable {
+  readonly #events = new Map<string, SpokeEvent<Detail>>();
+  readonly #client: HubClient;
+  /** Whether the bus orders events by their times. Such a bus reports moments, others have the order of arrival. */
+  #isByTime = false;
+  readonly #signal: AbortSignal | undefined;
+  readonly #abort = () => void this.close();
+
+  /**
+   * Starts to connect.
+   *
+   * @param hub URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a transport that can
+   * reconnect
+   * @param filter a topic or a filter, such as `light.>`
+   * @param options token and signal
+   * @throws {FilterError} If it is neither a topic nor a filter.
+   * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
+   */
+  constructor(hub: string | URL | Transport, filter: string, { token, signal }: SpokeStateOptions = {}) {
+    super();
+    checkFilter(filter);
+    const transport = typeof hub === "object" && "connect" in hub ? hub : transportTo(parseHubAddress(hub, token));
+    this.#client = new HubClient(transport, {
+      event: (topic, received) => this.#receive(topic, received),
+      settled: () => this.#isByTime = true,
+      listed: () => this.#isByTime = true,
+      refused: (_filters, reason) => this.#reportError({ reason, topic: filter }),
+      ended: ({ reason, code }, retryMs) => {
+        if (retryMs === undefined) this.#reportError({ reason, code });
+      },
+    }, { from: "latest", beginsAnew: true });
+    this.#client.add(filter);
+    this.#signal = signal;
+    signal?.addEventListener("abort", this.#abort, { once: true });
+    if (signal?.aborted) this.close();
+  }
+
+  /** Number of topics. */
+  get size(): number {
+    return this.#events.size;
+  }
+
+  /**
+   * Resolves when the last event of each topic has been received. If the bus of the hub is in another process, some may follow.
+   * Rejects with a {@linkcode BusError} if the hub refuses the filter, or the state is closed.
+   */
+  get ready(): Promise<void> {
+    return this.#client.settled();
+  }
+
+  /** Returns the last event of a topic, if there is one. */
+  get(topic: string): SpokeEvent<Detail> | undefined {
+    return this.#events.get(topic);
+  }
+
+  /** Whether there is an event of a topic. */
+  has(topic: string): boolean {
+    return this.#events.has(topic);
+  }
+
+  /** Iterates over the topics and their last events, in the order in which the topics were received first. */
+  [Symbol.iterator](): IterableIterator<[topic: string, last: SpokeEvent<Detail>]> {
+    return this.#events.entries();
+  }
+
+  /**
+   * Adds a listener for events that become the last ones of their topics.
+   *
+   * @param type `"change"`
+   * @param listener as for any `EventTarget`
+   * @param options as for any `EventTarget`
+   */
+  override addEventListener(
+    type: "change",
+    listener: SpokeListener<SpokeEvent<Detail>> | null,
+    options?: AddEventListenerOptions | boolean,
+  ): void;
+  /**
+   * Adds a listener for errors.
+   *
+   * @param type `"error"`
+   * @param listener as for any `EventTarget`
+   * @param options as for any `EventTarget`
+   */
+  override addEventListener(
+    type: "error",
+    listener: SpokeListener<CustomEvent<SpokeStatus>> | null,
+    options?: AddEventListenerOptions | boolean,
+  ): void;
+  override addEventListener(
+    type: string,
+    listener: SpokeListener<SpokeEvent<Detail>> | SpokeListener<CustomEvent<SpokeStatus>> | null,
+    options?: AddEventListenerOptions | boolean,
+  ): void {
+    // An `EventTarget` is typed for listeners that take any `Event`.
+    super.addEventListener(type, listener as EventListenerOrEventListenerObject | null, options);
+  }
+
+  /**
+   * Closes the connection. The events that have been received stay.
+   *
+   * @returns when the connection has closed
+   */
+  close(): Promise<void> {
+    this.#signal?.removeEventListener("abort", this.#abort);
+    return this.#client.close();
+  }
+
+  /** As {@linkcode SpokeState.close}. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  #reportError(detail: SpokeStatus): void {
+    this.dispatchEvent(new CustomEvent("error", { detail }));
+  }
+
+  #receive(topic: string, { payload, at: id = "", time = "", headers }: Received): void {
+    const last = this.#events.get(topic);
+    // After a reconnect, the hub sends the last events again.
+    if (id === last?.id) return;
+    // A slow publisher's event can arrive after a later one.
+    if (this.#isByTime && last !== undefined && !isAfter({ id, time }, last)) return;
+    const event = new SpokeEvent<Detail>("change", { detail: payload as Detail, topic, id, time, headers });
+    this.#events.set(topic, event);
+    this.dispatchEvent(event);
+  }
+}

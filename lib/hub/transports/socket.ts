@@ -1,0 +1,134 @@
+/**
+ * The sockets that a hub accepts: a `WebSocket` of Deno, Node, a browser or npm `ws`, a `ServerWebSocket` of Bun, the `WSContext` of
+ * Hono, or a `MessagePort`.
+ *
+ * @module
+ */
+import type { TextMessage } from "../../http/frame.ts";
+import { ServerWebSocket } from "../../http/websocket.ts";
+
+/** A socket that sends text. */
+export interface TextSocket {
+  /** Sends one frame. */
+  send(text: string): unknown;
+  /** Closes the connection. */
+  close(code?: number, reason?: string): unknown;
+  /** 1 while it is open. */
+  readonly readyState?: number;
+  /** Bytes that it holds and has not sent. */
+  readonly bufferedAmount?: number;
+  /** Returns the same, in Bun. */
+  getBufferedAmount?(): number;
+  /** The type in which it returns binary messages. */
+  binaryType?: string;
+  /** Adds a listener, where the socket itself reports messages. */
+  addEventListener?: TellsEvents;
+}
+
+/** A port of a `MessageChannel`. It does not report what it has yet to send, so the hub does not notice a slow reader at its other end. */
+export interface MessagePortSocket {
+  /** Sends one frame. */
+  postMessage(text: string): unknown;
+  /** Closes the connection. */
+  close?(): unknown;
+  /** Starts to receive messages. */
+  start?(): unknown;
+  /** Adds a listener. */
+  addEventListener: TellsEvents;
+}
+
+/** Any of them. */
+export type HubSocket = TextSocket | MessagePortSocket;
+
+/** The type of `addEventListener` on all platforms. */
+// deno-lint-ignore no-explicit-any -- each platform has its own type of event, and a listener for one of them takes no other
+export type TellsEvents = (type: any, listener: (event: any) => void) => unknown;
+
+const OPEN = 1;
+
+/** Maximum bytes of the reason in a close frame (RFC 6455, 5.5). */
+const MAX_REASON_BYTES = 123;
+
+/**
+ * Gives every kind of socket the same methods. None of them throws: a socket that fails is about to report that it has
+ * closed.
+ */
+export class SocketAdapter {
+  readonly #socket: HubSocket;
+  /** The same socket, if it is one of the hub's own server. */
+  readonly #own: ServerWebSocket | undefined;
+
+  /** @param socket any kind */
+  constructor(socket: HubSocket) {
+    this.#socket = socket;
+    this.#own = socket instanceof ServerWebSocket ? socket : undefined;
+  }
+
+  /** Whether {@linkcode sendAll} sends all frames in one write. */
+  get sendsTogether(): boolean {
+    return this.#own !== undefined;
+  }
+
+  /** Sends one frame. Drops it if the socket is closing. */
+  #send(text: string): void {
+    const socket = this.#socket;
+    try {
+      if ("postMessage" in socket) socket.postMessage(text);
+      else if ((socket.readyState ?? OPEN) === OPEN) socket.send(text);
+    } catch {
+      // The socket is closing. Its `close` event follows.
+    }
+  }
+
+  /** Sends frames in a row. Drops them if the socket is closing. */
+  sendAll(messages: readonly TextMessage[]): void {
+    if (this.#own !== undefined) this.#own.sendAll(messages);
+    else for (const { text } of messages) this.#send(text);
+  }
+
+  /** Bytes that it holds and has not sent; 0 if it does not report them. */
+  get bufferedAmount(): number {
+    const socket = this.#socket;
+    if ("postMessage" in socket) return 0;
+    return socket.bufferedAmount ?? socket.getBufferedAmount?.() ?? 0;
+  }
+
+  /**
+   * Closes the connection. While the peer does not read, the socket may stay in `CLOSING`.
+   *
+   * @param code of RFC 6455
+   * @param reason for a person; cut if it is too long for a close frame
+   */
+  close(code: number, reason: string): void {
+    const socket = this.#socket;
+    try {
+      if ("postMessage" in socket) socket.close?.();
+      else socket.close(code, shortened(reason));
+    } catch {
+      // The socket had not opened, or has closed.
+    }
+  }
+
+  /**
+   * Adds listeners, where the socket itself reports messages.
+   *
+   * @param received is called with each message
+   * @param closed is called when the socket has closed
+   * @param busy returns a promise while messages should wait at the client. Only the hub's own sockets can do that
+   */
+  listen(received: (data: unknown) => void, closed: () => void, busy: () => Promise<unknown> | undefined): void {
+    const socket = this.#socket;
+    if (this.#own !== undefined) this.#own.busy = busy;
+    if ("binaryType" in socket) socket.binaryType = "arraybuffer";
+    socket.addEventListener?.("message", (event: { readonly data: unknown }) => received(event.data));
+    socket.addEventListener?.("close", closed);
+    socket.addEventListener?.("error", closed);
+    if ("postMessage" in socket) socket.start?.();
+  }
+}
+
+function shortened(reason: string): string {
+  const bytes = new TextEncoder().encode(reason);
+  if (bytes.length <= MAX_REASON_BYTES) return reason;
+  return `${new TextDecoder().decode(bytes.subarray(0, MAX_REASON_BYTES - 6)).replace(/\ufffd$/, "")}...`;
+}

@@ -1,0 +1,361 @@
+/**
+ * Divides the time of the event loop among all work in the process.
+ *
+ * Ten thousand clients can each ask for some milliseconds of work at once, and one client for seconds. A server must
+ * answer the other clients meanwhile. So work looks between its steps whether the turn of the event loop is over, and
+ * then waits for the next one. Each turn has some milliseconds of work, however many clients ask for it.
+ *
+ * Work that waits is resumed in its order. The more functions wait, the less time each of them has in a row, so short
+ * work is soon done. New work begins at once while its turn has time left. A step that takes milliseconds and cannot be
+ * divided, such as the parsing of a megabyte, waits for {@linkcode yieldForLongStep}.
+ *
+ * @example
+ * ```ts
+ * import { isTurnOver, yieldToEventLoop } from "./event_loop.ts";
+ *
+ * async function sum(numbers: Iterable<number>): Promise<number> {
+ *   let sum = 0;
+ *   for (const number of numbers) {
+ *     if (isTurnOver()) await yieldToEventLoop();
+ *     sum += number;
+ *   }
+ *   return sum;
+ * }
+ * ```
+ *
+ * @module
+ */
+import { Queue } from "./queue.ts";
+
+/** Browsers have no `setImmediate`. */
+const platform: { setImmediate?(callback: () => void): unknown } = globalThis as object;
+
+/** Calls back in the next turn. `setTimeout` would wait a millisecond longer, in which a hub can serve a thousand sockets. */
+function immediately(callback: () => void): void {
+  if (platform.setImmediate !== undefined) return void platform.setImmediate(callback);
+  if (channel === undefined) {
+    channel = new MessageChannel();
+    channel.port1.onmessage = () => posted.shift()?.();
+  }
+  posted.push(callback);
+  channel.port2.postMessage(null);
+}
+
+let channel: MessageChannel | undefined;
+const posted = new Queue<() => void>();
+
+/**
+ * Callbacks for the next turn, in order. While one turn follows another, Deno looks for input only in every 61st. Before a
+ * timer, it looks at once. So a timer ends each long row of turns.
+ */
+class MacrotaskQueue {
+  readonly #rowMs: number;
+  /** Callbacks that wait for the timer. */
+  readonly #delayed: (() => void)[] = [];
+  #rowBegan = 0;
+  /** Number of callbacks whose turn has yet to end. When none is left, the row is over. */
+  #pending = 0;
+
+  /** @param rowMs how long turns may follow one another without a timer, in milliseconds */
+  constructor(rowMs: number) {
+    // A hidden tab of a browser would wait a second for each timer.
+    this.#rowMs = platform.setImmediate === undefined ? Infinity : rowMs;
+  }
+
+  next(callback: () => void): void {
+    const now = performance.now();
+    if (this.#pending === 0) this.#rowBegan = now;
+    if (this.#delayed.length === 0 && now - this.#rowBegan <= this.#rowMs) return this.#call(callback);
+    if (this.#delayed.push(callback) > 1) return;
+    setTimeout(() => {
+      this.#rowBegan = performance.now();
+      for (const callback of this.#delayed.splice(0)) this.#call(callback);
+    });
+  }
+
+  #call(callback: () => void): void {
+    this.#pending++;
+    immediately(callback);
+    // Code that awaits the callback runs before this, and may add another one.
+    immediately(this.#done);
+  }
+
+  readonly #done = () => void this.#pending--;
+}
+
+/** Deliveries have long rows, since all clients wait for each of their timers. */
+const deliveries = new MacrotaskQueue(20);
+
+/** Calls a function in the next turn, even if other work waits. Use it for short steps that deliver live events. */
+export function queueMacrotask(callback: () => void): void {
+  deliveries.next(callback);
+}
+
+/** Time in one turn for work that has waited, in milliseconds. New work has as much, or up to twice that. */
+const TURN_MS = 2;
+
+/** Time until {@linkcode isTurnOver} returns `true` for work that has waited for a long turn, in milliseconds. */
+const LONG_MS = 10;
+
+/** Maximum time in which turns follow one another before the process looks for input, in milliseconds. */
+const ROW_MS = 6;
+
+const macrotasks = new MacrotaskQueue(ROW_MS);
+
+/** Functions that resume waiting work. The work that has waited longest comes first. */
+const waiting = new Queue<() => void>();
+
+/** The same for work that has a long step to do. */
+const waitingLong = new Queue<() => void>();
+
+/** When the next long step may begin while other work waits, on the clock of `performance.now()`. */
+let longAt = 0;
+
+/** When the present work has to wait, on the clock of `performance.now()`. */
+let end = 0;
+
+/** Whether the next turn is about to begin. */
+let isScheduled = false;
+
+/**
+ * Whether the time of this turn is over. If so, wait for {@linkcode yieldToEventLoop}, then do one step without asking again:
+ * while much work waits, there is only time for one step. The question takes 0.1 µs, so very short steps are done
+ * several at a time.
+ */
+export function isTurnOver(): boolean {
+  const now = performance.now();
+  if (now < end) return false;
+  if (isScheduled) return true;
+  // This may be a new turn, so grant more time. If it is still the old turn, `isScheduled` will be set when the work
+  // asks again.
+  end = now + TURN_MS;
+  schedule();
+  return false;
+}
+
+/** Waits for the next turn, after all work that waits already. */
+export function yieldToEventLoop(): Promise<void> {
+  return new Promise((resolve) => {
+    waiting.push(resolve);
+    if (!isScheduled) schedule();
+  });
+}
+
+/**
+ * Waits for a turn with time for a step of several milliseconds. Such steps wait in a queue of their own, and take half of
+ * the time at most while other work waits. So a short request does not wait for the long steps of all other clients.
+ */
+export function yieldForLongStep(): Promise<void> {
+  return new Promise((resolve) => {
+    waitingLong.push(resolve);
+    if (!isScheduled) schedule();
+  });
+}
+
+/** Whether no work waits. */
+function isIdle(): boolean {
+  return waiting.size === 0 && waitingLong.size === 0;
+}
+
+function schedule(): void {
+  isScheduled = true;
+  macrotasks.next(resumeSome);
+}
+
+async function resumeSome(): Promise<void> {
+  const turnEnd = performance.now() + TURN_MS;
+  for (let now; waiting.size > 0 && (now = performance.now()) < turnEnd;) {
+    end = Math.min(turnEnd, now + TURN_MS / waiting.size);
+    waiting.shift()?.();
+    // The work goes on before this function does.
+    await undefined;
+  }
+  if (waitingLong.size > 0 && (waiting.size === 0 || performance.now() >= longAt)) {
+    const began = performance.now();
+    // The step may ask whether the turn is over.
+    end = began + LONG_MS;
+    waitingLong.shift()?.();
+    // The work may pass through some async functions before it does the step. But all of that is done before the next
+    // macrotask.
+    await new Promise<void>((resolve) => macrotasks.next(resolve));
+    const now = performance.now();
+    longAt = now + (now - began);
+  }
+  isScheduled = false;
+  if (isIdle()) return;
+  schedule();
+  // New work does not wait for all other work.
+  end = performance.now() + TURN_MS;
+}
+
+/** Number of steps between two looks at the clock. A step takes up to 1 ms. */
+const SLOW_STEPS = 10;
+
+/**
+ * Does a number of steps.
+ *
+ * @param count number of steps
+ * @param step does one step, which takes a millisecond at most; it is called with 0, 1 and so on
+ */
+export async function inSlices(count: number, step: (index: number) => void): Promise<void> {
+  for (let index = 0; index < count;) {
+    if (isTurnOver()) await yieldToEventLoop();
+    for (const end = Math.min(count, index + SLOW_STEPS); index < end; index++) step(index);
+  }
+}
+
+/** Work that yields after each step of some microseconds. */
+export type Work<Result = void> = Generator<undefined, Result>;
+
+/** Minimum bytes of a message or payload that takes a millisecond or more to read or write. */
+export const LONG_BYTES = 32 * 1024;
+
+/**
+ * Waits for a turn with time to encode an event, if it is long. Thousands of clients may get room for their next event at
+ * the same moment. So after each wait, call this again until it returns `undefined`. Then encode the event at once.
+ *
+ * @param bytes length of its payload
+ * @returns `undefined` if there is time now
+ */
+export function turnToEncode(bytes: number): Promise<void> | undefined {
+  return bytes > LONG_BYTES && isTurnOver() ? yieldForLongStep() : undefined;
+}
+
+/** Number of steps between two looks at the clock. */
+const STEPS = 32;
+
+/** Ends the slice if the turn of the event loop is over. Use it before a step that takes a millisecond. */
+export function* longStep(): Work {
+  if (!isTurnOver()) return;
+  // A slice looks at the clock after so many steps.
+  for (let steps = 0; steps < STEPS; steps++) yield;
+}
+
+/**
+ * Does some work until the turn of the event loop is over.
+ *
+ * @param work begun or not
+ * @returns whether the work is done
+ */
+export function workSlice(work: Work): boolean {
+  do {
+    if (someSteps(work)) return true;
+  } while (!isTurnOver());
+  return false;
+}
+
+/**
+ * Does a few steps of some work, which suffice for most clients.
+ *
+ * @param work begun or not
+ * @returns whether the work is done
+ */
+export function someSteps(work: Work): boolean {
+  for (let steps = 0; steps < STEPS; steps++) {
+    if (work.next().done) return true;
+  }
+  return false;
+}
+
+/**
+ * Does the rest of some work in slices, from the next turn on.
+ *
+ * @param work begun or not
+ * @param isWanted whether to continue
+ */
+export async function finishWork(work: Work, isWanted: () => boolean): Promise<void> {
+  do await yieldToEventLoop(); while (isWanted() && !workSlice(work));
+}
+
+/**
+ * The long work that a server does for its clients. It ends when the server closes.
+ */
+export class LongWork {
+  readonly #unfinished = new Set<Promise<void>>();
+  #closed = false;
+
+  /**
+   * Does the rest of some work in slices, from the next turn on, unless the server closes.
+   *
+   * @param work begun or not
+   * @param isWanted whether to continue
+   */
+  async finish(work: Work, isWanted = () => true): Promise<void> {
+    const finished = finishWork(work, () => !this.#closed && isWanted());
+    this.#unfinished.add(finished);
+    await finished;
+    this.#unfinished.delete(finished);
+  }
+
+  /** Stops. Resolves when no work is under way. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    await Promise.all(this.#unfinished);
+  }
+}
+
+/** Number of subscriptions that return an event in the same turn. For a 9P server, this takes 10 ms. */
+const TOGETHER = 500;
+
+/**
+ * Notifies each subscription at once, and assigns it a turn in which to return the event.
+ *
+ * Clients of a 9P server can have a hundred
+ * thousand subscriptions. If all of them returned an event in one turn, no other client would be served for a second.
+ *
+ * @param subscriptions those that match the event
+ * @param notify records that there is an event. `turn` resolves when the subscription may return it; `undefined` means
+ * at once
+ */
+export function notifyInTurns<Subscription>(
+  subscriptions: Iterable<Subscription>,
+  notify: (subscription: Subscription, turn: Promise<void> | undefined) => void,
+): void {
+  let turn: Promise<void> | undefined;
+  let count = 0;
+  for (const subscription of subscriptions) {
+    if (++count % TOGETHER === 0) turn = yieldToEventLoop();
+    notify(subscription, turn);
+  }
+}
+
+/** Length of a slice in milliseconds. */
+const WORK_MS = 4;
+
+/** Waits for a promise, without counting that as work. */
+export type Waiting = <Result>(promise: Promise<Result>) => Promise<Result>;
+
+/**
+ * Divides the work of prune into short slices, so that the rest of the process and other processes have their turns. It
+ * measures the work, so that a task can rest in proportion.
+ */
+export class TimeSlice {
+  #began = performance.now();
+  #worked = 0;
+
+  /** Time that this process has worked, in milliseconds, without rests and waiting. */
+  get worked(): number {
+    return this.#worked + performance.now() - this.#began;
+  }
+
+  /**
+   * Rests if the slice is over.
+   *
+   * @param restMs how long, in milliseconds; other work has its turn in any case
+   */
+  turn(restMs = 0): Promise<void> | undefined {
+    if (performance.now() - this.#began < WORK_MS) return undefined;
+    return this.waiting(restMs > 0 ? new Promise((resolve) => setTimeout(resolve, restMs)) : yieldToEventLoop());
+  }
+
+  /** Waits for a promise. That time does not count as work. */
+  async waiting<Result>(promise: Promise<Result>): Promise<Result> {
+    this.#worked += performance.now() - this.#began;
+    this.#began = Infinity;
+    try {
+      return await promise;
+    } finally {
+      this.#began = performance.now();
+    }
+  }
+}

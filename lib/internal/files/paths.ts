@@ -1,0 +1,44 @@
+/**
+ * Paths, files that may be missing, and directories that must reach the disk.
+ *
+ * @module
+ */
+
+/**
+ * Returns the directory of a file.
+ *
+ * @param path the path of the file
+ * @returns such as `/run/` for `/run/ollie`, and `.` for `ollie`
+ */
+export function directoryOf(path: string): string {
+  return path.slice(0, path.lastIndexOf("/") + 1) || ".";
+}
+
+/**
+ * Calls a function that throws `NotFound` if a file is missing.
+ *
+ * @param look uses the file
+ * @returns the result of `look`; `undefined` if the file is missing
+ */
+export function unlessMissing<Found>(look: () => Found): Found | undefined {
+  try {
+    return look();
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Returns once the files that have been created and renamed in a directory would survive a power cut under their names.
+ *
+ * @param path the directory
+ */
+export function syncDirectory(path: string): void {
+  const directory = Deno.openSync(path);
+  try {
+    directory.syncSync();
+  } finally {
+    directory.close();
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * The functions of the C library for which Deno has no equivalent.
+ *
+ * @module
+ */
+
+/**
+ * The C library, which is loaded already. The system does not search the working directory for a name without a slash.
+ */
+export const LIBRARY = "libc.so.6";
+
+const SYMBOLS = {
+  open: { parameters: ["buffer", "i32"], result: "i32" },
+  read: { parameters: ["i32", "buffer", "usize"], result: "isize" },
+  close: { parameters: ["i32"], result: "i32" },
+  getdtablesize: { parameters: [], result: "i32" },
+  getrlimit: { parameters: ["i32", "buffer"], result: "i32" },
+  setrlimit: { parameters: ["i32", "buffer"], result: "i32" },
+  getpeername: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
+  getsockname: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
+  inet_pton: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
+  shutdown: { parameters: ["i32", "i32"], result: "i32" },
+} as const;
+
+/** The functions. They need no permission once the library is open. */
+export type Libc = Deno.DynamicLibrary<typeof SYMBOLS>["symbols"];
+
+/** The flag that closes a file descriptor in programs that this process starts. */
+export const O_CLOEXEC = 0o2000000;
+
+/** Opens the C library. Returns `undefined` without the permission to load a library, and on systems other than Linux. */
+export function openLibc(): Deno.DynamicLibrary<typeof SYMBOLS> | undefined {
+  if (Deno.build.os !== "linux" || Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return undefined;
+  try {
+    return Deno.dlopen(LIBRARY, SYMBOLS);
+  } catch {
+    // The system has another C library.
+    return undefined;
+  }
+}
+
+/** Encodes a text as UTF-8 with a NUL at its end. */
+export function cString(text: string): Uint8Array<ArrayBuffer> {
+  return Uint8Array.from(new TextEncoder().encode(`${text}\0`));
+}
+
+const RLIMIT_NOFILE = 7;
+
+/**
+ * Raises the soft limit to the hard one, if this process runs on Linux and may load a library.
+ *
+ * `deno run` does that at its start, but an executable does not.
+ *
+ * @see https://man7.org/linux/man-pages/man2/getrlimit.2.html
+ */
+export function raiseFileLimit(): void {
+  const library = openLibc();
+  const limits = new BigUint64Array(2);
+  if (library?.symbols.getrlimit(RLIMIT_NOFILE, limits) === 0) {
+    const [, hard] = limits;
+    library.symbols.setrlimit(RLIMIT_NOFILE, limits.fill(hard));
+  }
+  library?.close();
+}

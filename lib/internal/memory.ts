@@ -1,0 +1,349 @@
+/**
+ * Accounts for the memory that the clients of a server take together. Each budget has its own rule for the client that
+ * gives way.
+ *
+ * @module
+ */
+
+// Collects bytes until they are complete: a message in fragments, a body in chunks, or a line without its end. All clients of a server share
+// the memory for them. If it is full, the oldest bytes are dropped. So clients that never finish do not block the others.
+
+/** An owner of some of the memory. */
+export interface MemoryOwner {
+  /** Drops its bytes. Others have their memory now. */
+  drop(): void;
+}
+
+/** The memory for the incomplete bytes of all clients. */
+export class MemoryBudget {
+  readonly #maxBytes: number;
+  #bytes = 0;
+  /** Bytes that each owner has taken, the oldest owner first. */
+  readonly #taken = new Map<MemoryOwner, number>();
+
+  /** @param maxBytes maximum bytes */
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Number of bytes that are taken. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * Takes memory, and drops older owners if it is full.
+   *
+   * @param owner the owner of the bytes
+   * @param bytes number of bytes
+   * @returns whether there was enough without dropping the owner itself
+   */
+  take(owner: MemoryOwner, bytes: number): boolean {
+    while (this.#bytes + bytes > this.#maxBytes) {
+      const [oldest] = this.#taken.keys();
+      if (oldest === undefined || oldest === owner) return false;
+      this.give(oldest);
+      oldest.drop();
+    }
+    this.#taken.set(owner, (this.#taken.get(owner) ?? 0) + bytes);
+    this.#bytes += bytes;
+    return true;
+  }
+
+  /** Releases all memory of an owner. */
+  give(owner: MemoryOwner): void {
+    this.#bytes -= this.#taken.get(owner) ?? 0;
+    this.#taken.delete(owner);
+  }
+}
+
+const NONE = new Uint8Array(0);
+
+/** Collects bytes in one buffer. Separate pieces of one byte each would take a hundred times their size. */
+export class IncompleteBytes {
+  readonly #maxBytes: number;
+  readonly #memory: MemoryBudget;
+  readonly #onDrop: () => void;
+  #buffer = NONE;
+  #size = 0;
+  #isDropped = false;
+
+  /**
+   * @param maxBytes maximum bytes; the caller must not add more
+   * @param memory the memory to take them from
+   * @param onDrop is called when the bytes are dropped to make room for others
+   */
+  constructor(maxBytes: number, memory: MemoryBudget, onDrop: () => void = () => {}) {
+    this.#maxBytes = maxBytes;
+    this.#memory = memory;
+    this.#onDrop = onDrop;
+  }
+
+  /** The bytes so far. The array is valid until more are added. */
+  get bytes(): Uint8Array<ArrayBuffer> {
+    return this.#buffer.subarray(0, this.#size);
+  }
+
+  /** Number of bytes. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Whether the bytes were dropped to make room for others. */
+  get isDropped(): boolean {
+    return this.#isDropped;
+  }
+
+  /**
+   * Adds a copy of some bytes.
+   *
+   * @param piece the next bytes
+   * @returns whether there was memory for them, and the bytes before them were not dropped
+   */
+  add(piece: Uint8Array): boolean {
+    const size = this.#size + piece.length;
+    if (this.#isDropped || !this.#reserve(size)) return false;
+    this.#buffer.set(piece, this.#size);
+    this.#size = size;
+    return true;
+  }
+
+  /** Returns the bytes and removes them. The caller may keep the array. */
+  take(): Uint8Array<ArrayBuffer> {
+    const { bytes } = this;
+    this.clear();
+    return bytes;
+  }
+
+  /** Removes the bytes. Others may follow. */
+  clear(): void {
+    this.#memory.give(this);
+    this.#buffer = NONE;
+    this.#size = 0;
+    this.#isDropped = false;
+  }
+
+  /** Removes the bytes to make room for others. {@linkcode add} fails until {@linkcode clear} is called. */
+  drop(): void {
+    this.clear();
+    this.#isDropped = true;
+    this.#onDrop();
+  }
+
+  #reserve(size: number): boolean {
+    if (size <= this.#buffer.length) return true;
+    const capacity = Math.min(this.#maxBytes, Math.max(size, 2 * this.#buffer.length));
+    if (!this.#memory.take(this, capacity - this.#buffer.length)) return false;
+    const grown = new Uint8Array(capacity);
+    grown.set(this.bytes);
+    this.#buffer = grown;
+    return true;
+  }
+}
+
+/** A piece of memory, with the clients that wait for it. */
+interface Piece extends MemoryOwner {
+  readonly bytes: number;
+  readonly readers: Set<MemoryOwner>;
+}
+
+/**
+ * The memory for all clients of a server. If it is full, the piece that no client has read on for longest is dropped.
+ *
+ * Thousands of clients can wait for the same event, whose bytes then count once.
+ */
+export class SendBufferBudget {
+  readonly #memory: MemoryBudget;
+  readonly #pieces = new Map<object, Piece>();
+
+  /** @param maxBytes maximum bytes */
+  constructor(maxBytes: number) {
+    this.#memory = new MemoryBudget(maxBytes);
+  }
+
+  /** Number of bytes that are taken. */
+  get bytes(): number {
+    return this.#memory.bytes;
+  }
+
+  /**
+   * Records that a client waits for a piece.
+   *
+   * @param key the same object for each client that waits for the piece
+   * @param bytes length of the piece
+   * @param reader the client. If the piece is dropped, `drop` is called, but only after the current code
+   */
+  take(key: object, bytes: number, reader: MemoryOwner): void {
+    let piece = this.#pieces.get(key);
+    if (piece === undefined) {
+      const readers = new Set<MemoryOwner>();
+      const drop = () => {
+        this.#pieces.delete(key);
+        // The current code may be sending something to one of these clients.
+        queueMicrotask(() => readers.forEach((reader) => reader.drop()));
+      };
+      piece = { bytes, readers, drop };
+      this.#pieces.set(key, piece);
+      this.#memory.take(piece, bytes);
+    }
+    piece.readers.add(reader);
+  }
+
+  /** Records that a client has read a part of a piece. So the piece will be dropped after all others. */
+  renew(key: object): void {
+    const piece = this.#pieces.get(key);
+    if (piece === undefined) return;
+    this.#memory.give(piece);
+    this.#memory.take(piece, piece.bytes);
+  }
+
+  /** Records that a client does not wait for a piece any more. */
+  give(key: object, reader: MemoryOwner): void {
+    const piece = this.#pieces.get(key);
+    if (piece === undefined || !piece.readers.delete(reader) || piece.readers.size > 0) return;
+    this.#pieces.delete(key);
+    this.#memory.give(piece);
+  }
+}
+
+// Limits what all clients of a server hold together. Each filter takes about a kilobyte, and a message can have a
+// megabyte. So without a limit, a few hundred clients could end the server.
+
+/** Options of a {@linkcode Quota}. */
+export interface QuotaOptions<Client> {
+  /** Maximum that all clients hold together; there may be 1 % more. */
+  readonly max: number;
+  /** Returns all clients. */
+  readonly clients: () => Iterable<Client>;
+  /** Returns how much a client holds. */
+  readonly heldBy: (client: Client) => number;
+  /** Closes the connection of a client and drops what it holds. */
+  readonly drop: (client: Client) => void;
+}
+
+/** The total of one kind of things. */
+export class Quota<Client> {
+  readonly #options: QuotaOptions<Client>;
+  /** How much was added since the last count. */
+  #added = 0;
+
+  /** @param options the limit, and how to count */
+  constructor(options: QuotaOptions<Client>) {
+    this.#options = options;
+  }
+
+  /**
+   * Records that a client holds more. If all hold too much, drops the client that holds the most. So clients that hold
+   * little are unaffected.
+   *
+   * @param amount how much more
+   */
+  add(amount: number): void {
+    const { max, clients, heldBy, drop } = this.#options;
+    this.#added += amount;
+    if (this.#added < max / 100) return;
+    this.#added = 0;
+    const all = [...clients()];
+    let total = all.reduce((sum, client) => sum + heldBy(client), 0);
+    if (total <= max) return;
+    for (const { owner, held } of largestFirst(all, heldBy)) {
+      drop(owner);
+      total -= held;
+      if (total <= max) return;
+    }
+  }
+}
+
+function largestFirst<Owner>(owners: Iterable<Owner>, heldBy: (owner: Owner) => number) {
+  return Array.from(owners, (owner) => ({ owner, held: heldBy(owner) })).sort((a, b) => b.held - a.held);
+}
+
+/** An item that several queues can hold. */
+export interface SharedItem {
+  readonly bytes: number;
+  /** Number of queues that hold it. Only a {@linkcode QueueBudget} changes it. */
+  queues: number;
+}
+
+/** A queue whose items count against a {@linkcode QueueBudget}. */
+export interface BudgetedQueue {
+  /** Bytes of its items. */
+  readonly heldBytes: number;
+  /** Drops its items, and reports that to its reader. */
+  evict(): void;
+}
+
+/** The part of a budget that stays in use after an eviction. Otherwise, each further item would exceed it again. */
+const REMAINING = 0.9;
+
+/** The memory of many queues. Thousands of them can hold the same item, whose bytes then count once. */
+export class QueueBudget {
+  readonly #itemBytes: number;
+  readonly #placeBytes: number;
+  #bytes = 0;
+
+  /** @param overhead approximate bytes that each item takes besides its own, and each of its places in a queue */
+  constructor({ itemBytes = 0, placeBytes = 0 }: { readonly itemBytes?: number; readonly placeBytes?: number }) {
+    this.#itemBytes = itemBytes;
+    this.#placeBytes = placeBytes;
+  }
+
+  /** Bytes in use. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Counts an item that one more queue holds. */
+  add(item: SharedItem): void {
+    this.#bytes += this.#placeBytes + (item.queues++ === 0 ? item.bytes + this.#itemBytes : 0);
+  }
+
+  /** Stops counting an item for one of its queues. */
+  delete(item: SharedItem): void {
+    this.#bytes -= this.#placeBytes + (--item.queues === 0 ? item.bytes + this.#itemBytes : 0);
+  }
+
+  /** Returns the bytes of one queue's items. The queues that hold the same item divide it. */
+  shareOf(items: readonly SharedItem[]): number {
+    return items.reduce((sum, { bytes, queues }) => sum + (bytes + this.#itemBytes) / queues, 0);
+  }
+
+  /** Evicts the largest queues until a tenth of `maxBytes` is free. So queues that hold little are unaffected. */
+  shrink(queues: Iterable<BudgetedQueue>, maxBytes: number): void {
+    for (const { owner } of largestFirst(queues, ({ heldBytes }) => heldBytes)) {
+      if (this.#bytes <= REMAINING * maxBytes) return;
+      owner.evict();
+    }
+  }
+}
+
+/** Maximum bytes that a socket holds unsent, unless a single frame is longer. */
+export const MAX_SOCKET_BYTES = 64 * 1024;
+
+/** Bytes that a socket may always hold unsent. With fewer, it would pause while it sends. */
+const MIN_SOCKET_BYTES = 24 * 1024;
+
+/** Maximum bytes that all sockets hold unsent, unless {@linkcode MIN_SOCKET_BYTES} for each of them is more. */
+const MAX_TOTAL_BYTES = 8 * 1024 * 1024;
+
+/**
+ * Limits the bytes that the hub passes to a socket before the socket has sent them. This memory stays with the process
+ * even when it is free, so all connections share a total.
+ */
+export class WriteBudget {
+  #bytes = MAX_SOCKET_BYTES;
+
+  /** Maximum bytes that one socket holds unsent. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * Divides the total.
+   *
+   * @param sockets how many there are
+   */
+  share(sockets: number): void {
+    this.#bytes = Math.max(MIN_SOCKET_BYTES, Math.min(MAX_SOCKET_BYTES, Math.floor(MAX_TOTAL_BYTES / sockets)));
+  }
+}

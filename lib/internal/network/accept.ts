@@ -1,0 +1,171 @@
+/**
+ * Accepts connections for as long as a server runs. `accept` fails if the process runs out of file descriptors
+ * (`EMFILE`). If the server stopped then, any client could stop it by opening connections.
+ *
+ * @module
+ */
+import { isOutOfFiles, reasonOf } from "../errors.ts";
+
+/** The server that {@linkcode acceptAll} accepts connections for. */
+export interface Acceptor<Connection> {
+  /** Waits for the next connection. Resolves with `undefined` when the listener has closed. */
+  readonly accept: () => Promise<Connection | undefined>;
+  /** Maximum number of connections, including those that have sent nothing. */
+  readonly maxConnections: number;
+  /** Returns the number of connections. */
+  readonly connections: () => number;
+  /** Returns the number of closed connections that still have a file descriptor. */
+  readonly closing?: () => number;
+  /**
+   * Closes the connection that has kept the server waiting longest, such as for the rest of a request. Returns whether
+   * there was such a connection.
+   */
+  readonly evict: () => boolean;
+  /** Serves a connection. */
+  readonly serve: (connection: Connection) => void;
+  /**
+   * Closes a connection that exceeds {@linkcode maxConnections}. Without this callback, such a connection waits in the
+   * kernel, where it costs no file descriptor.
+   */
+  readonly refuse?: (connection: Connection) => void;
+  /** Receives messages for the operator, as sentences. Each kind comes at most once a minute. */
+  readonly log: (message: string) => void;
+}
+
+/**
+ * Closes the connection that has kept a server waiting longest, for {@linkcode Acceptor.evict}.
+ *
+ * @param waiting the connections that the server waits for, the longest first
+ * @param connections all connections
+ * @returns whether there was such a connection
+ */
+export function closeLongest<Connection extends { close(): void }>(
+  waiting: Set<Connection>,
+  connections: Set<Connection>,
+): boolean {
+  const [longest] = waiting;
+  if (longest === undefined) return false;
+  waiting.delete(longest);
+  connections.delete(longest);
+  longest.close();
+  return true;
+}
+
+/** Time until `accept` is retried after an error, in milliseconds. */
+const RETRY_MS = 100;
+
+/** File descriptors that are kept free for other uses, such as the files of a bus, once the limit is known. */
+export const RESERVED_FILES = 32;
+
+/** Number of these that closed connections may take. */
+export const MAX_CLOSING: number = RESERVED_FILES / 2;
+
+/** Time for closed connections to free some of them, in milliseconds. */
+const CLOSING_MS = 5;
+
+/**
+ * How long a limit is valid after an error has shown it, and the time between two messages of a kind, in milliseconds.
+ */
+const MINUTE_MS = 60_000;
+
+/**
+ * Accepts connections until the listener closes. If there are too many, a new one replaces the one that has kept the
+ * server waiting longest. If the server waits for none, the new one is refused.
+ *
+ * Deno does not tell a sandboxed program how many files it may open: `/proc/self/limits` requires all permissions. So
+ * the limit is found when `accept` fails. For a minute after that, the server accepts fewer connections.
+ *
+ * @param acceptor the server
+ */
+export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Promise<void> {
+  const { maxConnections, connections, closing = () => 0, evict, refuse } = acceptor;
+  const log = oncePerMinute(acceptor.log);
+  let found = { max: maxConnections, at: -Infinity };
+  const hasRoom = () => {
+    if (performance.now() - found.at > MINUTE_MS) found = { max: maxConnections, at: -Infinity };
+    return connections() < found.max || evict();
+  };
+  const full = () => `there are ${connections()} connections, the maximum`;
+  for (;;) {
+    try {
+      if (refuse === undefined && !hasRoom()) {
+        log("full", `${full()}: others wait until one closes`);
+        await pause();
+        continue;
+      }
+      if (closing() >= MAX_CLOSING && connections() + closing() > found.max) {
+        log("full", `there are ${found.max} connections, the maximum: others wait until one closes`);
+        await pause(CLOSING_MS);
+        continue;
+      }
+      const connection = await acceptor.accept();
+      if (connection === undefined) return;
+      if (refuse === undefined || hasRoom()) {
+        acceptor.serve(connection);
+      } else {
+        refuse(connection);
+        log("full", `refused a connection: ${full()}`);
+      }
+    } catch (error) {
+      // With a pause here, clients that reset their connections would keep out the others.
+      if (isReset(error)) continue;
+      if (isOutOfFiles(error)) {
+        found = { max: Math.max(1, connections() + closing() - RESERVED_FILES), at: performance.now() };
+        while (connections() > found.max && evict());
+        log(
+          "files",
+          `cannot accept a connection: ${
+            reasonOf(error)
+          }; accepting at most ${found.max} connections: raise the limit ` +
+            "(ulimit -n, or LimitNOFILE= of a systemd unit), or lower --max-connections",
+        );
+      } else {
+        log("other", `cannot accept a connection: ${reasonOf(error)}`);
+      }
+      await pause();
+    }
+  }
+}
+
+function pause(milliseconds = RETRY_MS): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, milliseconds));
+}
+
+/**
+ * Waits for the next connection of a listener.
+ *
+ * @param listener a listener of `Deno.listen` or `Deno.listenTls`
+ * @returns the connection; `undefined` once the listener has closed
+ */
+export async function acceptFrom<Connection extends Deno.Conn>(
+  listener: { accept(): Promise<Connection> },
+): Promise<Connection | undefined> {
+  try {
+    return await listener.accept();
+  } catch (error) {
+    if (error instanceof Deno.errors.BadResource || error instanceof Deno.errors.Interrupted) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Limits how often a message is logged. Otherwise a client could fill the disk with the log.
+ *
+ * @param log receives the messages
+ * @returns logs a message, unless it has logged one of the same kind within the last minute
+ */
+export function oncePerMinute(log: (message: string) => void): (kind: string, message: string) => void {
+  const last = new Map<string, number>();
+  return (kind, message) => {
+    const now = performance.now();
+    if (now - (last.get(kind) ?? -Infinity) < MINUTE_MS) return;
+    last.set(kind, now);
+    log(message);
+  };
+}
+
+/** Whether a client has reset its connection before the server accepted it. */
+function isReset(error: unknown): boolean {
+  const codes = ["ENOTCONN", "ECONNRESET", "ECONNABORTED"];
+  return error instanceof Error && "code" in error && codes.includes(String(error.code));
+}

@@ -1,0 +1,107 @@
+/**
+ * Lets a server close its TLS connections, even if their clients do nothing.
+ *
+ * After `close()`, Deno keeps a TLS connection open until the handshake has ended and all written bytes are sent. It sets
+ * no time limit to either (https://github.com/denoland/rustls-tokio-stream). So clients that send nothing, or read nothing,
+ * could take all file descriptors for ever. This module shuts such connections down with a system call, where it can.
+ *
+ * `node:tls` needs no such call, but each write takes three times as long.
+ *
+ * @module
+ */
+import { MAX_CLOSING } from "./accept.ts";
+import { closeStream, type DuplexStream } from "./input.ts";
+import { type Endpoints, shutDown } from "./shut_down.ts";
+
+/** Time for a client to read the last bytes of a closed connection, in milliseconds. It may get up to twice as long. */
+const LINGER_MS = 5000;
+
+/**
+ * Time for which unfinished handshakes wait for a common search among the open files, in milliseconds. With thousands of
+ * files, a search takes milliseconds.
+ */
+const GATHER_MS = 100;
+
+/** The TLS connections of one server. */
+export class TlsConnections {
+  /** The last connection between each two addresses. A client may use a port again before the server has closed its end. */
+  readonly #newest = new Map<string, Endpoints>();
+  /** Closed connections whose handshakes have not ended. */
+  readonly #abandoned = new Set<Endpoints>();
+  /** Closed connections that wait for a search: during their handshakes, and after them. */
+  readonly #urgent: Endpoints[] = [];
+  readonly #lingering: Endpoints[] = [];
+
+  /** Number of connections that the server has closed during their handshakes, and that are still open. */
+  get closing(): number {
+    return this.#abandoned.size;
+  }
+
+  /**
+   * Begins the handshake of a connection.
+   *
+   * @param connection a connection that the server has just accepted
+   * @returns the connection. Its first read waits for the handshake, so the server's limits for silent clients apply
+   */
+  add(connection: Deno.TlsConn): DuplexStream {
+    const { localAddr, remoteAddr } = connection;
+    const endpoints = { localAddr, remoteAddr };
+    this.#newest.set(keyOf(endpoints), endpoints);
+    let state: "handshake" | "open" | "closed" = "handshake";
+    const isOpen = Promise.withResolvers<boolean>();
+    connection.handshake().then(() => true, () => false).then((hasSucceeded) => {
+      if (this.#abandoned.delete(endpoints)) return closeStream(connection);
+      state = "open";
+      isOpen.resolve(hasSucceeded);
+    });
+    return {
+      remoteAddr,
+      read: async (into) => await isOpen.promise ? connection.read(into) : null,
+      write: (bytes) => connection.write(bytes),
+      closeWrite: () => connection.closeWrite(),
+      close: () => {
+        if (state === "handshake") {
+          isOpen.resolve(false);
+          this.#abandon(endpoints);
+        } else if (state === "open") {
+          closeStream(connection);
+          this.#linger(endpoints);
+        }
+        state = "closed";
+      },
+    };
+  }
+
+  #abandon(endpoints: Endpoints): void {
+    this.#abandoned.add(endpoints);
+    const search = () => this.#shutDown(this.#urgent.splice(0));
+    const count = this.#urgent.push(endpoints);
+    if (count === 1) after(GATHER_MS, search);
+    // The server now waits for their file descriptors.
+    else if (count === MAX_CLOSING) queueMicrotask(search);
+  }
+
+  /** Deno does not report whether it has closed a connection. Most of these are closed, and the system call ignores them. */
+  #linger(endpoints: Endpoints): void {
+    if (this.#lingering.push(endpoints) > 1) return;
+    after(LINGER_MS, () => {
+      const closed = this.#lingering.splice(0);
+      after(LINGER_MS, () => this.#shutDown(closed));
+    });
+  }
+
+  #shutDown(closed: readonly Endpoints[]): void {
+    const newest = closed.filter((endpoints) => this.#newest.get(keyOf(endpoints)) === endpoints);
+    for (const endpoints of newest) this.#newest.delete(keyOf(endpoints));
+    if (newest.length > 0) shutDown(newest);
+  }
+}
+
+/** Calls back after a time, also if the server has stopped. This timer does not keep the process running. */
+function after(milliseconds: number, callback: () => void): void {
+  Deno.unrefTimer(setTimeout(callback, milliseconds));
+}
+
+function keyOf({ localAddr, remoteAddr }: Endpoints): string {
+  return `${localAddr.hostname} ${remoteAddr.hostname} ${remoteAddr.port}`;
+}

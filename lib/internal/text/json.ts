@@ -1,0 +1,338 @@
+/**
+ * Parses JSON from other programs: with limits on its nesting and its parts, and with its numbers as they were written.
+ *
+ * @module
+ */
+
+/**
+ * Maximum levels of nesting of a JSON value that is stored, or sent to other programs. A JSON parser calls itself for
+ * each level, so its stack overflows at some thousands of them.
+ */
+export const MAX_VALUE_DEPTH = 500;
+
+/**
+ * Maximum characters outside of strings in such a value. A server cannot do anything else while it parses JSON, and a
+ * million brackets take it 75 ms.
+ */
+const MAX_VALUE_MARKS = 1024 * 1024;
+
+/** The same limits for JSON that holds such a value, for example in an envelope. */
+const MAX_DEPTH = MAX_VALUE_DEPTH + 10;
+const MAX_ALL_MARKS = MAX_VALUE_MARKS + 16 * 1024;
+
+/** Has a 1 at the code of each character that JSON can have outside of strings. */
+const OUTSIDE = new Uint8Array(128);
+for (const character of "\t\n\r +-.0123456789,:[]{}Eaeflnrstu") OUTSIDE[character.charCodeAt(0)] = 1;
+
+/** `JSON.rawJSON` is newer than TypeScript's types. */
+declare global {
+  interface JSON {
+    /** Returns a value that `JSON.stringify` writes as this text. Some browsers lack it. */
+    rawJSON?(text: string): unknown;
+  }
+}
+
+/**
+ * Parses JSON so that `JSON.stringify` writes its numbers as they were: 12345678901234567890 is not a number of
+ * JavaScript. Where the platform lacks `JSON.rawJSON`, numbers are those of JavaScript.
+ *
+ * This makes an object for each number that JavaScript would change, which takes 0.3 s for 1 MB of them. To write a
+ * value again, {@linkcode ExactJson} is faster.
+ *
+ * @param text the JSON
+ * @throws {SyntaxError} If the text is not JSON, or is too complex.
+ */
+export function parseJson(text: string): unknown {
+  const plain = parsePlainJson(text);
+  const { rawJSON } = JSON;
+  if (rawJSON === undefined || keepsNumbers(text)) return plain;
+  return JSON.parse(text, (_name, value, context?: { readonly source?: string }) => {
+    const { source = "" } = context ?? {};
+    return typeof value !== "number" || String(value) === source ? value : rawJSON(source);
+  });
+}
+
+/**
+ * Parses JSON as `JSON.parse` does, but with a limit on its nesting and on its parts.
+ *
+ * @param text the JSON
+ * @throws {SyntaxError} If the text is not JSON, or is too complex.
+ */
+export function parsePlainJson(text: string): unknown {
+  if (isTooComplex(text, MAX_DEPTH, MAX_ALL_MARKS)) {
+    throw new SyntaxError(
+      `it is too complex: ${MAX_DEPTH} levels and ${MAX_ALL_MARKS} characters outside of strings are allowed`,
+    );
+  }
+  return JSON.parse(text);
+}
+
+/**
+ * A JSON value as text, since JavaScript would write one of its numbers in another way. {@linkcode writeJson} writes it.
+ */
+export class JsonText {
+  /** The text, without white space. */
+  readonly text: string;
+
+  /** @param text the text */
+  constructor(text: string) {
+    this.text = text;
+  }
+}
+
+/**
+ * Writes a value as `JSON.stringify` does.
+ *
+ * @param value a JSON value or a {@linkcode JsonText}
+ */
+export function writeJson(value: unknown): string {
+  return value instanceof JsonText ? value.text : JSON.stringify(value);
+}
+
+/** Maximum characters outside of strings in a file of Ollie's. A hundred thousand names in a list need as many commas. */
+const MAX_MARKS = 200_000;
+
+/**
+ * Parses a file that another user may have written. A text of 32 MB with little but brackets or commas takes seconds.
+ * This refuses it within a millisecond. Long strings cost little.
+ *
+ * @param text the text
+ * @throws {SyntaxError} If it is not JSON, or is too complex.
+ */
+export function parseShortJson(text: string): unknown {
+  if (isTooComplex(text, MAX_DEPTH, MAX_MARKS)) {
+    throw new SyntaxError(`it has over ${MAX_DEPTH} levels, or over ${MAX_MARKS} characters outside of its strings`);
+  }
+  return JSON.parse(text);
+}
+
+/** A parsed JSON text, whose parts can be written again with their numbers as they were. */
+export class ExactJson {
+  /** The value, with numbers of JavaScript. */
+  readonly value: unknown;
+  readonly #text: string;
+  /** The texts of its members; `null` if JavaScript writes all numbers as they are. */
+  #members: ReadonlyMap<string, string> | null | undefined;
+
+  /**
+   * @param text the JSON of an object
+   * @throws {SyntaxError} If the text is not JSON, or is too complex.
+   */
+  constructor(text: string) {
+    this.#text = text;
+    this.value = parsePlainJson(text);
+  }
+
+  /**
+   * Returns a part of the value so that {@linkcode writeJson} writes it exactly.
+   *
+   * @param part the part, as {@linkcode value} has it
+   * @param name the name of the member that leads to it
+   * @param inner the names of further members, if it is not a member of the value itself
+   * @returns the part; a {@linkcode JsonText} if the text has numbers that JavaScript would write in another way, and the
+   * part may have them
+   */
+  exact(part: unknown, name: string, ...inner: readonly string[]): unknown {
+    const mayChange = typeof part === "number" || (typeof part === "object" && part !== null);
+    if (!mayChange) return part;
+    // Search the text once. It can have a hundred thousand parts.
+    if (this.#members === undefined) this.#members = keepsNumbers(this.#text) ? null : textsOfMembers(this.#text);
+    if (this.#members === null) return part;
+    const text = inner.reduce((outer, name) => textsOfMembers(outer).get(name) ?? "", this.#members.get(name) ?? "");
+    return new JsonText(withoutSpace(text));
+  }
+}
+
+/**
+ * Parses JSON so that {@linkcode writeJson} writes it exactly.
+ *
+ * @param text the JSON
+ * @returns the value, or a {@linkcode JsonText}
+ * @throws {SyntaxError} If the text is not JSON, or is too complex.
+ */
+export function exactJson(text: string): unknown {
+  const value = parsePlainJson(text);
+  return keepsNumbers(text) ? value : new JsonText(withoutSpace(text));
+}
+
+/**
+ * Whether JSON is nested deeper than a limit, or takes long to parse. For text that is not JSON, this is whether
+ * `JSON.parse` would take long to find that out.
+ *
+ * @param text any text
+ * @param limit levels of arrays and objects
+ * @param maxMarks characters outside of strings
+ */
+export function isTooComplex(text: string, limit: number, maxMarks = MAX_VALUE_MARKS): boolean {
+  if (text.length <= 2 * limit || !/^\s*[[{]/.test(text)) return false;
+  // A long list of numbers has few brackets. To count them takes a hundredth of the time that the loop takes.
+  const isFlat = hasAtMost(text, "[", limit / 2) && hasAtMost(text, "{", limit / 2);
+  if (isFlat && text.length <= maxMarks) return false;
+  let depth = 0;
+  let marks = 0;
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) at = endOfString(text, at);
+    else if (++marks > maxMarks || (isOpening(code) && ++depth > limit)) return true;
+    // `JSON.parse` reads no further than the end of the value, or a character that is not JSON.
+    else if (OUTSIDE[code] !== 1 || (isClosing(code) && --depth === 0)) return false;
+  }
+  return false;
+}
+
+function hasAtMost(text: string, character: string, limit: number): boolean {
+  let at = -1;
+  for (let count = 0; count <= limit; count++) if ((at = text.indexOf(character, at + 1)) < 0) return true;
+  return false;
+}
+
+const SPACE = 32;
+const COMMA = 44;
+const COLON = 58;
+const BACKSLASH = 92;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/**
+ * Returns the values of all members as they are written.
+ *
+ * @param text the JSON of an object, which has been parsed
+ * @returns the texts by name, without white space around them
+ */
+function textsOfMembers(text: string): ReadonlyMap<string, string> {
+  const texts = new Map<string, string>();
+  let key = "";
+  /** Where the value of the present member begins; `undefined` before its colon. */
+  let begin: number | undefined;
+  let depth = 0;
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) {
+      const end = endOfString(text, at);
+      if (begin === undefined) key = text.slice(at, end + 1);
+      at = end;
+    } else if (isOpening(code)) {
+      depth++;
+    } else if (depth > 1) {
+      if (isClosing(code)) depth--;
+    } else if (code === COLON) {
+      begin = at + 1;
+    } else if (begin !== undefined && (code === COMMA || isClosing(code))) {
+      // As in JSON.parse, the last of several members with one name counts.
+      texts.set(JSON.parse(key), text.slice(begin, at).trim());
+      begin = undefined;
+    }
+  }
+  return texts;
+}
+
+/**
+ * Returns the value of a member as it is written.
+ *
+ * @param text the JSON of an object, which has been parsed
+ * @param name the member's name
+ * @returns the text of the value, without white space around it; `undefined` if there is no such member
+ */
+export function textOfMember(text: string, name: string): string | undefined {
+  return textsOfMembers(text).get(name);
+}
+
+/**
+ * Removes the white space around the values in JSON.
+ *
+ * @param text the JSON text, which has been parsed
+ */
+export function withoutSpace(text: string): string {
+  const bytes = encoder.encode(text);
+  let size = 0;
+  for (let at = 0; at < bytes.length; at++) {
+    if (bytes[at] <= SPACE) continue;
+    if (bytes[at] === QUOTE) {
+      do {
+        if (bytes[at] === BACKSLASH) bytes[size++] = bytes[at++];
+        bytes[size++] = bytes[at++];
+      } while (bytes[at] !== QUOTE);
+    }
+    bytes[size++] = bytes[at];
+  }
+  return size === bytes.length ? text : decoder.decode(bytes.subarray(0, size));
+}
+
+// Finds out whether JavaScript changes the numbers of JSON: it has no number 12345678901234567890, and writes 1.0 as 1.
+
+/** The code of the character that begins and ends a string. */
+export const QUOTE = 34;
+
+const MINUS = 45;
+const ZERO = 48;
+const NINE = 57;
+
+/** Number of digits that each number of JavaScript keeps. */
+const SAFE_DIGITS = 15;
+
+/**
+ * Whether JavaScript writes each number of a JSON text as the text has it.
+ *
+ * @param text the JSON text
+ */
+export function keepsNumbers(text: string): boolean {
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) {
+      at = endOfString(text, at);
+    } else if (code === MINUS || isDigit(code)) {
+      const begin = at;
+      while (isOfNumber(text.charCodeAt(at + 1))) at++;
+      if (isShortInteger(text, begin, at + 1)) continue;
+      const written = text.slice(begin, at + 1);
+      if (String(Number(written)) !== written) return false;
+    }
+  }
+  return true;
+}
+
+/**
+ * Finds the end of a string in JSON.
+ *
+ * @param text the JSON
+ * @param quote the position of the quote that begins the string
+ * @returns the position of the quote that ends it
+ */
+function endOfString(text: string, quote: number): number {
+  // This is fast for long strings without a quote, such as base64.
+  const next = text.indexOf('"', quote + 1);
+  if (next >= 0 && text.charCodeAt(next - 1) !== BACKSLASH) return next;
+  for (let at = quote + 1; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code === QUOTE) return at;
+    if (code === BACKSLASH) at++;
+  }
+  return text.length;
+}
+
+/** Whether a character outside of strings begins an array or an object. */
+function isOpening(code: number): boolean {
+  return code === 91 || code === 123;
+}
+
+/** Whether a character outside of strings ends an array or an object. */
+export function isClosing(code: number): boolean {
+  return code === 93 || code === 125;
+}
+
+function isDigit(code: number): boolean {
+  return code >= ZERO && code <= NINE;
+}
+
+/** Whether a character can be part of a number: a digit, or one of `+-.Ee`. */
+function isOfNumber(code: number): boolean {
+  return isDigit(code) || code === MINUS || code === 43 || code === 46 || code === 69 || code === 101;
+}
+
+/** Whether a number is only digits, so few that JavaScript keeps them. Most numbers are. */
+function isShortInteger(text: string, begin: number, end: number): boolean {
+  if (end - begin > SAFE_DIGITS) return false;
+  for (let at = begin; at < end; at++) if (!isDigit(text.charCodeAt(at))) return false;
+  return true;
+}

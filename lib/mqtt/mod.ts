@@ -1,0 +1,20 @@
+/**
+ * A bus for MQTT clients 3.1.1 and 5, over TCP and WebSocket: {@linkcode serveMqtt} does what `ollie mqtt` does.
+ *
+ * ```ts
+ * import { openBus } from "@ollie/ollie";
+ * import { serveMqtt } from "@ollie/ollie/mqtt";
+ *
+ * await using bus = await openBus("mem:");
+ * await using served = await serveMqtt(bus, { port: 0 });
+ * console.log(`mosquitto_sub -L ${served.url}/color`);
+ * ```
+ *
+ * @module
+ */
+export { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "./serve.ts";
+export { Tokens } from "../auth/tokens.ts";
+export { TokensError } from "../auth/tokens.ts";
+export type { TokenVerifier } from "../auth/access.ts";
+export type { Access } from "../auth/access.ts";
+export type { Certificate } from "../internal/network/listener.ts";

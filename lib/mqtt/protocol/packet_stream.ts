@@ -1,0 +1,187 @@
+/**
+ * The packets on one connection. Returns each packet of the client when it is complete, and writes those of the server
+ * one after another.
+ *
+ * @module
+ */
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { concatenated } from "../../internal/bytes.ts";
+import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
+import { type ByteStream, closeStream, Input } from "../../internal/network/input.ts";
+import { parseVariableInteger } from "./fields.ts";
+import { type ClientPacket, type ConnectPacket, PacketType, parsePacket, type Version } from "./packet.ts";
+import { MqttError, Reason } from "./reason.ts";
+
+/** Options of a {@linkcode PacketStream}. */
+export interface PacketStreamOptions {
+  /** Maximum bytes of a packet after its length. */
+  readonly maxPacketBytes: number;
+  /** Maximum number of topic filters in a packet. */
+  readonly maxSubscriptions: number;
+  /** The memory that the incomplete packets of all connections share until their clients have logged in. */
+  readonly strangersMemory: MemoryBudget;
+  /** The memory for large messages that clients have yet to read. */
+  readonly unread: MemoryBudget;
+}
+
+/** Maximum bytes of incomplete or unread packets that take nothing from the shared memory. */
+const FREE_BYTES = 4096;
+
+/** Maximum bytes of a CONNECT. Each of its six long fields has 64 KB at most. */
+const MAX_CONNECT_BYTES = 6 * 64 * 1024;
+
+/** If more bytes are queued, events wait. */
+const MANY_BYTES = 256 * 1024;
+
+/** The packets on a connection. */
+export class PacketStream {
+  /** The version that the client speaks, once its CONNECT says it. */
+  version: Version = 4;
+  /** The memory for incomplete packets. It changes between two packets, once the client has logged in. */
+  memory: MemoryBudget;
+  readonly #stream: ByteStream;
+  readonly #input: Input;
+  readonly #options: PacketStreamOptions;
+  readonly #owner: MemoryOwner = { drop: () => this.close() };
+  #queue: Uint8Array[] = [];
+  #queuedBytes = 0;
+  #writing: Promise<void> | undefined;
+  #writingSince = Infinity;
+  #isClosed = false;
+
+  /**
+   * @param stream the connection
+   * @param options limits
+   */
+  constructor(stream: ByteStream, options: PacketStreamOptions) {
+    this.#stream = stream;
+    this.#input = new Input(stream);
+    this.memory = options.strangersMemory;
+    this.#options = options;
+  }
+
+  /** When the current write began, on the clock of `performance.now()`; `Infinity` if there is none. */
+  get writingSince(): number {
+    return this.#writingSince;
+  }
+
+  /**
+   * Reads the first packet. Refuses any other than a CONNECT by its first byte, since the client may have no rights.
+   *
+   * @returns `undefined` if the client has disconnected
+   * @throws {MqttError} If the packet is not a CONNECT, or breaks a rule or a limit.
+   */
+  async readConnect(): Promise<ConnectPacket | undefined> {
+    while (this.#input.size === 0) if (!await this.#input.fill()) return undefined;
+    if (this.#input.bytes[0] >> 4 !== PacketType.connect) {
+      throw new MqttError(Reason.protocolError, "the first packet is not a CONNECT");
+    }
+    // The first byte has the type.
+    return await this.read(Math.min(this.#options.maxPacketBytes, MAX_CONNECT_BYTES)) as ConnectPacket | undefined;
+  }
+
+  /**
+   * Reads the next packet.
+   *
+   * @param maxBytes maximum bytes of the packet after its length `@default as in the options`
+   * @returns `undefined` if the client has disconnected
+   * @throws {MqttError} If the packet breaks a rule or a limit.
+   */
+  async read(maxBytes: number = this.#options.maxPacketBytes): Promise<ClientPacket | undefined> {
+    const { maxSubscriptions } = this.#options;
+    let received = 0;
+    try {
+      for (;;) {
+        const { bytes } = this.#input;
+        const length = parseVariableInteger(bytes.subarray(1, 5));
+        if (length !== undefined) {
+          const head = 1 + length.size;
+          if (length.value > maxBytes) {
+            throw new MqttError(
+              Reason.packetTooLarge,
+              `a packet has ${length.value} bytes, and this server accepts ${maxBytes}`,
+            );
+          }
+          if (bytes.length >= head + length.value) {
+            // Thousands of clients can complete a packet at the same time.
+            if (isTurnOver()) await yieldToEventLoop();
+            const packet = parsePacket(
+              bytes[0],
+              bytes.subarray(head, head + length.value),
+              this.version,
+              maxSubscriptions,
+            );
+            this.#input.consume(head + length.value);
+            return packet;
+          }
+          // Count what has come. If the announced length counted, clients could disconnect others without sending it.
+          if (bytes.length > FREE_BYTES) this.#reserve(bytes.length - received);
+          received = bytes.length;
+        }
+        if (!await this.#input.fill()) return undefined;
+      }
+    } finally {
+      this.memory.give(this.#owner);
+    }
+  }
+
+  /**
+   * Takes memory for more bytes of an incomplete packet. If there is too little, the connection with the oldest
+   * incomplete packet closes.
+   */
+  #reserve(bytes: number): void {
+    if (!this.memory.take(this.#owner, bytes)) {
+      throw new MqttError(Reason.quotaExceeded, "this server receives too much at once; retry later");
+    }
+  }
+
+  /**
+   * Exists while many bytes are queued, and resolves when they are written. Then ask again before you queue an event: a
+   * thousand subscriptions of the client may wait for the same promise, and the first event may fill the queue.
+   */
+  get full(): Promise<void> | undefined {
+    // After a failed write, nothing is being written any more.
+    return this.#queuedBytes > MANY_BYTES ? this.#writing : undefined;
+  }
+
+  /**
+   * Writes a packet.
+   *
+   * @param packet its bytes
+   * @returns a promise that resolves once the system has accepted all queued packets. It rejects if the connection has
+   * closed.
+   */
+  write(packet: Uint8Array): Promise<void> {
+    this.#queue.push(packet);
+    this.#queuedBytes += packet.length;
+    return this.#writing ??= this.#writeAll();
+  }
+
+  async #writeAll(): Promise<void> {
+    const { unread } = this.#options;
+    try {
+      while (this.#queue.length > 0) {
+        const bytes = concatenated(this.#queue.splice(0));
+        for (let done = 0; done < bytes.length;) {
+          this.#writingSince = performance.now();
+          // If this memory is full, the client that has read nothing for longest is disconnected. So take it anew.
+          unread.give(this.#owner);
+          if (bytes.length > FREE_BYTES) unread.take(this.#owner, bytes.length);
+          done += await this.#stream.write(bytes.subarray(done));
+        }
+        this.#queuedBytes -= bytes.length;
+      }
+    } finally {
+      unread.give(this.#owner);
+      this.#writingSince = Infinity;
+      this.#writing = undefined;
+    }
+  }
+
+  /** Closes the connection at once. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    closeStream(this.#stream);
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Topics and filters of MQTT, as those of a bus. Levels are segments: `home/kitchen` is `home.kitchen`.
+ *
+ * A level can have characters that a segment cannot have, such as a dot or a space. They are percent-encoded, so each
+ * topic name of MQTT has a topic of its own. A topic whose segment has a `/`, `+` or `#` has no name in MQTT.
+ *
+ * @module
+ */
+import { percentEncoded } from "../../bus/event/topic.ts";
+import { checkFilter } from "../../filter/filter.ts";
+import { MqttError, Reason } from "./reason.ts";
+
+/** Topic names and topics without a character to encode, as nearly all are. */
+const PLAIN_NAME = /^(?!__)[\w:-]+(?:\/[\w:-]+)*$/;
+const PLAIN_TOPIC = /^(?!__)[\w:-]+(?:\.[\w:-]+)*$/;
+
+/**
+ * The characters that are encoded anywhere in a level. A `%` is encoded only where it would look like the start of an
+ * encoded character.
+ */
+// deno-lint-ignore no-control-regex
+const ENCODED = /%(?=[0-9A-F]{2})|[.\s\0-\x1f\x7f-\x9f]/g;
+
+/** A segment that a bus would read as a wildcard. Its last character is encoded. */
+const WILDCARD = /^[*>]$|:\*$/;
+
+/** Stands for an empty level, since no segment is empty. */
+const EMPTY = "%";
+
+/**
+ * Maximum characters of a topic name or a topic filter: as many as a filter of a bus may have. To convert the 64 KB that a field can have
+ * would take up to 0.1 s.
+ */
+const MAX_CHARACTERS = 1000;
+
+/**
+ * Converts a topic name of MQTT to a topic.
+ *
+ * @param name such as `home/kitchen`
+ * @returns the topic, which may be too long for a bus
+ * @throws {MqttError} If the name is empty, much too long, has a wildcard, or begins with `$`. Such names are the server's own.
+ */
+export function topicOfName(name: string): string {
+  checkLength(name, Reason.topicNameInvalid);
+  if (PLAIN_NAME.test(name)) return name.replaceAll("/", ".");
+  const reason = name === ""
+    ? "is empty"
+    : name.startsWith("$")
+    ? "begins with $, which is for the server"
+    : /[+#]/.test(name)
+    ? "has a wildcard"
+    : undefined;
+  if (reason !== undefined) {
+    throw new MqttError(Reason.topicNameInvalid, `the topic name ${JSON.stringify(name)} ${reason}; use another one`);
+  }
+  return name.split("/").map(segmentOf).join(".");
+}
+
+/**
+ * Converts a topic to a topic name of MQTT.
+ *
+ * @param topic such as `home.kitchen`
+ * @returns the name; `undefined` if {@linkcode topicOfName} converts no name to this topic
+ */
+export function nameOfTopic(topic: string): string | undefined {
+  if (PLAIN_TOPIC.test(topic)) return topic.replaceAll(".", "/");
+  try {
+    const name = topic.split(".").map(levelOf).join("/");
+    return topicOfName(name) === topic && !name.includes("\0") ? name : undefined;
+  } catch (error) {
+    // The decoded text is not UTF-8, or not a topic name.
+    if (error instanceof URIError || error instanceof MqttError) return undefined;
+    throw error;
+  }
+}
+
+/** A topic filter of MQTT, as a bus has it. */
+export interface BusFilters {
+  /** Filters that match the same topics: `a/#` also matches `a`. */
+  readonly filters: readonly string[];
+  /** Whether only topics of one segment match. The filter `*` of a bus matches all topics, and `+` does not. */
+  readonly isOneLevel: boolean;
+}
+
+/**
+ * Converts a topic filter of MQTT.
+ *
+ * @param filter such as `home/+/temperature` or `home/#`
+ * @throws {MqttError} If it is not a filter, or this server does not support it.
+ * @throws {FilterError} If it is too long for a bus.
+ */
+export function busFiltersOf(filter: string): BusFilters {
+  checkLength(filter, Reason.topicFilterInvalid);
+  const levels = filter.split("/");
+  if (filter.startsWith("$share/")) {
+    throw new MqttError(Reason.sharedSubscriptionsNotSupported, "this server has no shared subscriptions");
+  }
+  const isWrong = filter === "" || filter.startsWith("$") ||
+    levels.some((level, at) => /[+#]/.test(level) && level !== "+" && (level !== "#" || at < levels.length - 1));
+  if (isWrong) {
+    throw new MqttError(Reason.topicFilterInvalid, `${JSON.stringify(filter)} is not a topic filter of this server`);
+  }
+  const isOpen = levels.at(-1) === "#";
+  const segments = (isOpen ? levels.slice(0, -1) : levels).map((level, at) =>
+    level === "+" ? "*" : segmentOf(level, at)
+  );
+  const parent = segments.join(".");
+  const filters = !isOpen ? [parent] : parent === "" ? [">"] : [parent, `${parent}.>`];
+  filters.forEach(checkFilter);
+  return { filters, isOneLevel: filter === "+" };
+}
+
+function checkLength(text: string, reason: number): void {
+  if (text.length <= MAX_CHARACTERS) return;
+  throw new MqttError(
+    reason,
+    `${JSON.stringify(`${text.slice(0, 20)}...`)} has ${text.length} characters, and ${MAX_CHARACTERS} are allowed`,
+  );
+}
+
+function segmentOf(level: string, at: number): string {
+  if (level === "") return EMPTY;
+  if (level === EMPTY) return percentEncoded(EMPTY);
+  const segment = level.replace(ENCODED, percentEncoded);
+  if (WILDCARD.test(segment)) return `${segment.slice(0, -1)}${percentEncoded(segment.slice(-1))}`;
+  return at === 0 && segment.startsWith("__") ? `${percentEncoded("_")}${segment.slice(1)}` : segment;
+}
+
+function levelOf(segment: string): string {
+  if (segment === EMPTY) return "";
+  return segment.replace(/(?:%[0-9A-F]{2})+/g, decodeURIComponent);
+}

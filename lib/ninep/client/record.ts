@@ -1,0 +1,111 @@
+/**
+ * The lines of JSON that a 9P server sends from `event.json`, `pub.json` and `work/GROUP.json`.
+ *
+ * @module
+ */
+import { BusError } from "../../bus/errors.ts";
+import { BusEvent } from "../../bus/event/event.ts";
+import { isHeaders } from "../../bus/event/headers.ts";
+import { isVia } from "../../bus/identity.ts";
+import type { Moment } from "../../bus/subscription/remote.ts";
+
+/** The members that each event has. */
+const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
+
+/** The optional members of a line of `event.json`. */
+interface OtherMembers {
+  readonly via?: unknown;
+  readonly headers?: unknown;
+  readonly original_time?: unknown;
+  readonly settled?: unknown;
+  readonly listed?: unknown;
+  readonly attempt?: unknown;
+}
+
+/**
+ * Parses a line.
+ *
+ * @param line JSON
+ * @param keys the required members, each a string
+ * @param address the server, for the error
+ * @throws {BusError} If one of them is missing.
+ */
+export function recordOf<Key extends string>(
+  line: Uint8Array,
+  keys: readonly Key[],
+  address: string,
+): Record<Key, string> & OtherMembers {
+  let record: Readonly<Record<string, unknown>> | null = null;
+  try {
+    record = JSON.parse(new TextDecoder().decode(line));
+  } catch {
+    // Text that is not JSON has no members.
+  }
+  const missing = keys.find((key) => typeof record?.[key] !== "string");
+  if (missing !== undefined) {
+    throw new BusError(`${address} sent a line without "${missing}": it is not a bus of Ollie`);
+  }
+  // The check above has established the type.
+  return record as Record<Key, string>;
+}
+
+/** An event, and the moment that the server may have reported with it. */
+export interface SentEvent {
+  readonly event: BusEvent;
+  readonly moment: Moment | undefined;
+}
+
+/**
+ * Parses a line of `event.json` that was requested with `payload=base64`.
+ *
+ * @param line JSON
+ * @param address the server, for errors
+ * @throws {BusError} If it is not an event.
+ */
+export function eventIn(line: Uint8Array, address: string): SentEvent {
+  const record = recordOf(line, EVENT_KEYS, address);
+  return { event: eventOf(record, address), moment: momentOf(record) };
+}
+
+/**
+ * Parses a line of `work/GROUP.json` that was requested with `payload=base64`.
+ *
+ * @param line JSON
+ * @param address the server, for errors
+ * @returns the event, and the number of the attempt
+ * @throws {BusError} If it is not a job.
+ */
+export function jobIn(line: Uint8Array, address: string): { readonly event: BusEvent; readonly attempt: number } {
+  const record = recordOf(line, EVENT_KEYS, address);
+  const { attempt } = record;
+  if (typeof attempt !== "number") {
+    throw new BusError(`${address} sent a job without "attempt": it is not a bus of Ollie`);
+  }
+  return { event: eventOf(record, address), attempt };
+}
+
+function eventOf(record: ReturnType<typeof recordOf<typeof EVENT_KEYS[number]>>, address: string): BusEvent {
+  const { id, time, original_time, topic, via, headers } = record;
+  return new BusEvent({
+    id,
+    time,
+    originalTime: typeof original_time === "string" ? original_time : undefined,
+    topic,
+    payload: payloadOf(record.payload_base64, address),
+    via: isVia(via) ? via : undefined,
+    headers: isHeaders(headers) ? headers : undefined,
+  });
+}
+
+function payloadOf(text: string, address: string): Uint8Array {
+  try {
+    return Uint8Array.fromBase64(text);
+  } catch (error) {
+    throw new BusError(`${address} sent a payload that is not base64: it is not a bus of Ollie`, { cause: error });
+  }
+}
+
+function momentOf({ settled, listed }: { readonly settled?: unknown; readonly listed?: unknown }): Moment | undefined {
+  if (typeof settled === "string") return { settled };
+  return typeof listed === "string" ? { listed } : undefined;
+}

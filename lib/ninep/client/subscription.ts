@@ -1,0 +1,280 @@
+/**
+ * A subscription at a 9P server: it reads `event.json`, on one connection after another.
+ *
+ * @module
+ */
+import type { SubscribeOptions } from "../../bus/bus.ts";
+import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
+import { withinLimit } from "../../bus/event/payload.ts";
+import { BEFORE_ALL, type Position } from "../../bus/position/position.ts";
+import { RemoteSubscription } from "../../bus/subscription/remote.ts";
+import type { ReaderOptions } from "../../bus/subscription/subscription.ts";
+import { concatenated } from "../../internal/bytes.ts";
+import type { RemoteFile } from "./client.ts";
+import { NinepError, SERVER_ENDING } from "../protocol/error.ts";
+import { parsePosition } from "../protocol/position.ts";
+import type { Connections, NinepConnection } from "./connections.ts";
+import { eventIn } from "./record.ts";
+import { NinepResumePoint } from "./resume_point.ts";
+
+/** Maximum bytes of a line from a server. */
+const MAX_LINE_BYTES = 256 * 1024 * 1024;
+/** Maximum bytes of events that wait for the subscriber. While there are more, the subscription does not read. */
+const MAX_AHEAD_BYTES = 1024 * 1024;
+/** Maximum number of reads for the line with the position where the events begin. An id has some hundred bytes. */
+const MAX_PIECES = 16;
+const NEWLINE = 10;
+
+const utf8 = new TextEncoder();
+
+/** Options of a {@linkcode NinepSubscription}. */
+export interface NinepSubscriptionOptions {
+  /** The filters, which have been checked. */
+  readonly filters: readonly string[];
+  /** Where the subscription begins. */
+  readonly from: NonNullable<SubscribeOptions["from"]>;
+  /** Whether `ready` resolves to a position from which another subscription can resume. */
+  readonly wantsPosition: boolean;
+  /** Options of all subscriptions. */
+  readonly options: ReaderOptions;
+  /** Number of reads that wait at the server. */
+  readonly reads: number;
+  /** The address of the server. */
+  readonly address: string;
+  /** Connects to the server. */
+  readonly connections: Connections;
+  /** Converts an error of the server to one of a bus. */
+  readonly asBusError: (error: unknown) => unknown;
+  /** Is called once, when the subscription ends. */
+  readonly release: () => void;
+}
+
+/** `event.json`, opened on one connection. */
+interface Stream {
+  readonly file: RemoteFile;
+  /** Whether the server has accepted the request. */
+  hasBegun: boolean;
+  /** Whether the rest of the file is ignored. After one read has failed, others may still return later events. */
+  isOver: boolean;
+}
+
+/** The events that a server sends for one request. */
+export class NinepSubscription extends RemoteSubscription {
+  readonly #options: NinepSubscriptionOptions;
+  readonly #resumePoint: NinepResumePoint;
+  /** The option of the request that says where the events end; empty if they do not. */
+  readonly #until: readonly string[];
+  #hasRoom = Promise.withResolvers<void>();
+  readonly #ended = Promise.withResolvers<void>();
+  #hasBegun = false;
+  #isOver = false;
+  /** The parts of a line that is longer than a read. */
+  #begun: Uint8Array[] = [];
+  #begunBytes = 0;
+
+  /** @param options the request and the connections */
+  constructor(options: NinepSubscriptionOptions) {
+    super(options.options);
+    this.#options = options;
+    this.#until = wordsUntil(options.options.until);
+    this.#resumePoint = new NinepResumePoint(options.from);
+  }
+
+  /** Reads events, on one connection after another, until the subscription ends. */
+  async follow(): Promise<void> {
+    while (!this.#isOver && await this.#followOnce());
+  }
+
+  /** Opens the file, asks for the events, and reads them. Returns whether to resume on another connection. */
+  async #followOnce(): Promise<boolean> {
+    const { connections, reads } = this.#options;
+    let connection: NinepConnection | undefined;
+    let stream: Stream | undefined;
+    try {
+      connection = await connections.get();
+      if (this.#isOver) return false;
+      const file = await connection.client.open("event.json", "readwrite");
+      const opened = stream = { file, hasBegun: false, isOver: false };
+      await this.#begin(file);
+      stream.hasBegun = true;
+      connections.worked();
+      const reading = Array.from({ length: reads }, () => this.#readAll(opened));
+      // Closing the file rejects the reads that wait, which is not a new failure.
+      for (const read of reading) read.catch(() => {});
+      await Promise.race([Promise.all(reading), this.#ended.promise]);
+    } catch (error) {
+      const isLost = connections.isLost(error, connection);
+      if (isLost && (!this.#hasBegun || this.#resumePoint.resume() !== undefined)) return true;
+      // Report it before closing the file, which may take the server a while.
+      this.fail(this.#failure(error, isLost || stream?.hasBegun !== true));
+    }
+    await stream?.file[Symbol.asyncDispose]();
+    return false;
+  }
+
+  /** Returns the error to report for a failure that ends the subscription. */
+  #failure(error: unknown, isBetweenConnections: boolean): unknown {
+    const { address, asBusError } = this.#options;
+    const failure = asBusError(error);
+    if (!this.#hasBegun || !isBetweenConnections || !(failure instanceof BusError)) return failure;
+    const reason = this.#resumePoint.resume() === undefined
+      ? `${failure.message}, and ${this.#resumePoint.unknown}`
+      : failure.message;
+    return new BusError(`cannot resume at ${address}: ${reason}; events may have been missed`, { cause: error });
+  }
+
+  /** Requests the first events, or those after the received ones. */
+  async #begin(file: RemoteFile): Promise<void> {
+    this.#begun = [];
+    this.#begunBytes = 0;
+    this.reconnected();
+    const where = this.#hasBegun ? this.#resumePoint.resume() ?? [] : this.#resumePoint.beginning;
+    // An older server takes an unknown option for a filter, unless another option comes before it.
+    const request = [...this.#options.filters, "payload=base64", ...where, ...this.#until].join(" ");
+    const position = where.length === 0 ? await this.#beginNow(file, request) : await this.#positionBefore(file);
+    if (where.length > 0) await this.#beginThere(file, request);
+    this.#hasBegun = true;
+    this.begun(position);
+  }
+
+  /**
+   * Returns the position before the stored events. Events that have been removed are no gap for a subscriber that
+   * resumes there. So the position also names the last of them, up to which gaps are not reported.
+   */
+  async #positionBefore(file: RemoteFile): Promise<Position | undefined> {
+    const { wantsPosition, from } = this.#options;
+    const { position } = this.#resumePoint;
+    if (this.#hasBegun || !wantsPosition || from !== "start") return position;
+    const newest = await this.#askPosition(file, ">");
+    return newest === undefined || newest === "none" ? position : { ...BEFORE_ALL, gone: newest.gone };
+  }
+
+  async #beginThere(file: RemoteFile, request: string): Promise<void> {
+    try {
+      await ask(file, request);
+    } catch (error) {
+      if (error instanceof NinepError && error.message !== SERVER_ENDING && this.#resumePoint.refused(request)) {
+        return await this.#begin(file);
+      }
+      const recent = / (?:since=|until=|replay=latest).*/.exec(request);
+      if (!(error instanceof NinepError) || error.message === SERVER_ENDING || recent === null) throw error;
+      throw new BusError(
+        `cannot subscribe at ${this.#options.address} with${recent[0]}: ${error.message}; ` +
+          "a server of an older version does not know since=, until= and replay=latest",
+        { cause: error },
+      );
+    }
+    // The server answers an empty read once no later event can be missed.
+    await file.read({ count: 0 });
+  }
+
+  /** Begins now. Returns that position, if the caller wants it and the server knows it. */
+  async #beginNow(file: RemoteFile, request: string): Promise<Position | undefined> {
+    const position = await this.#askPosition(file, request);
+    if (position === undefined) return void await this.#beginThere(file, request);
+    this.#resumePoint.begin(position);
+    return this.#options.wantsPosition && position !== "none" ? position : undefined;
+  }
+
+  /** Begins now, and returns that position; `undefined` if the server is too old to report it. Then nothing has begun. */
+  async #askPosition(file: RemoteFile, request: string): Promise<Position | "none" | undefined> {
+    try {
+      await ask(file, `${request} tell=position`);
+    } catch (error) {
+      if (!(error instanceof NinepError) || error.message === SERVER_ENDING) throw error;
+      return undefined;
+    }
+    const position = parsePosition(await lineOf(file));
+    if (position !== undefined) return position;
+    throw new BusError(`${this.#options.address} sent a line that is not a position: it is not a bus of Ollie`);
+  }
+
+  async #readAll(stream: Stream): Promise<void> {
+    while (!this.#isOver && !stream.isOver) {
+      if (this.aheadBytes > MAX_AHEAD_BYTES) {
+        await this.#hasRoom.promise;
+        continue;
+      }
+      try {
+        const data = await stream.file.read();
+        if (!this.#isOver && !stream.isOver) this.#receive(stream, data);
+      } catch (error) {
+        const failure = this.#options.asBusError(error);
+        if (failure instanceof GapError && !this.#resumePoint.isNewGap(failure.until)) continue;
+        if (failure instanceof UnreadableEventError || failure instanceof GapError) {
+          // The server may have dropped the rest of a long event.
+          this.#begun = [];
+          this.#begunBytes = 0;
+          if (!stream.isOver) this.put(failure);
+          continue;
+        }
+        // Set it at once: other reads may still return later events, and those before them would be missing.
+        stream.isOver = true;
+        throw error;
+      }
+    }
+  }
+
+  #receive(stream: Stream, data: Uint8Array): void {
+    const { address } = this.#options;
+    if (data.length === 0) {
+      if (this.#until.length === 0 || this.#begun.length > 0) throw new BusError(`${address} has no more events`);
+      stream.isOver = true;
+      return this.putEnd();
+    }
+    this.#begun.push(data);
+    this.#begunBytes += data.length;
+    if (this.#begunBytes > MAX_LINE_BYTES) {
+      throw new BusError(`${address} sent a line that does not end: it is not a bus of Ollie`);
+    }
+    if (data.at(-1) !== NEWLINE) return;
+    const line = concatenated(this.#begun);
+    this.#begun = [];
+    this.#begunBytes = 0;
+    const { event, moment } = eventIn(line, address);
+    const isNew = this.#resumePoint.isNew(event, event.payload.length, moment);
+    if (moment?.listed !== undefined) this.putMoment(moment);
+    if (isNew) this.put(withinLimit(address, event));
+    if (moment?.settled !== undefined) this.putMoment(moment);
+  }
+
+  protected override taken(): void {
+    if (this.aheadBytes > MAX_AHEAD_BYTES) return;
+    this.#hasRoom.resolve();
+    this.#hasRoom = Promise.withResolvers();
+  }
+
+  protected override release(): void {
+    this.#isOver = true;
+    this.#ended.resolve();
+    this.#hasRoom.resolve();
+    super.release();
+    this.#options.release();
+  }
+}
+
+/** Returns the option of a request that says where the events end. */
+function wordsUntil(until: SubscribeOptions["until"]): string[] {
+  if (until === undefined) return [];
+  return [`until=${until === "now" ? until : until.before}`];
+}
+
+/**
+ * Writes a request into a file.
+ *
+ * @throws {BusError} If the server would take it in parts.
+ */
+export async function ask(file: RemoteFile, request: string): Promise<void> {
+  const bytes = utf8.encode(request);
+  if (bytes.length > file.iounit) {
+    throw new BusError(`the filters are ${bytes.length} bytes long: this server takes ${file.iounit}`);
+  }
+  await file.write(bytes);
+}
+
+/** Reads the next line, which is short. */
+async function lineOf(file: RemoteFile): Promise<Uint8Array> {
+  const pieces = [];
+  do pieces.push(await file.read()); while (pieces.length < MAX_PIECES && pieces.at(-1)?.at(-1) !== NEWLINE);
+  return concatenated(pieces);
+}

@@ -1,0 +1,88 @@
+/**
+ * Maps errors of a bus to errors of 9P, and back where a client needs to recognize them.
+ *
+ * @module
+ */
+import type { EventKey } from "../../bus/event/event.ts";
+import { BusError, GapError, RefusedEventError, SlowConsumerError, UnreadableEventError } from "../../bus/errors.ts";
+import { TopicError } from "../../bus/event/topic.ts";
+import { FilterError } from "../../filter/filter.ts";
+import { isOutOfFiles } from "../../internal/errors.ts";
+import { Errno, NinepError } from "./error.ts";
+
+/** Prefix of the error for an event that cannot be read. The next read returns the event after it. */
+export const UNREADABLE = "unreadable event: ";
+
+/** Prefix of the error for an event that the bus refuses. Writing it again would not help. */
+export const REFUSED = "refused event: ";
+
+/** Prefix of the error for an answer to a job that is not the client's any more. The next read takes another job. */
+export const LOST_JOB = "lost job: ";
+
+/** Prefix of the error for a gap. JSON follows it. */
+const GAP = "events are gone: ";
+
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+
+/**
+ * Decodes text that a client wrote.
+ *
+ * @param bytes the text
+ * @param what its name in the error
+ * @throws {NinepError} If it is not UTF-8.
+ */
+export function textIn(bytes: Uint8Array, what: string): string {
+  try {
+    return strictUtf8.decode(bytes);
+  } catch {
+    throw new NinepError(`${what} is not UTF-8`, Errno.EINVAL);
+  }
+}
+
+/**
+ * Maps an error of a bus to an error of 9P.
+ *
+ * @param error the error thrown
+ * @returns the error of 9P; a fault that is not an error of a bus is returned as it is
+ */
+export function toNinepError(error: unknown): unknown {
+  if (error instanceof TopicError || error instanceof FilterError) {
+    return new NinepError(error.message, Errno.EINVAL, { cause: error });
+  }
+  if (error instanceof SlowConsumerError) return new NinepError(error.message, Errno.ENOBUFS, { cause: error });
+  if (error instanceof UnreadableEventError) {
+    return new NinepError(`${UNREADABLE}${error.message}`, Errno.EIO, { cause: error });
+  }
+  if (error instanceof RefusedEventError) {
+    return new NinepError(`${REFUSED}${error.message}`, Errno.EIO, { cause: error });
+  }
+  if (error instanceof GapError) return new NinepError(gapText(error), Errno.EPIPE, { cause: error });
+  if (error instanceof BusError) {
+    return new NinepError(error.message, isOutOfFiles(error) ? Errno.EMFILE : Errno.EIO, { cause: error });
+  }
+  return error;
+}
+
+/** Formats a gap. */
+function gapText({ after, until: { id, time } }: GapError): string {
+  return `${GAP}${JSON.stringify({ after, until: id, time })}`;
+}
+
+/**
+ * Parses the error for a gap.
+ *
+ * @param message the text of an Rerror
+ * @returns the gap; `undefined` if the error is another
+ */
+export function parseGap(
+  message: string,
+): { readonly after: string | undefined; readonly until: EventKey } | undefined {
+  if (!message.startsWith(GAP)) return undefined;
+  try {
+    const { after, until, time } = JSON.parse(message.slice(GAP.length));
+    if (![until, time].every((word) => typeof word === "string")) return undefined;
+    return { after: typeof after === "string" ? after : undefined, until: { id: until, time } };
+  } catch {
+    return undefined;
+  }
+}

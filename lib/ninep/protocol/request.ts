@@ -1,0 +1,143 @@
+/**
+ * Parses the request that a client writes into `event`: filters, and options that select their events.
+ *
+ * @module
+ */
+import type { SubscribeOptions } from "../../bus/bus.ts";
+import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
+import { BEFORE_ALL, resumeAfter, type StartPosition } from "../../bus/position/position.ts";
+import { filterList } from "../../filter/filter.ts";
+import { Errno, NinepError } from "./error.ts";
+
+/** The request of one fid. */
+export interface EventRequest {
+  /** Filters, of which one must match an event. */
+  readonly filters: readonly string[];
+  /** Where the subscription begins. */
+  readonly from: StartPosition;
+  /** Where the subscription ends, if it does. */
+  readonly until: SubscribeOptions["until"];
+  /** Whether to write every payload in base64. */
+  readonly base64: boolean;
+  /** Whether the first record is the position where the events begin. */
+  readonly tellsPosition: boolean;
+}
+
+/** The request of a client that reads before it writes. */
+export const EVERY_EVENT: EventRequest = {
+  filters: [">"],
+  from: "now",
+  until: undefined,
+  base64: false,
+  tellsPosition: false,
+};
+
+/** Maximum characters of a request. */
+const MAX_CHARACTERS = 64 * 1024;
+
+/** Words, which white space separates. An id in quotes may have white space. */
+const WORDS = /after="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
+
+/** An option. A filter of this form is an error. */
+const OPTION = /^(replay|since|after|settled|listed|until|payload|tell)=(.*)$/s;
+
+/** Whether a word of a request is an option, so that it cannot be a filter. */
+export function isOption(word: string): boolean {
+  return OPTION.test(word);
+}
+
+/** The options of a request, as far as they have been read. */
+type Options = Partial<EventRequest>;
+
+/**
+ * Parses a request: `FILTER... [replay=all | replay=latest | replay=N | since=TIME | after=ID [settled=TIME | listed=TIME]] [until=now | until=TIME]
+ * [payload=base64] [tell=position]`. Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's
+ * events are names of files, which may have white space. An empty id is the position before the first event ever.
+ *
+ * @param text words separated by white space
+ * @throws {FilterError} If one of the filters is invalid.
+ * @throws {NinepError} If an option is invalid, or a filter follows it.
+ */
+export function parseRequest(text: string): EventRequest {
+  checkLength(text);
+  const words = text.match(WORDS) ?? [];
+  if (words.length === 0) throw invalid("the request is empty: write filters, such as > for every event");
+  const firstOption = words.findIndex(isOption);
+  const [filters, optionWords] = firstOption < 0
+    ? [words, []]
+    : [words.slice(0, firstOption), words.slice(firstOption)];
+  let options: Options = {};
+  for (const word of optionWords) {
+    const [, name, value] = OPTION.exec(word) ?? [];
+    if (name === undefined) {
+      throw invalid(`${JSON.stringify(word)} stands after an option: write filters before options`);
+    }
+    options = { ...options, ...optionIn(name, value, options) };
+  }
+  if (options.tellsPosition && options.from !== undefined) {
+    throw invalid("tell=position is for events from now on: leave out replay=, since= and after=");
+  }
+  return { ...EVERY_EVENT, ...options, filters: filterList(filters.length > 0 ? filters : ">") };
+}
+
+/**
+ * Checks the length of a request.
+ *
+ * @throws {NinepError} If it is too long.
+ */
+export function checkLength(text: string): void {
+  if (text.length <= MAX_CHARACTERS) return;
+  throw invalid(`the request has ${text.length} characters, and ${MAX_CHARACTERS} are allowed`);
+}
+
+/** Parses one option. `before` has those before it. */
+function optionIn(name: string, value: string, before: Options): Options {
+  const text = JSON.stringify(value);
+  switch (name) {
+    case "payload":
+      if (value !== "base64") throw invalid(`payload= takes base64, not ${text}`);
+      return { base64: true };
+    case "tell":
+      if (value !== "position") throw invalid(`tell= takes position, not ${text}`);
+      return { tellsPosition: true };
+    case "until": {
+      if (before.until !== undefined) throw invalid("a request has one end: write one until=");
+      const until = parseUntil(value);
+      if (until === undefined) throw invalid(`until= takes now, ${TIMES}, not ${text}`);
+      return { until };
+    }
+    case "settled":
+    case "listed": {
+      const { from } = before;
+      if (typeof from !== "object" || !("after" in from)) throw invalid(`${name}= needs after= before it`);
+      if (Number.isNaN(Date.parse(value))) throw invalid(`${name}= takes a time, not ${text}`);
+      return { from: resumeAfter(typeof from.after === "object" ? from.after.id : from.after, { [name]: value }) };
+    }
+  }
+  if (before.from !== undefined) throw invalid("a request has one start: write one replay=, since= or after=");
+  if (name === "after") return { from: parseAfter(value) };
+  const from = name === "since" ? parseSince(value) : parseReplay(value);
+  if (from !== undefined) return { from };
+  throw invalid(
+    name === "since"
+      ? `since= takes ${TIMES}, not ${text}`
+      : `replay= takes all, latest or a number of events, not ${text}`,
+  );
+}
+
+const TIMES = "a time such as 2026-12-01T08:00Z, or 10m for ten minutes ago";
+
+function parseAfter(value: string): StartPosition {
+  if (value === "") throw invalid("after= takes the id of an event");
+  if (!value.startsWith('"')) return { after: value };
+  try {
+    const id = JSON.parse(value);
+    return id === "" ? BEFORE_ALL : { after: id };
+  } catch {
+    throw invalid(`after= takes an id, or a JSON string, not ${value}`);
+  }
+}
+
+function invalid(message: string): NinepError {
+  return new NinepError(message, Errno.EINVAL);
+}

@@ -1,0 +1,181 @@
+/**
+ * The unanswered requests of one 9P connection, and the Tflushes that wait for them: flush(5).
+ *
+ * @module
+ */
+import { waitAtMost } from "../../internal/async/timers.ts";
+import type { OpenFile, ReadRequest } from "../tree/file.ts";
+import type { Message } from "../protocol/message.ts";
+
+/** How the connection answers. */
+export interface Answers {
+  /** Sends an answer. */
+  send(message: Message): void;
+  /** Returns the answer to a request that has failed. */
+  errorFor(tag: number, error: unknown): Message;
+  /** Resolves when the connection has room for an answer; `undefined` if it has room now. */
+  readonly room: Promise<void> | undefined;
+}
+
+/** A request that has not been answered. */
+interface Call {
+  /** The tags of the Tflushes that wait for it, in order. */
+  readonly flushes: number[];
+  /** Cancels the request. Without this function, the request is answered before its Tflush. */
+  readonly forget?: () => void;
+  /** The request that a Tflush waits for. */
+  readonly target?: Call;
+}
+
+/** A Tread that waits for its answer. It is a class to save memory, since ten thousand may wait. */
+class ReadCall implements ReadRequest, Call {
+  readonly offset: bigint;
+  readonly count: number;
+  readonly flushes: number[] = [];
+  readonly #tag: number;
+  readonly #file: OpenFile;
+  readonly #calls: Calls;
+
+  constructor(tag: number, offset: bigint, count: number, file: OpenFile, calls: Calls) {
+    this.offset = offset;
+    this.count = count;
+    this.#tag = tag;
+    this.#file = file;
+    this.#calls = calls;
+  }
+
+  room(): Promise<void> | undefined {
+    return this.#calls.answers.room;
+  }
+
+  answer(data: Uint8Array): void {
+    this.#calls.settle(this.#tag, this, { type: "Rread", tag: this.#tag, data });
+  }
+
+  fail(error: unknown): void {
+    this.#calls.settle(this.#tag, this, this.#calls.answers.errorFor(this.#tag, error));
+  }
+
+  forget(): void {
+    this.#file.flush(this);
+  }
+}
+
+/** The unanswered requests, by tag. */
+export class Calls {
+  /** How the connection answers. */
+  readonly answers: Answers;
+  readonly #calls = new Map<number, Call>();
+  /** Resolves when all requests are answered, once the server is closing. */
+  #idle: PromiseWithResolvers<void> | undefined;
+
+  /** @param answers how the connection answers */
+  constructor(answers: Answers) {
+    this.answers = answers;
+  }
+
+  /** Number of unanswered requests. */
+  get size(): number {
+    return this.#calls.size;
+  }
+
+  /** Whether a request with this tag has not been answered. */
+  has(tag: number): boolean {
+    return this.#calls.has(tag);
+  }
+
+  /** Adds a Tread, which its file answers. */
+  addRead(
+    tag: number,
+    { offset, count, file }: Pick<ReadRequest, "offset" | "count"> & { file: OpenFile },
+  ): ReadRequest {
+    const call = new ReadCall(tag, offset, count, file, this);
+    this.#calls.set(tag, call);
+    return call;
+  }
+
+  /**
+   * Adds a request that cannot be cancelled.
+   *
+   * @returns a function that answers it
+   */
+  add(tag: number): (answer: Message) => void {
+    const call: Call = { flushes: [] };
+    this.#calls.set(tag, call);
+    return (answer) => this.settle(tag, call, answer);
+  }
+
+  /**
+   * Adds a request that is answered when a promise settles.
+   *
+   * @param tag of the request
+   * @param result the promise
+   * @param answer returns the answer; is not called if the request has been cancelled
+   * @param forget is called once the request is answered or cancelled. Without this, the request cannot be cancelled
+   */
+  addPromise<Result>(
+    tag: number,
+    result: Promise<Result>,
+    answer: (result: Result) => Message,
+    forget?: () => void,
+  ): void {
+    const call: Call = { flushes: [], forget };
+    this.#calls.set(tag, call);
+    const settle = (answer: () => Message) => {
+      if (this.#calls.get(tag) !== call) return;
+      this.settle(tag, call, answer());
+      forget?.();
+    };
+    result.then((result) => settle(() => answer(result)))
+      .catch((error) => settle(() => this.answers.errorFor(tag, error)));
+  }
+
+  /** Answers a request and then its Tflushes, unless the request has been answered or cancelled. */
+  settle(tag: number, call: Call, answer: Message | undefined): void {
+    if (this.#calls.get(tag) !== call) return;
+    this.#calls.delete(tag);
+    if (this.#calls.size === call.flushes.length) this.#idle?.resolve();
+    if (answer !== undefined) this.answers.send(answer);
+    for (const flush of call.flushes) {
+      this.#calls.delete(flush);
+      this.answers.send({ type: "Rflush", tag: flush });
+    }
+  }
+
+  /** Answers a Tflush once its target is answered or cancelled. */
+  flush(tag: number, oldtag: number): void {
+    const old = this.#calls.get(oldtag);
+    if (old === undefined) return this.answers.send({ type: "Rflush", tag });
+    const target = old.target ?? old;
+    target.flushes.push(tag);
+    this.#calls.set(tag, { flushes: [], target });
+    if (old.forget === undefined) return;
+    old.forget();
+    this.settle(oldtag, old, undefined);
+  }
+
+  /**
+   * Answers all requests with an error. Those that cannot be cancelled have some time for their own answers.
+   *
+   * @param error the answer
+   * @param graceMs that time, in milliseconds
+   */
+  async close(error: unknown, graceMs: number): Promise<void> {
+    for (const [tag, call] of this.#calls) {
+      if (call.forget === undefined) continue;
+      call.forget();
+      this.settle(tag, call, this.answers.errorFor(tag, error));
+    }
+    this.#idle = Promise.withResolvers();
+    if (this.#calls.size > 0) await waitAtMost(graceMs, this.#idle.promise);
+    for (const [tag, call] of this.#calls) {
+      // A Tflush is answered along with its target.
+      if (call.target === undefined) this.settle(tag, call, this.answers.errorFor(tag, error));
+    }
+  }
+
+  /** Forgets all requests. Late answers then have no effect. */
+  clear(): void {
+    this.#calls.clear();
+  }
+}

@@ -1,0 +1,189 @@
+/**
+ * The fids of one connection, the files that they refer to, and the walks between them: intro(5), attach(5) and
+ * walk(5).
+ *
+ * @module
+ */
+import { Errno, NinepError, refusal } from "../protocol/error.ts";
+import type { Directory, File, OpenFile, OpenMode } from "../tree/file.ts";
+import { MAXWELEM, NOFID, type Qid } from "../protocol/message.ts";
+
+/** The state of one fid. */
+export interface Fid {
+  /** The directories from the root to the file, and the file. */
+  readonly path: readonly (File | Directory)[];
+  /** Whether a Twalk without names copied it from the fid of a file: that is how a mount opens files. */
+  readonly copied: boolean;
+  /** The file that it has opened, if any. */
+  opened: undefined | "opening" | OpenedFile;
+}
+
+/** An open file or directory. */
+export interface OpenedFile {
+  /** The file. */
+  readonly file: OpenFile;
+  /** The mode in which it was opened. */
+  readonly how: OpenMode;
+}
+
+/** A walk that has ended, or is under way. */
+export interface Walk {
+  readonly from: number;
+  readonly to: number;
+  /** The steps, which may be `..`. */
+  readonly names: readonly string[];
+  /** The directories from the root to where the walk is. */
+  readonly path: (File | Directory)[];
+  /** The qid of each file on the way. If they are fewer than the steps, the walk failed there. */
+  readonly qids: Qid[];
+}
+
+/** The fids of one connection by number, up to a limit. */
+export class FidTable {
+  readonly #fids = new Map<number, Fid>();
+  readonly #most: number;
+
+  /** @param most maximum number of fids */
+  constructor(most: number) {
+    this.#most = most;
+  }
+
+  /** Number of fids. */
+  get size(): number {
+    return this.#fids.size;
+  }
+
+  /** Approximate memory of all fids and their open files, in kilobytes. Each fid takes one. */
+  get kilobytes(): number {
+    let sum = this.size;
+    for (const { opened } of this.#fids.values()) if (typeof opened === "object") sum += opened.file.kilobytes ?? 0;
+    return sum;
+  }
+
+  /**
+   * Returns the fid of a number.
+   *
+   * @throws {NinepError} If there is none.
+   */
+  get(number: number): Fid {
+    const fid = this.#fids.get(number);
+    if (fid === undefined) throw refusal("badFid");
+    return fid;
+  }
+
+  /** Whether a number still refers to a fid. */
+  has(number: number, fid: Fid): boolean {
+    return this.#fids.get(number) === fid;
+  }
+
+  /**
+   * Adds a fid for the root.
+   *
+   * @throws {NinepError} If the number is in use or invalid, or if there are too many fids.
+   */
+  attach(number: number, root: Directory): void {
+    this.#add(number, { path: [root], copied: false, opened: undefined });
+  }
+
+  /**
+   * Walks from a fid. {@linkcode arrive} then adds the new one.
+   *
+   * @param names the steps, which may be `..`
+   * @returns the walk; a promise if a directory on the way takes time to find an entry
+   * @throws {NinepError} If the first step fails, or the new fid cannot be added.
+   */
+  walk(from: number, to: number, names: readonly string[]): Walk | Promise<Walk> {
+    const { path, opened } = this.get(from);
+    if (opened !== undefined) throw new NinepError("cannot walk from a fid that is open", Errno.EINVAL);
+    if (names.length > MAXWELEM) {
+      throw new NinepError(`a walk can take ${MAXWELEM} steps, not ${names.length}`, Errno.EINVAL);
+    }
+    if (to !== from && this.#fids.has(to)) throw refusal("fidInUse");
+    return goOn({ from, to, names, path: [...path], qids: [] });
+  }
+
+  /**
+   * Adds a fid where a walk has ended. If both numbers are the same, it moves the fid. A walk that failed on the way adds none.
+   *
+   * @throws {NinepError} If the new fid cannot be added.
+   */
+  arrive({ from, to, names, path, qids }: Walk): void {
+    if (qids.length < names.length) return;
+    const fid: Fid = { path, copied: names.length === 0 && path.length > 1, opened: undefined };
+    if (to === from) this.#fids.set(to, fid);
+    else this.#add(to, fid);
+  }
+
+  /**
+   * Removes a fid.
+   *
+   * @returns the fid
+   * @throws {NinepError} If there is none of that number.
+   */
+  take(number: number): Fid {
+    const fid = this.get(number);
+    this.#fids.delete(number);
+    return fid;
+  }
+
+  /** Removes and returns all fids. */
+  takeAll(): Fid[] {
+    const fids = [...this.#fids.values()];
+    this.#fids.clear();
+    return fids;
+  }
+
+  #add(number: number, fid: Fid): void {
+    if (number === NOFID) throw refusal("badFid");
+    if (this.#fids.has(number)) throw refusal("fidInUse");
+    if (this.#fids.size >= this.#most) {
+      throw new NinepError(`too many fids: a connection may have ${this.#most}`, Errno.EMFILE);
+    }
+    this.#fids.set(number, fid);
+  }
+}
+
+/** Returns the file or directory that a fid refers to. */
+export function fileOf({ path }: Fid): File | Directory {
+  return path[path.length - 1];
+}
+
+/** Takes the steps of a walk that are left. */
+function goOn(walk: Walk): Walk | Promise<Walk> {
+  const { names, path, qids } = walk;
+  try {
+    while (qids.length < names.length) {
+      const next = step(path, names[qids.length]);
+      if (next instanceof Promise) {
+        return next.then((found) => enter(walk, found)).then(goOn, (error) => fail(walk, error));
+      }
+      enter(walk, next);
+    }
+    return walk;
+  } catch (error) {
+    return fail(walk, error);
+  }
+}
+
+/** Ends a walk. Only a failure of the first step is an error: walk(5). */
+function fail(walk: Walk, error: unknown): Walk {
+  if (walk.qids.length === 0) throw error;
+  return walk;
+}
+
+/** Finds where one step leads. */
+function step(path: (File | Directory)[], name: string): ReturnType<Directory["entries"]["get"]> {
+  const here = path[path.length - 1];
+  if (!("entries" in here)) throw refusal("notDirectory");
+  if (name !== "..") return here.entries.get(name);
+  if (path.length > 1) path.pop();
+  return path.pop();
+}
+
+/** Takes one step. */
+function enter(walk: Walk, next: File | Directory | undefined): Walk {
+  if (next === undefined) throw refusal("missing");
+  walk.path.push(next);
+  walk.qids.push(next.stat.qid);
+  return walk;
+}

@@ -1,0 +1,20 @@
+/**
+ * A bus for ntfy clients, over HTTP: {@linkcode serveNtfy} does what `ollie ntfy` does.
+ *
+ * ```ts
+ * import { openBus } from "@ollie/ollie";
+ * import { serveNtfy } from "@ollie/ollie/ntfy";
+ *
+ * await using bus = await openBus("mem:");
+ * await using served = serveNtfy(bus, { port: 0 });
+ * console.log(`curl -d done ${served.url}/backup`);
+ * ```
+ *
+ * @module
+ */
+export { type ServedNtfy, serveNtfy, type ServeNtfyOptions } from "./serve.ts";
+export { Tokens } from "../auth/tokens.ts";
+export { TokensError } from "../auth/tokens.ts";
+export type { TokenVerifier } from "../auth/access.ts";
+export type { Access } from "../auth/access.ts";
+export type { Certificate } from "../internal/network/listener.ts";

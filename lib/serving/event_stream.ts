@@ -1,0 +1,370 @@
+/**
+ * A stream of events as the body of a response.
+ *
+ * The stream reads its subscription when the client has room. So a slow client costs a position, not memory.
+ *
+ * @module
+ */
+import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
+import { GapError, UnreadableEventError } from "../bus/errors.ts";
+import type { BusEvent, EventKey } from "../bus/event/event.ts";
+import { timeAt, type Timer } from "../bus/event/time.ts";
+import type { StartPosition } from "../bus/position/position.ts";
+import { REJECT } from "../bus/subscription/subscription.ts";
+import { isTurnOver, queueMacrotask, turnToEncode, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { concatenated } from "../internal/bytes.ts";
+import { messageOf } from "../internal/errors.ts";
+import type { ResponseCounters } from "./active_responses.ts";
+import { ageOf } from "./connection_status.ts";
+import { UNREADABLE } from "./private_texts.ts";
+import { formatStreamId, withSettled } from "./stream_id.ts";
+
+/** Options of an {@linkcode EventStream}. */
+export interface EventStreamOptions extends EventTextsOptions {
+  /** An error to send first, if there is one. */
+  readonly warning: string | undefined;
+  /** Counts what the client is sent. */
+  readonly counters: ResponseCounters;
+  /** Called once, when the stream has ended. */
+  readonly onEnd: () => void;
+}
+
+/** How often the stream sends something, in milliseconds. Proxies close silent connections, and a write finds a client that has gone. */
+const HEARTBEAT_MS = 15_000;
+
+/** Number of heartbeats in a row for which a client may read nothing before its stream ends. */
+const MAX_STALLED = 4;
+
+/** How many bytes of events to send at once, if there are so many. Sending each event by itself takes a third longer. */
+const CHUNK_BYTES = 16 * 1024;
+
+/** One event stream of a client. */
+export class EventStream {
+  /** The body of the response. */
+  readonly body: ReadableStream<Uint8Array>;
+  /** Resolves when the subscription has begun or failed. */
+  ready: Promise<void> = Promise.resolve();
+  readonly #options: EventStreamOptions;
+  readonly #texts: EventTexts;
+  /** The next text, if the stream waits for it already. */
+  #next: Promise<Uint8Array | undefined> | undefined;
+  /** When the stream was opened. */
+  readonly #since = timeAt(Date.now());
+  #heartbeat: Timer | undefined;
+  #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
+  #ended = false;
+  #isClosed = false;
+  /** Whether the client has room for more texts. */
+  #isPulling = false;
+  /** Whether there are texts that have yet to be sent. */
+  #isGathering = false;
+  /** Number of heartbeats in a row that the client had no room for. */
+  #stalled = 0;
+
+  /**
+   * Subscribes to the bus.
+   *
+   * @param options the subscription, and what the client may read
+   * @throws {FilterError} If one of the filters is invalid.
+   * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
+   */
+  constructor(options: EventStreamOptions) {
+    this.#options = options;
+    this.#texts = new EventTexts(options);
+    this.body = new ReadableStream({
+      start: (controller) => this.ready = this.#start(controller),
+      pull: (controller) => this.#pull(controller),
+      cancel: () => {
+        this.#isClosed = true;
+        this.end();
+      },
+    });
+  }
+
+  /** Age of the last event that was sent, in milliseconds; 0 if the bus holds no further events for the client. */
+  get behindMs(): number {
+    return this.#texts.behindMs;
+  }
+
+  /**
+   * Ends the stream and its subscription. Without a reason, it first sends the events that the bus has returned.
+   *
+   * @param reason an error to send last, if there is one
+   */
+  end(reason?: string): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    clearInterval(this.#heartbeat);
+    this.#texts.end();
+    const isSending = this.#isGathering || (this.#isPulling && this.#texts.hasEvent);
+    if (reason !== undefined || !isSending) this.#close(reason);
+    this.#options.onEnd();
+  }
+
+  #close(reason?: string): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    if (reason !== undefined) this.#controller?.enqueue(this.#options.format.error(reason));
+    this.#controller?.close();
+  }
+
+  async #start(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    this.#controller = controller;
+    const { format, position, warning, waitMs } = this.#options;
+    const first = [format.begin(position), ...warning === undefined ? [] : [format.error(warning)]];
+    controller.enqueue(concatenated(first));
+    this.#heartbeat = setInterval(() => {
+      if ((controller.desiredSize ?? 0) > 0) {
+        this.#stalled = 0;
+        // A client that waits for a first event gets it soon, or the end.
+        if (waitMs !== undefined) return;
+        controller.enqueue(format.heartbeat(this.#isGathering ? undefined : this.#texts.moveOn()));
+      } else if (++this.#stalled === MAX_STALLED) {
+        this.#options.counters.slowConsumers++;
+        this.#isClosed = true;
+        controller.error(new Error("the client did not read for too long"));
+        this.end();
+      }
+    }, HEARTBEAT_MS);
+    await this.#texts.ready();
+  }
+
+  /** Sends the next text, and those that follow without a wait. */
+  async #pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    this.#isPulling = true;
+    // Many clients can replay thousands of events at once. Each piece of a stream waits for its turn.
+    if (isTurnOver()) await yieldToEventLoop();
+    const texts: Uint8Array[] = [];
+    let turn = this.#texts.isEnough ? later() : undefined;
+    let text: Uint8Array | undefined | "later";
+    for (let bytes = 0; bytes < CHUNK_BYTES; bytes += text.length) {
+      this.#next ??= this.#texts.next();
+      text = await (turn === undefined ? this.#next : Promise.race([this.#next, turn]));
+      if (text === "later" && (this.#texts.isEnough || this.#ended) && this.#texts.hasEvent) {
+        // The stream is about to end, but another event is there. It only waits for its turn.
+        text = await this.#next;
+        turn = undefined;
+      }
+      if (text === "later") break;
+      this.#next = undefined;
+      if (text === undefined) break;
+      texts.push(text);
+      this.#isGathering = true;
+      turn ??= later();
+    }
+    this.#isGathering = this.#isPulling = false;
+    if (this.#isClosed) return;
+    if (texts.length > 0) {
+      const chunk = concatenated(texts);
+      controller.enqueue(chunk);
+      const { events, time } = this.#texts.takeCount();
+      this.#options.counters.count(events, chunk.length, time, this.#since);
+    }
+    if (text === undefined || (text === "later" && this.#texts.isEnough)) this.end();
+    if (this.#ended) this.#close();
+  }
+}
+
+function later(): Promise<"later"> {
+  return new Promise((resolve) => queueMacrotask(() => resolve("later")));
+}
+
+/** The events that a stream has. */
+export interface StreamSelection {
+  /** The filters, at least one. */
+  readonly filters: readonly string[];
+  /** Where the stream begins. */
+  readonly from: StartPosition;
+  /** Where it ends, if it does. */
+  readonly until: SubscribeOptions["until"];
+  /** Number of events after which the stream ends, but not after a late event: a client could not resume there. */
+  readonly limit: number;
+  /** For a stream that ends after the events that are there: how long to wait for a first event, in milliseconds. */
+  readonly waitMs: number | undefined;
+}
+
+/** The format of an event stream. `position` is an id of `stream_id.ts`, with which a client resumes; it is `undefined` if the one before still holds. */
+export interface StreamFormat {
+  /** The media type of the response. */
+  readonly contentType: string;
+  /** Keeps a silent connection open. A later position replaces the last one. */
+  heartbeat(position: string | undefined): Uint8Array;
+  /** Formats the first position. The client may have to resume before it has received an event. */
+  begin(position: string | undefined): Uint8Array;
+  /** Formats an event. */
+  event(event: BusEvent, position: string | undefined): Uint8Array;
+  /** Formats a gap. A private one has no ids, so a client that resumes gets it again. */
+  gap(gap: GapError, position: string | undefined, isPrivate: boolean): Uint8Array;
+  /** Formats an error: of one event, if it is given, else of the stream. */
+  error(reason: string, event?: EventKey, position?: string): Uint8Array;
+}
+
+/** Options of {@linkcode EventTexts}. */
+export interface EventTextsOptions extends StreamSelection {
+  /** Where a client resumes if it has received no event yet. */
+  readonly position: string | undefined;
+  /** The bus to subscribe to. */
+  readonly bus: Bus;
+  /** Formats the events. */
+  readonly format: StreamFormat;
+  /** Whether the client may receive events of a topic. */
+  readonly mayReceive: (topic: string) => boolean;
+  /** Whether to hide the ids of events that the client may not read. */
+  readonly isPrivate: boolean;
+}
+
+/**
+ * The events of a subscription as the texts of an event stream: those that the client may receive, with gaps and
+ * unreadable events in their
+ * place, until the stream is to end.
+ */
+class EventTexts {
+  /** Whether the bus has returned an event or an error that the stream has yet to take. */
+  hasEvent = false;
+  readonly #options: EventTextsOptions;
+  readonly #subscription: Subscription;
+  /** Where the client resumes. */
+  #position: string | undefined;
+  /** Time of the last event that has been returned. Until there is one, the time when the stream began. */
+  #time = timeAt(Date.now());
+  /** Number of events that have been returned. */
+  #returned = 0;
+  /** Value of `#returned` at the last call of {@linkcode takeCount}, and the time of the first event since then. */
+  #counted = 0;
+  #firstTime: string | undefined;
+  /** Whether a client can resume after the last event. */
+  #hasPosition = true;
+  #ended = false;
+  /** Ends the wait for the first event. */
+  #patience: Timer | undefined;
+
+  /**
+   * Subscribes to the bus.
+   *
+   * @param options the subscription, and what the client may read
+   * @throws {FilterError} If one of the filters is invalid.
+   * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
+   */
+  constructor(options: EventTextsOptions) {
+    const { bus, filters, from, until, position } = options;
+    this.#options = options;
+    this.#position = position;
+    this.#subscription = bus.subscribe(filters, { from, until, ...REJECT });
+  }
+
+  /** Resolves once the subscription has begun. From then on, the client waits for the first event. */
+  async ready(): Promise<void> {
+    // `next()` reports a failure.
+    await this.#subscription.ready.catch(() => {});
+    const { waitMs } = this.#options;
+    if (waitMs !== undefined && !this.#ended) this.#patience = setTimeout(() => this.end(), waitMs);
+  }
+
+  /** Cancels the subscription. A waiting call of {@linkcode next} returns `undefined`. */
+  end(): void {
+    this.#ended = true;
+    clearTimeout(this.#patience);
+    this.#subscription.return();
+  }
+
+  /**
+   * Moves the position on if the client has received all events, so that it does not resume at a moment of long ago.
+   *
+   * @returns the new position; `undefined` if the last one still holds
+   */
+  moveOn(): string | undefined {
+    const { caughtUp, settled } = this.#subscription;
+    if (this.hasEvent || caughtUp !== true) return undefined;
+    if (settled === undefined || this.#position === undefined) return undefined;
+    const position = withSettled(this.#position, settled);
+    if (position === this.#position) return undefined;
+    return this.#position = position;
+  }
+
+  /** Age of the last returned event, in milliseconds; 0 if the bus holds no further events for the client. */
+  get behindMs(): number {
+    return this.#subscription.caughtUp === false ? ageOf(this.#time) : 0;
+  }
+
+  /** Returns how many events have been returned since the last call, and when the first of them was published. */
+  takeCount(): { readonly events: number; readonly time: string | undefined } {
+    const counted = { events: this.#returned - this.#counted, time: this.#firstTime };
+    this.#counted = this.#returned;
+    this.#firstTime = undefined;
+    return counted;
+  }
+
+  /** Whether the client has enough events. The stream then ends, unless another text follows without a wait. */
+  get isEnough(): boolean {
+    const { waitMs, limit } = this.#options;
+    return this.#returned >= (waitMs === undefined ? limit : 1);
+  }
+
+  /** Returns the next text; `undefined` at the end. */
+  async next(): Promise<Uint8Array | undefined> {
+    this.hasEvent = false;
+    while (!this.#ended && !(this.#returned >= this.#options.limit && this.#hasPosition)) {
+      try {
+        const { value, done } = await this.#subscription.next();
+        if (done) break;
+        if (this.#options.mayReceive(value.topic)) {
+          // Thousands of streams may have the same large event to format.
+          this.hasEvent = true;
+          for (let turn; (turn = turnToEncode(value.payload.length)) !== undefined;) await turn;
+          const position = this.#positionAt(value.id);
+          this.#hasPosition = position !== undefined;
+          this.#returned++;
+          this.#time = value.time;
+          // Do not measure how late a copy is sent, since its link has delayed it.
+          if (value.via === undefined) this.#firstTime ??= value.time;
+          return this.#options.format.event(value, position);
+        }
+      } catch (error) {
+        if (!this.#isSecret(error)) {
+          this.hasEvent = true;
+          return this.#reportOf(error);
+        }
+      }
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+    return undefined;
+  }
+
+  /** Whether an error is about an event that the client may not receive. */
+  #isSecret(error: unknown): boolean {
+    return error instanceof UnreadableEventError && error.event !== undefined &&
+      !this.#options.mayReceive(error.event.topic);
+  }
+
+  #reportOf(error: unknown): Uint8Array {
+    const { format, isPrivate } = this.#options;
+    // A private gap has no id, since the client may not read the event.
+    if (error instanceof GapError) {
+      return format.gap(error, isPrivate ? undefined : this.#positionAt(error.until.id), isPrivate);
+    }
+    if (!(error instanceof UnreadableEventError)) {
+      this.end();
+      return format.error(messageOf(error));
+    }
+    if (error.event === undefined) return format.error(isPrivate ? UNREADABLE : error.message);
+    // The client may receive the event, so it may also resume after it.
+    return format.error(error.message, error.event, this.#positionAt(error.event.id));
+  }
+
+  /**
+   * Returns the position with which a client resumes after an event. A late event has none, so the client keeps the
+   * position before it.
+   */
+  #positionAt(event: string): string | undefined {
+    const { settled, listed } = this.#subscription;
+    if (settled === undefined && listed === undefined && isExact(this.#options.from)) return undefined;
+    const position = formatStreamId(event, { settled, listed });
+    this.#position = position ?? this.#position;
+    return position;
+  }
+}
+
+/** Whether a stream resumes at a position that says which events had arrived. */
+function isExact(from: StartPosition): boolean {
+  return typeof from === "object" && "settled" in from && from.settled !== undefined;
+}

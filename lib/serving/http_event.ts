@@ -1,0 +1,128 @@
+/**
+ * An event in an HTTP message: its headers, and its payload as the body. Some have the same name in both. The others are marked with {@linkcode MARK}. So the
+ * headers that a client, a proxy or a browser adds do not become headers of the event, and those programs ignore the
+ * event's headers.
+ *
+ * @module
+ */
+import type { EventHeaders } from "../bus/event/event.ts";
+import { readPayload } from "../bus/event/readable_payload.ts";
+import { HttpError } from "../http/head.ts";
+import { TOO_MUCH } from "../http/message.ts";
+import { LONG_BYTES, yieldForLongStep } from "../internal/async/event_loop.ts";
+import { bytesOfCharacters, charactersOfBytes } from "../internal/bytes.ts";
+import { IncompleteBytes, type MemoryBudget } from "../internal/memory.ts";
+
+/** Begins the name of a header that is only for the event: `ollie-header-NAME`. */
+const MARK = "ollie-header-";
+
+/** The headers that need no mark. */
+const UNMARKED = /^(?:content-type|traceparent|tracestate|ce-.*)$/;
+
+/** Content types that `curl -d` and `fetch` add to any body. A client that means one of them marks it. */
+const ADDED_BY_CLIENTS = ["application/x-www-form-urlencoded", "text/plain;charset=UTF-8"];
+
+const utf8 = new TextEncoder();
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/**
+ * Reads the headers of an event from those of a request that publishes it.
+ *
+ * @param headers of the request
+ */
+export function eventHeadersOf(headers: Headers): EventHeaders {
+  const found: Record<string, string> = {};
+  for (const [name, value] of headers) {
+    if (name.startsWith(MARK)) found[name.slice(MARK.length)] = decodeHeader(value);
+    // A marked header replaces the same one without a mark.
+    else if (UNMARKED.test(name) && !ADDED_BY_CLIENTS.includes(value)) found[name] ??= decodeHeader(value);
+  }
+  return found;
+}
+
+/**
+ * Returns the headers of an event as those of a response.
+ *
+ * @param headers of the event
+ */
+export function responseHeadersOf(headers: EventHeaders = {}): Record<string, string> {
+  const fields: Record<string, string> = {};
+  for (const [name, value] of Object.entries(headers)) {
+    fields[UNMARKED.test(name) ? name : `${MARK}${name}`] = encodeHeader(value);
+  }
+  return fields;
+}
+
+/**
+ * Finds the type of a payload whose event does not say it.
+ *
+ * @param payload any bytes
+ * @param read the result of `readPayload` for them
+ * @returns `undefined` if it is not text
+ */
+export function contentTypeOf(payload: Uint8Array, read = readPayload(payload)): string | undefined {
+  if (read === undefined) return undefined;
+  return read.json === undefined ? "text/plain; charset=utf-8" : "application/json";
+}
+
+/** Encodes the value of a header: each byte of its UTF-8 becomes a character. */
+export function encodeHeader(value: string): string {
+  return charactersOfBytes(utf8.encode(value));
+}
+
+/**
+ * Decodes the value of a header, in which each byte of the text is a character.
+ *
+ * @returns the value itself if it is not UTF-8
+ */
+export function decodeHeader(value: string): string {
+  try {
+    return strictUtf8.decode(bytesOfCharacters(value));
+  } catch {
+    return value;
+  }
+}
+
+/** Limits of a body. */
+export interface BodyLimits {
+  /** Maximum bytes of the body. */
+  readonly maxBytes: number;
+  /** The memory that incomplete bodies share. */
+  readonly memory: MemoryBudget;
+}
+
+/**
+ * Reads the body of a request.
+ *
+ * @throws {HttpError} If it is too large, or does not arrive.
+ */
+export async function readBody(request: Request, { maxBytes, memory }: BodyLimits): Promise<Uint8Array> {
+  const tooLarge = () => new HttpError(413, `the event is too large: this hub accepts ${maxBytes} bytes`);
+  const tooMuch = () => new HttpError(503, TOO_MUCH, { "retry-after": "5" });
+  if (Number(request.headers.get("content-length")) > maxBytes) throw tooLarge();
+  const body = new IncompleteBytes(maxBytes, memory);
+  try {
+    for await (const piece of request.body ?? []) {
+      if (body.size + piece.length > maxBytes) throw tooLarge();
+      if (!body.add(piece)) throw tooMuch();
+    }
+    // The caller may parse it. Thousands of clients can complete a body at the same time, so always wait.
+    if (body.size > LONG_BYTES) await yieldForLongStep();
+    // The bodies of other clients may have needed the memory. Without this check, the event would be empty.
+    if (body.isDropped) throw tooMuch();
+    return body.take();
+  } catch (error) {
+    if (error instanceof HttpError) throw error;
+    throw new HttpError(400, "the connection closed before the end of the body");
+  } finally {
+    body.clear();
+  }
+}
+
+/**
+ * Restores each + of a value. In a URL, it means a space, but these values have no spaces. Users who paste a value do
+ * not write %2B for its +.
+ */
+export function withPlus(text: string): string {
+  return text.replaceAll(" ", "+");
+}

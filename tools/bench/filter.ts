@@ -1,0 +1,58 @@
+/** The cost of matching one event against many filters. */
+import { FilterTree } from "../../mod.ts";
+import { median, type Row, timed } from "./measure.ts";
+
+/** Returns the time to match one topic in microseconds, when ten of a number of filters match it. */
+async function cost(filters: number): Promise<number> {
+  const tree = new FilterTree<number>();
+  const matching = ["a.b.c", "*.b.c", "a.*.c", "a.b.*", "*.*.c", "a.*.*", "*.*.*", "a.>", "*.b.>", ">"];
+  matching.forEach((filter, i) => tree.add(filter, i));
+  for (let i = matching.length; i < filters; i++) {
+    tree.add([`x${i}.b.c`, `a.x${i}.c`, `a.b.x${i}`, `*.x${i}.>`, `x${i % 100}.*.y${i}`][i % 5], i);
+  }
+  const rounds = [];
+  for (let round = 0; round < 9; round++) {
+    rounds.push(
+      await timed(() => {
+        for (let i = 0; i < 20_000; i++) if (tree.match("a.b.c").size !== 10) throw new Error("ten should match");
+      }) / 20,
+    );
+  }
+  return median(rounds);
+}
+
+/**
+ * Returns the time in milliseconds for an event that shares each segment but the last with 8,192 filters of different
+ * shapes.
+ */
+async function costOfManyShapes(): Promise<number> {
+  const tree = new FilterTree<number>();
+  for (let i = 0; i < 8192; i++) {
+    const first = Array.from({ length: 13 }, (_, bit) => (i >> bit) & 1 ? "*" : "a");
+    tree.add([...first, ...Array(81).fill("*"), `x${i}`].join("."), i);
+  }
+  const topic = Array(95).fill("a").join(".");
+  const rounds = [];
+  for (let round = 0; round < 9; round++) {
+    rounds.push(
+      await timed(() => {
+        for (let i = 0; i < 100; i++) if (tree.match(topic).size !== 0) throw new Error("none should match");
+      }) / 100,
+    );
+  }
+  return median(rounds);
+}
+
+/** Compares the same matches among 100 filters and among 100,000, and measures filters that are chosen to be slow. */
+export async function filters(): Promise<Row[]> {
+  const [few, many] = [await cost(100), await cost(100_000)];
+  return [{
+    what: "one event against 100,000 filters in the tree",
+    target: "at most 3 × the time with 100 filters, if the same number match",
+    measured: `${(many / few).toFixed(2)} × (${many.toFixed(2)} µs to ${few.toFixed(2)} µs)`,
+  }, {
+    what: "one event of 95 segments against 8,192 filters of as many shapes, none of which matches",
+    target: "under 1 ms",
+    measured: `${(await costOfManyShapes()).toFixed(2)} ms`,
+  }];
+}

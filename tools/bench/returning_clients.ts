@@ -1,0 +1,57 @@
+/**
+ * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts URL COUNT`. It prints
+ * two lines of JSON: how long all took to connect, in milliseconds, and a {@linkcode Return} when all have returned.
+ */
+import { parseHubAddress } from "../../lib/hub/client/address.ts";
+import { HubClient } from "../../lib/hub/client/hub_client.ts";
+import { transportTo } from "../../lib/hub/client/transport.ts";
+import { timed } from "./measure.ts";
+
+/** The attempts of the clients after the restart. Moments are in milliseconds since 1970. */
+export interface Return {
+  /** When the clients tried to connect. */
+  readonly attempts: readonly number[];
+  /** When the last client was subscribed again. */
+  readonly end: number;
+}
+
+/** Maximum number of clients that connect for the first time at once. */
+const AT_ONCE = 100;
+
+/** Long times to wait for the hub, since all clients share one thread, which may read its answers late. */
+const TIMING = { connectMs: 60_000, idleMs: 60_000 };
+
+const [url, count] = [Deno.args[0], Number(Deno.args[1])];
+const transport = transportTo(parseHubAddress(url));
+const attempts: number[] = [];
+const left = new Set<number>();
+const away = new Set<number>();
+
+async function connect(number: number): Promise<void> {
+  const client: HubClient = new HubClient(transport, {
+    event: () => {},
+    ended: (_, retryMs = 0) => {
+      attempts.push(Date.now() + retryMs);
+      if (away.has(number)) return;
+      left.add(number);
+      away.add(number);
+      client.settled().then(() => returned(number));
+    },
+  }, { timing: TIMING });
+  client.add(`user:${number}`);
+  await client.settled();
+}
+
+function returned(number: number): void {
+  away.delete(number);
+  if (left.size < count || away.size > 0) return;
+  console.log(JSON.stringify({ attempts, end: Date.now() } satisfies Return));
+  Deno.exit();
+}
+
+const milliseconds = await timed(async () => {
+  for (let number = 0; number < count; number += AT_ONCE) {
+    await Promise.all(Array.from({ length: Math.min(AT_ONCE, count - number) }, (_, i) => connect(number + i)));
+  }
+});
+console.log(JSON.stringify(milliseconds));

@@ -1,0 +1,71 @@
+/**
+ * A process that publishes each line of its standard input, and prints the id of each event once it is published. Its
+ * arguments are the interface, the address and the topic:
+ *
+ * ```
+ * bus ADDRESS TOPIC    by openBus
+ * post URL TOPIC       by POST /pub/TOPIC
+ * plain DIR TOPIC      by create and rename, from DIR/tmp/, as a shell script does
+ * copy DIR TOPIC       by create and rename within DIR/events/, as rsync does. The name has an earlier time: each line
+ *                      begins with the age of its event in milliseconds
+ * ```
+ */
+import { formatName } from "../../../lib/backends/directory/names/name.ts";
+import { increasing, systemClock } from "../../../lib/bus/event/time.ts";
+import { openBus } from "../../../mod.ts";
+import { readLines } from "../lines.ts";
+
+type Publish = (line: string) => Promise<string> | string;
+
+const clock = increasing(systemClock);
+/** The names of the copied events. */
+const copied = new Set<string>();
+
+async function publisherOf(how: string, where: string, topic: string): Promise<Publish> {
+  switch (how) {
+    case "bus": {
+      const bus = await openBus(where);
+      return async (line) => (await bus.publish(topic, line)).id;
+    }
+    case "post":
+      return async (line) => {
+        const response = await fetch(`${where}/pub/${topic}`, { method: "POST", body: line });
+        const text = await response.text();
+        if (!response.ok) throw new Error(`${response.status}: ${text}`);
+        return JSON.parse(text).id;
+      };
+    case "plain":
+      return (line) => {
+        const name = formatName(clock(), topic);
+        Deno.writeTextFileSync(`${where}/tmp/${name}`, line, { createNew: true });
+        Deno.renameSync(`${where}/tmp/${name}`, `${where}/events/${name}`);
+        return name;
+      };
+    case "copy":
+      return (line) => {
+        let name;
+        // An event of another age can have had the same time.
+        do name = formatName(clock() - BigInt(parseInt(line)) * 1_000_000n, topic); while (copied.has(name));
+        copied.add(name);
+        const temporary = `${where}/events/.${name}.${Math.random().toString(36).slice(2, 8)}`;
+        Deno.writeTextFileSync(temporary, line, { createNew: true });
+        Deno.renameSync(temporary, `${where}/events/${name}`);
+        return name;
+      };
+    default:
+      throw new Error(`cannot publish by ${how}`);
+  }
+}
+
+const [how, where, topic] = Deno.args;
+const publish = await publisherOf(how, where, topic);
+await readLines(Deno.stdin.readable, async (lines) => {
+  for (const line of lines) {
+    try {
+      console.log(await publish(line));
+    } catch (error) {
+      // The server is down. The soak does not require that an unacknowledged event is on the bus.
+      console.error(error instanceof Error ? error.message : error);
+    }
+  }
+});

@@ -1,0 +1,83 @@
+/**
+ * `deno task demo`: a bus with events of made-up services, to try each interface. It runs until Ctrl-C, and then
+ * removes its files.
+ *
+ * It runs the executable that the environment variable OLLIE names, or else the source.
+ *
+ * @module
+ */
+import { printError } from "../../lib/cli/output/failure.ts";
+import { firstSignal } from "../../lib/cli/signals.ts";
+import { openBus } from "../../mod.ts";
+import { ENTRY, PERMISSIONS, ROOT } from "../release/executable.ts";
+import { perform, type Publish } from "./services.ts";
+import { quoted, Stage } from "./stage.ts";
+
+/** The port of the dashboard, unless another program uses it. */
+const PORT = "8080";
+
+/** Limits for stored events, since a demo may run for days. */
+const RETAINED = "keep=5000";
+
+/** The command line of ollie from its source, with the permissions of the executable. */
+const FROM_SOURCE = [
+  ...[Deno.execPath(), "run", "--quiet", ...PERMISSIONS],
+  Deno.realPathSync(new URL(ENTRY, ROOT)),
+];
+
+Deno.exit(await main());
+
+async function main(): Promise<number> {
+  // A terminal that is closed sends SIGHUP.
+  const ended = firstSignal(["SIGINT", "SIGTERM", "SIGHUP"]);
+  const executable = Deno.env.get("OLLIE");
+  try {
+    await using stage = new Stage(executable === undefined ? FROM_SOURCE : [Deno.realPathSync(executable)]);
+    const signal = await Promise.race([ended, orphaned(), show(stage)]);
+    return signal === "SIGINT" ? 130 : 0;
+  } catch (error) {
+    printError(`demo: ${error instanceof Error ? error.message : error}`);
+    return 1;
+  }
+}
+
+/** Starts the servers and publishes events until a server receives a signal, or something fails. */
+async function show(stage: Stage): Promise<Deno.Signal> {
+  const path = `${stage.directory}/bus`;
+  const socket = await stage.start("serve9p", "--listen", `unix:${stage.directory}/9p`, path);
+  const hub = (port: string) => stage.start("hub", "--listen", port, "--retain", RETAINED, path);
+  const url = await hub(PORT).catch(() => hub("0"));
+  console.log(invitation(stage, path, socket, url));
+  await using bus = await openBus(path);
+  const publish: Publish = async (topic, payload) => {
+    await bus.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload));
+  };
+  return await Promise.race([stage.fell, perform(publish)]);
+}
+
+function invitation(stage: Stage, path: string, socket: string, url: string): string {
+  const ollie = quoted(stage.ollie);
+  return `A shop, a chat, agents, sensors and a build publish to one bus now. Watch them in a browser, at ${url}/
+or in another terminal, with any of these:
+
+# what sessions are up to, from the directory ${path}
+${ollie} sub -m -n -f text -e 'session.*.state' ${quoted(path)}
+
+# what is said in the chat, over 9P: write the filter, then read
+echo 'message.sent:*' | ${ollie} 9p -a ${quoted(socket)} rdwrs event
+
+# what becomes of orders, over WebSocket
+${ollie} sub -m -n -f json -e 'order.>' ${quoted(url.replace("http:", "ws:"))}
+
+# say something yourself: clients that watch the chat receive it
+echo hello | ${ollie} pub ${quoted(path)} message.sent:conv-123
+
+Ctrl-C ends this, and removes ${stage.directory}.`;
+}
+
+/** Waits until the parent process has exited. A task runner that is killed sends no signal. */
+async function orphaned(): Promise<Deno.Signal> {
+  const parent = Deno.ppid;
+  while (Deno.ppid === parent) await new Promise((resolve) => setTimeout(resolve, 1000));
+  return "SIGHUP";
+}

@@ -1,0 +1,142 @@
+/**
+ * The directory and the servers of the demo. If the demo is killed, a separate process, the keeper, removes them.
+ *
+ * @module
+ */
+import { printError } from "../../lib/cli/output/failure.ts";
+
+/**
+ * The keeper's script. It reads the process ids of the servers, and an empty line when all of them have exited. Its
+ * input ends when the demo does. It ignores the signals that a terminal sends to all of its programs.
+ */
+const KEEPER = `
+trap '' HUP INT TERM
+while read -r server; do servers="\${server:+$servers $server}"; done
+kill -KILL $servers
+rm -rf "$1"`;
+
+/** A directory and the servers in it. Disposing stops the servers and removes the directory. */
+export class Stage implements AsyncDisposable {
+  /** The path of the directory. */
+  readonly directory: string;
+  /** The path of an `ollie` in the directory that users can type. */
+  readonly ollie: string;
+  readonly #words: readonly string[];
+  readonly #keeper: Deno.ChildProcess;
+  readonly #pids: WritableStreamDefaultWriter<Uint8Array>;
+  readonly #servers: Deno.ChildProcess[] = [];
+  readonly #fell = Promise.withResolvers<Deno.Signal>();
+  #over = false;
+
+  /** @param words the command line of ollie: a program, and the arguments before ollie's own */
+  constructor(words: readonly string[]) {
+    this.#words = words;
+    this.directory = makeDirectory();
+    this.#keeper = new Deno.Command("sh", {
+      args: ["-c", KEEPER, "keeper", this.directory],
+      stdin: "piped",
+      stdout: "null",
+      stderr: "null",
+    }).spawn();
+    this.#pids = this.#keeper.stdin.getWriter();
+    this.#fell.promise.catch(() => {});
+    this.ollie = `${this.directory}/ollie`;
+    Deno.writeTextFileSync(this.ollie, `#!/bin/sh\nexec ${words.map(quoted).join(" ")} "$@"\n`, { mode: 0o700 });
+  }
+
+  /**
+   * Resolves with the signal that ended a server. A terminal sends its signals to the servers and to the demo. Rejects
+   * when a server exits by itself.
+   */
+  get fell(): Promise<Deno.Signal> {
+    return this.#fell.promise;
+  }
+
+  /**
+   * Starts a server, and waits until it listens.
+   *
+   * @param args the subcommand and its arguments
+   * @returns the server's address
+   * @throws {Error} If the server cannot start; the message is its output.
+   */
+  async start(...args: readonly string[]): Promise<string> {
+    if (this.#over) throw new Error("the demo is over");
+    const [program, ...before] = this.#words;
+    const server = new Deno.Command(program, {
+      args: [...before, ...args],
+      stdin: "null",
+      stdout: "null",
+      stderr: "piped",
+    }).spawn();
+    this.#servers.push(server);
+    await this.#pids.write(new TextEncoder().encode(`${server.pid}\n`));
+    const said = server.stderr.pipeThrough(new TextDecoderStream());
+    const address = await listening(said, `ollie ${args[0]}`);
+    server.status.then(({ code, signal }) => {
+      if (code === 0) this.#fell.resolve("SIGTERM");
+      else if (code === 130) this.#fell.resolve("SIGINT");
+      else if (signal === "SIGHUP") this.#fell.resolve("SIGHUP");
+      else this.#fell.reject(new Error(`ollie ${args[0]} exited by itself (${signal ?? `exit status ${code}`})`));
+    });
+    return address;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#over = true;
+    for (const server of this.#servers) end(server, "SIGTERM");
+    await Promise.all(this.#servers.map((server) => server.status));
+    // The keeper forgets the process ids, which other programs may use by now. This fails if it was killed.
+    await this.#pids.write(new TextEncoder().encode("\n")).catch(() => {});
+    // Synchronously, since a publisher in this process would create the directory again.
+    Deno.removeSync(this.directory, { recursive: true });
+    // The keeper is last: another signal may kill the demo at any moment before.
+    end(this.#keeper, "SIGKILL");
+  }
+}
+
+function end(process: Deno.ChildProcess, signal: Deno.Signal): void {
+  try {
+    process.kill(signal);
+  } catch {
+    // The process has exited by itself.
+  }
+}
+
+/** Creates a directory with a short path, or with another one if that exists. */
+function makeDirectory(): string {
+  try {
+    const directory = "/tmp/ollie-demo";
+    Deno.mkdirSync(directory, { mode: 0o700 });
+    return directory;
+  } catch {
+    return Deno.makeTempDirSync({ prefix: "ollie-demo-" });
+  }
+}
+
+/** Waits until a server prints its address, then forwards the rest of its output. */
+async function listening(said: ReadableStream<string>, who: string): Promise<string> {
+  const reader = said.getReader();
+  let text = "";
+  for (;;) {
+    const { value, done } = await reader.read();
+    if (done) throw new Error(text.trim() || `${who} exited before it listened`);
+    text += value;
+    const [, address] = /: listening on (.+)\n/.exec(text) ?? [];
+    if (address === undefined) continue;
+    passOn(reader);
+    return address;
+  }
+}
+
+async function passOn(reader: ReadableStreamDefaultReader<string>): Promise<void> {
+  for (let read; !(read = await reader.read()).done;) printError(read.value.trimEnd());
+}
+
+/**
+ * Returns a word as a shell reads it, in quotes if necessary.
+ *
+ * @param word any text
+ */
+export function quoted(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+}

@@ -1,0 +1,78 @@
+/**
+ * The files in an archive besides the executable.
+ *
+ * @module
+ */
+import type { ArchivedFile } from "./archive.ts";
+import { bundle } from "./bundle.ts";
+import { ENTRY, ROOT } from "./executable.ts";
+
+/** Files that belong in the archives although no document links to them. */
+export const UNLINKED = [
+  "docs/systemd/ollie-hub@.service",
+  "docs/systemd/ollie-hub-front@.service",
+  "docs/systemd/ollie-hub-front@.socket",
+  "docs/systemd/ollie-serve9p@.service",
+  "docs/systemd/ollie.conf",
+];
+
+/** Files with the output of ollie, and the arguments that print it. */
+export const PRINTED: Readonly<Record<string, readonly string[]>> = {
+  "ollie.1": ["manual"],
+  "completions/ollie.bash": ["completions", "bash"],
+  "completions/_ollie": ["completions", "zsh"],
+  "completions/ollie.fish": ["completions", "fish"],
+};
+
+/** Matches a link in Markdown to a file, without the anchor. */
+const LINK = /\]\((?![a-z]+:|#)([^)#]+)/g;
+
+/**
+ * Finds the files that a reader of the documentation can open: a document, those that it links to, and so on.
+ *
+ * @param path the document, from the root of the project
+ * @param found files that have been found already
+ * @returns their paths from the root of the project
+ */
+export function linkedFrom(path: string, found: Set<string> = new Set()): ReadonlySet<string> {
+  if (found.has(path)) return found;
+  found.add(path);
+  if (!path.endsWith(".md")) return found;
+  for (const [, target] of Deno.readTextFileSync(new URL(path, ROOT)).matchAll(LINK)) {
+    linkedFrom(new URL(target, new URL(path, ROOT)).href.slice(ROOT.href.length), found);
+  }
+  return found;
+}
+
+/** Returns all files. */
+export async function contents(): Promise<ArchivedFile[]> {
+  const copied = [...UNLINKED, ...linkedFrom("README.md")].map(async (path) => ({
+    path,
+    content: await Deno.readFile(new URL(path, ROOT)),
+    executable: false,
+  }));
+  const printed = Object.entries(PRINTED).map(async ([path, args]) => ({
+    path,
+    content: await print(args),
+    executable: false,
+  }));
+  return await Promise.all([...copied, ...printed, spokeForBrowsers()]);
+}
+
+/** Bundles `Spoke` into one file of JavaScript for pages, which cannot load its source. */
+async function spokeForBrowsers(): Promise<ArchivedFile> {
+  const script = await bundle("lib/hub/spoke/mod.ts", "--minify");
+  return { path: "spoke.js", content: new TextEncoder().encode(script), executable: false };
+}
+
+/** Returns the output of ollie from its source, since the executable may be for another machine. */
+async function print(args: readonly string[]): Promise<Uint8Array> {
+  const { success, stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "--quiet", "--no-prompt", "--allow-read", ENTRY, ...args],
+    cwd: ROOT,
+    stdin: "null",
+    stderr: "inherit",
+  }).output();
+  if (!success) throw new Error(`ollie ${args.join(" ")} failed: see its message above`);
+  return stdout;
+}

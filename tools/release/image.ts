@@ -1,0 +1,67 @@
+/**
+ * The container image for the processor of this machine, which `docker load` and `podman load` read. Podman makes it,
+ * without a registry.
+ *
+ * ```sh
+ * deno run --allow-all tools/release/image.ts   # from the archive in dist/release, into the same directory
+ * ```
+ *
+ * @module
+ */
+import { ABOUT } from "./about.ts";
+import { ROOT } from "./executable.ts";
+import { directoryName, TARGETS } from "./targets.ts";
+import { ARCHIVES, run, unpack } from "./unpack.ts";
+
+const CONTAINERFILE = new URL("tools/release/image/Containerfile", ROOT).pathname;
+
+/**
+ * Writes the image.
+ *
+ * @param executable the executable for this machine
+ * @param output the file to write, which does not exist
+ * @throws {Error} If `ldd` or `podman` fails. They print the reason.
+ */
+export async function writeImage(executable: string, output: string): Promise<void> {
+  const directory = await Deno.makeTempDir({ prefix: "ollie-image-" });
+  // Podman accepts 50 characters at most for this path, and TMPDIR may be longer.
+  const state = await Deno.makeTempDir({ dir: "/tmp", prefix: "ollie-" });
+  const podman = ["podman", "--root", `${directory}/storage`, "--runroot", state, "--storage-driver", "vfs"];
+  const name = `ollie:${ABOUT.version}`;
+  try {
+    for (const file of await librariesOf(executable)) await copy(file, `${directory}/context/root${file}`);
+    await copy(executable, `${directory}/context/root/usr/bin/ollie`);
+    await Deno.mkdir(`${directory}/context/bus`);
+    // Only this format of images has a health check.
+    const options = ["--format", "docker", "--timestamp", "0", "--tag", name, "--file", CONTAINERFILE];
+    await run(...podman, "build", "--quiet", ...options, `${directory}/context`);
+    await run(...podman, "save", "--quiet", "--format", "docker-archive", "--output", output, name);
+  } finally {
+    for (const path of [directory, state]) await Deno.remove(path, { recursive: true });
+  }
+}
+
+async function copy(from: string, to: string): Promise<void> {
+  await Deno.mkdir(to.slice(0, to.lastIndexOf("/")), { recursive: true });
+  await Deno.copyFile(from, to);
+}
+
+/** Lists the files that the loader reads to start a program, including the loader. */
+async function librariesOf(executable: string): Promise<string[]> {
+  const { success, stdout } = await new Deno.Command("ldd", { args: [executable], stderr: "inherit" }).output();
+  if (!success) throw new Error(`cannot list the libraries of ${executable}`);
+  return Array.from(new TextDecoder().decode(stdout).matchAll(/(\/\S+) \(0x/g), ([, path]) => path);
+}
+
+if (import.meta.main) {
+  const target = TARGETS.find(({ triple }) => triple === Deno.build.target);
+  if (target?.os !== "linux") throw new Error(`cannot make an image on ${Deno.build.target}: it is for Linux alone`);
+  const directory = await Deno.makeTempDir({ prefix: "ollie-image-" });
+  try {
+    const output = `${ARCHIVES}/${directoryName(target)}-image.tar`;
+    await writeImage(`${await unpack(target, directory)}/${target.executable}`, output);
+    await run("gzip", "--no-name", output);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}

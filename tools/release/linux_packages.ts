@@ -1,0 +1,105 @@
+/**
+ * Builds the `.deb` and the `.rpm` for each processor. They contain the executable, the manual page, completions and
+ * the units for systemd.
+ *
+ * ```sh
+ * # Reads the archives in dist/release, and writes the packages beside them.
+ * deno run --allow-all tools/release/linux_packages.ts REPOSITORY
+ * ```
+ *
+ * @module
+ */
+import { ABOUT } from "./about.ts";
+import { ROOT } from "./executable.ts";
+import { directoryName, type Target, TARGETS } from "./targets.ts";
+import { ARCHIVES, run, unpack } from "./unpack.ts";
+
+/** The program that builds the packages. Go compiles it at the first use. */
+const NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3";
+
+/** Formats of packages, by their names in nfpm. */
+export const FORMATS = ["deb", "rpm"] as const;
+
+/** The names of processors in Go, which nfpm translates to those of the formats. */
+const PROCESSORS = { x64: "amd64", arm64: "arm64" } as const;
+
+const UNITS = ["ollie-hub@.service", "ollie-hub-front@.service", "ollie-hub-front@.socket", "ollie-serve9p@.service"];
+
+/** The destinations of the files in an archive. */
+const INSTALLED = [
+  { src: "ollie", dst: "/usr/bin/ollie" },
+  { src: "ollie.1", dst: "/usr/share/man/man1/ollie.1" },
+  { src: "completions/ollie.bash", dst: "/usr/share/bash-completion/completions/ollie" },
+  { src: "completions/ollie.fish", dst: "/usr/share/fish/vendor_completions.d/ollie.fish" },
+  { src: "completions/_ollie", dst: "/usr/share/zsh/vendor-completions/_ollie", packager: "deb" },
+  { src: "completions/_ollie", dst: "/usr/share/zsh/site-functions/_ollie", packager: "rpm" },
+  ...UNITS.map((unit) => ({ src: `docs/systemd/${unit}`, dst: `/usr/lib/systemd/system/${unit}` })),
+  { src: "docs/systemd/ollie.conf", dst: "/usr/lib/sysusers.d/ollie.conf" },
+  { src: "LICENSE", dst: "/usr/share/doc/ollie/copyright" },
+  // rpm removes only directories that a package names.
+  { dst: "/usr/share/doc/ollie", type: "dir" },
+] as const;
+
+/**
+ * Builds a package.
+ *
+ * @param format its format
+ * @param target the platform, on Linux
+ * @param unpacked the directory of its unpacked archive, whose units are changed to name the installed executable
+ * @param output the file to write
+ * @param repository the URL of the project's repository
+ * @throws {Error} If nfpm fails, or Go cannot build it. They print the reason.
+ */
+export async function linuxPackage(
+  format: typeof FORMATS[number],
+  target: Target,
+  unpacked: string,
+  output: string,
+  repository: string,
+): Promise<void> {
+  for (const unit of UNITS) {
+    const path = `${unpacked}/docs/systemd/${unit}`;
+    await Deno.writeTextFile(path, (await Deno.readTextFile(path)).replaceAll("/usr/local/bin/", "/usr/bin/"));
+  }
+  const scripts = new URL("tools/release/linux/", ROOT).pathname;
+  const config = {
+    name: "ollie",
+    arch: PROCESSORS[target.cpu],
+    version: ABOUT.version,
+    section: "net",
+    maintainer: `Ollie maintainers <${repository}>`,
+    description: ABOUT.description,
+    license: ABOUT.license,
+    homepage: repository,
+    // Use one date, so that the same files produce the same package.
+    mtime: "1980-01-01T00:00:00Z",
+    contents: INSTALLED.map((file) => "src" in file ? { ...file, src: `${unpacked}/${file.src}` } : file),
+    scripts: { postinstall: `${scripts}installed.sh`, preremove: `${scripts}remove.sh` },
+    overrides: {
+      deb: { depends: ["libc6 (>= 2.27)", "libgcc-s1 | libgcc1"] },
+      rpm: { depends: ["glibc >= 2.27", "libgcc"] },
+    },
+    // zstd takes a fifth of the time of gzip, and the package is smaller. But Debian 11 cannot unpack it.
+    deb: { compression: "gzip" },
+    rpm: { compression: "zstd", buildhost: "ollie" },
+  };
+  const file = `${unpacked}/nfpm.json`;
+  await Deno.writeTextFile(file, JSON.stringify(config));
+  await run("go", "run", NFPM, "package", "--packager", format, "--config", file, "--target", output);
+}
+
+if (import.meta.main) {
+  const [repository] = Deno.args;
+  const directory = await Deno.makeTempDir({ prefix: "ollie-linux-" });
+  try {
+    for (const target of TARGETS.filter(({ os }) => os === "linux")) {
+      const unpacked = await unpack(target, directory);
+      for (const format of FORMATS) {
+        const output = `${ARCHIVES}/${directoryName(target)}.${format}`;
+        await linuxPackage(format, target, unpacked, output, repository);
+      }
+    }
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}

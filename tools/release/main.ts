@@ -1,0 +1,119 @@
+/**
+ * `deno task release`: builds an archive for each kind of machine, and a file with their SHA-256 sums.
+ *
+ * ```sh
+ * deno task release                                       # all, into dist/release/
+ * deno task release --target x86_64-unknown-linux-gnu     # one; give it again for several
+ * deno task release --tag v0.1.0                          # all, if that is the version
+ * ```
+ *
+ * @module
+ */
+import { createHash } from "node:crypto";
+import { parseArgs } from "node:util";
+import project from "../../deno.json" with { type: "json" };
+import { type ArchivedFile, pack } from "./archive.ts";
+import { contents } from "./contents.ts";
+import { compileOllie, FLAGS } from "./executable.ts";
+import { archiveName, directoryName, type Target, TARGETS } from "./targets.ts";
+
+/** The name of the file for `sha256sum -c`. */
+const SUMS = "SHA256SUMS";
+
+/** A release that failed, with the reason. */
+class ReleaseError extends Error {}
+
+/** Builds a release. */
+async function release(args: readonly string[]): Promise<void> {
+  const { target: triples = [], tag, output } = parse(args);
+  if (tag !== undefined && tag !== `v${project.version}`) {
+    throw new ReleaseError(
+      `cannot release tag ${JSON.stringify(tag)}: deno.json has version ${project.version}; use v${project.version}`,
+    );
+  }
+  for (const triple of triples) checkTriple(triple);
+  const targets = TARGETS.filter(({ triple }) => triples.length === 0 || triples.includes(triple));
+  for (const target of targets) checkBase(target);
+  await Deno.mkdir(output, { recursive: true });
+  // Remove the files of an earlier release, so that they do not count as part of this one.
+  for (const name of [...TARGETS.map(archiveName), SUMS]) await remove(`${output}/${name}`);
+  const besides = await contents();
+  const sums = [];
+  for (const target of targets) {
+    const archive = await build(target, besides);
+    const name = archiveName(target);
+    await Deno.writeFile(`${output}/${name}`, archive);
+    sums.push(`${createHash("sha256").update(archive).digest("hex")}  ${name}\n`);
+    console.log(`${output}/${name}: ${(archive.length / 1e6).toFixed(1)} MB`);
+  }
+  await Deno.writeTextFile(`${output}/${SUMS}`, sums.join(""));
+}
+
+function parse(args: readonly string[]) {
+  try {
+    return parseArgs({
+      args: [...args],
+      options: {
+        target: { type: "string", multiple: true },
+        tag: { type: "string" },
+        output: { type: "string", default: "dist/release" },
+      },
+    }).values;
+  } catch (error) {
+    throw new ReleaseError(error instanceof Error ? error.message : String(error));
+  }
+}
+
+function checkTriple(triple: string): void {
+  const triples = TARGETS.map(({ triple }) => triple);
+  if (!triples.includes(triple)) {
+    throw new ReleaseError(`cannot release for ${JSON.stringify(triple)}: the targets are ${triples.join(", ")}`);
+  }
+}
+
+/**
+ * The base of an executable is Deno's runtime for one platform. `deno compile` would use the one in $DENORT_BIN for
+ * every target.
+ */
+function checkBase({ triple }: Target): void {
+  if (Deno.env.has("DENORT_BIN") && triple !== Deno.build.target) {
+    throw new ReleaseError(
+      `cannot release for ${triple}: DENORT_BIN names a base for this machine; unset it, or use --target ${Deno.build.target} alone`,
+    );
+  }
+}
+
+/** Builds an archive with the executable and other files. */
+async function build(target: Target, besides: readonly ArchivedFile[]): Promise<Uint8Array> {
+  const directory = await Deno.makeTempDir({ prefix: "ollie-release-" });
+  try {
+    const executable = `${directory}/${target.executable}`;
+    if (!await compileOllie(executable, [...FLAGS, `--target=${target.triple}`])) {
+      throw new ReleaseError(`cannot compile for ${target.triple}: see Deno's message above`);
+    }
+    const files = [
+      { path: target.executable, content: await Deno.readFile(executable), executable: true },
+      ...besides,
+    ];
+    const within = directoryName(target);
+    return await pack(target.format, files.map((file) => ({ ...file, path: `${within}/${file.path}` })));
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+async function remove(path: string): Promise<void> {
+  try {
+    await Deno.remove(path);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  }
+}
+
+try {
+  await release(Deno.args);
+} catch (error) {
+  if (!(error instanceof ReleaseError)) throw error;
+  console.error(`release: ${error.message}`);
+  Deno.exit(1);
+}

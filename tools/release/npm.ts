@@ -1,0 +1,106 @@
+/**
+ * Builds the npm packages: `ollie`, and a package with the executable for each platform. npm installs the package for
+ * the user's platform.
+ *
+ * ```sh
+ * deno run --allow-all tools/release/npm.ts [REPOSITORY]   # from the archives in dist/release, into dist/npm
+ * ```
+ *
+ * No package has an install script, so they work with `--ignore-scripts`.
+ *
+ * @module
+ */
+import { ABOUT } from "./about.ts";
+import { type ArchivedFile, pack } from "./archive.ts";
+import { ROOT } from "./executable.ts";
+import { directoryName, type Target, TARGETS } from "./targets.ts";
+import { unpack } from "./unpack.ts";
+
+/** The members of `package.json` that are the same in all packages. */
+const COMMON = { version: ABOUT.version, description: ABOUT.description, license: ABOUT.license };
+
+/**
+ * Returns the name of the package with the executable for a target, such as `@ollie/linux-x64`.
+ *
+ * This name sorts before the name of the main package. Both packages have a command `ollie`, and npm links the first
+ * one. So `npx` and the scripts of a project start the executable without Node, except on Windows.
+ */
+function nameFor({ os, cpu }: Target): string {
+  return `${ABOUT.name.split("/")[0]}/${os}-${cpu}`;
+}
+
+/**
+ * Builds the package with the executable for a target.
+ *
+ * @param target the platform
+ * @param unpacked the directory of its unpacked archive
+ * @param repository the URL of the project's repository, which npm compares with the workflow that publishes the
+ * package
+ * @returns the package for `npm publish`
+ */
+export async function platformPackage(target: Target, unpacked: string, repository?: string): Promise<Uint8Array> {
+  const { executable, os, cpu } = target;
+  return await packageOf({
+    name: nameFor(target),
+    ...COMMON,
+    repository,
+    os: [os],
+    cpu: [cpu],
+    libc: os === "linux" ? ["glibc"] : undefined,
+    bin: { ollie: executable },
+    // Otherwise, Yarn keeps packages in zip archives, and cannot start a program in them.
+    preferUnplugged: true,
+  }, [
+    { path: executable, content: await Deno.readFile(`${unpacked}/${executable}`), executable: true },
+    { path: "LICENSE", content: await Deno.readFile(`${unpacked}/LICENSE`), executable: false },
+  ]);
+}
+
+/**
+ * Builds the package that users install.
+ *
+ * @param unpacked the directory of any unpacked archive
+ * @param repository the URL of the project's repository
+ * @returns the package for `npm publish`
+ */
+export async function mainPackage(unpacked: string, repository?: string): Promise<Uint8Array> {
+  const launcher = await Deno.readFile(new URL("tools/release/npm/ollie.cjs", ROOT));
+  const copied = ["LICENSE", "README.md", "ollie.1"].map(async (path) => {
+    return { path, content: await Deno.readFile(`${unpacked}/${path}`), executable: false };
+  });
+  return await packageOf({
+    name: ABOUT.name,
+    ...COMMON,
+    repository,
+    engines: { node: ">=20" },
+    bin: { ollie: "ollie.cjs" },
+    man: ["ollie.1"],
+    optionalDependencies: Object.fromEntries(TARGETS.map((target) => [nameFor(target), ABOUT.version])),
+  }, [{ path: "ollie.cjs", content: launcher, executable: true }, ...await Promise.all(copied)]);
+}
+
+async function packageOf(manifest: Record<string, unknown>, files: readonly ArchivedFile[]): Promise<Uint8Array> {
+  const content = new TextEncoder().encode(`${JSON.stringify(manifest, undefined, 2)}\n`);
+  const all = [{ path: "package.json", content, executable: false }, ...files];
+  return await pack("tar.gz", all.map((file) => ({ ...file, path: `package/${file.path}` })));
+}
+
+if (import.meta.main) {
+  const [repository] = Deno.args;
+  const output = "dist/npm";
+  const directory = await Deno.makeTempDir({ prefix: "ollie-npm-" });
+  try {
+    await Deno.mkdir(output, { recursive: true });
+    for (const target of TARGETS) {
+      const unpacked = await unpack(target, directory);
+      await Deno.writeFile(
+        `${output}/platform-${target.os}-${target.cpu}.tgz`,
+        await platformPackage(target, unpacked, repository),
+      );
+    }
+    const [target] = TARGETS;
+    await Deno.writeFile(`${output}/ollie.tgz`, await mainPackage(`${directory}/${directoryName(target)}`, repository));
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}

@@ -1,0 +1,2 @@
+/** The directory of the project. */
+export const ROOT = new URL("../..", import.meta.url);
