@@ -129,8 +129,8 @@ async function general(name: string | undefined, rest: readonly string[]): Promi
     }
     case "-V":
     case "--version": {
-      const { default: { version } } = await import("./deno.json", { with: { type: "json" } });
-      return await answer(`ollie ${version}`);
+      const { VERSION } = await import("./lib/internal/version.ts");
+      return await answer(`ollie ${VERSION}`);
     }
     default: {
       const { listed, nearest } = await import("./lib/cli/options/args.ts");

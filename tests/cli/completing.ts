@@ -1,6 +1,7 @@
 /** Asks real shells which completions they offer on a command line. */
+import { has } from "../../tools/bench/server.ts";
 import { within } from "../deadline.ts";
-import { has, Running } from "./ollie.ts";
+import { Running } from "./ollie.ts";
 
 /** The shells that there are completions for. */
 export const SHELLS = ["bash", "zsh", "fish"] as const;

@@ -1,9 +1,10 @@
 /** `deno task demo`: the commands that it suggests work, and it leaves no process or file, however it ends. */
 import assert from "node:assert/strict";
 import { openBus } from "../../mod.ts";
+import { has } from "../../tools/bench/server.ts";
 import { until } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
-import { has, Running, shell } from "./ollie.ts";
+import { Running, shell } from "./ollie.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 const { tasks } = JSON.parse(Deno.readTextFileSync(`${ROOT}deno.json`));

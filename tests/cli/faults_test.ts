@@ -1,8 +1,9 @@
 /** Faults of the system: missing permissions, full disks, no watches. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { until } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
-import { AS_OTHERS, has, OLLIE, ollie, Running, shell } from "./ollie.ts";
+import { AS_OTHERS, OLLIE, ollie, Running, shell } from "./ollie.ts";
 
 const isRoot = Deno.uid() === 0;
 

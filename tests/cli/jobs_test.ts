@@ -1,9 +1,10 @@
 /** `ollie jobs`: the groups of a bus, their jobs, and the actions of an operator. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { has } from "../../tools/bench/server.ts";
 import { make } from "../directory/bus_files.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
-import { has, OLLIE, ollie, Running } from "./ollie.ts";
+import { OLLIE, ollie, Running } from "./ollie.ts";
 import { startWork } from "./working.ts";
 
 /** Creates a group with a dead job, a running one and a waiting one. Returns their ids. */

@@ -1,10 +1,11 @@
 /** The manual page, as the programs that check and show manual pages read it. */
 import assert from "node:assert/strict";
-import type { DescribedCommand } from "../../lib/cli/options/command.ts";
-import { manualPage } from "../../lib/cli/commands/manual/mod.ts";
 import { BACKENDS, prefixesOf } from "../../lib/backends/registry.ts";
+import { manualPage } from "../../lib/cli/commands/manual/mod.ts";
+import type { DescribedCommand } from "../../lib/cli/options/command.ts";
+import { has } from "../../tools/bench/server.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { has, ollie, subcommandNames } from "./ollie.ts";
+import { ollie, subcommandNames } from "./ollie.ts";
 
 /** The programs that report mistakes in a page, or show it with long lines. */
 const READERS: readonly (readonly [program: string, ...args: string[]])[] = [

@@ -82,8 +82,6 @@ for (const subcommand of ["hub", "serve9p"] as const) {
 
 Deno.test({
   name: "ollie sub needs no permission to write if the directory does not exist",
-  // An executable has the permissions that it was compiled with.
-  ignore: OLLIE.length === 1,
   fn: async () => {
     using directory = temporaryDirectory();
     const bus = `${directory.path}/missing`;

@@ -1,6 +1,7 @@
 /** NATS as the BUS of each subcommand that takes one, with logins, and with servers and hubs that are killed. */
 import assert from "node:assert/strict";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
+import { has } from "../../tools/bench/server.ts";
 import { within } from "../deadline.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
@@ -8,7 +9,7 @@ import { Switchboard } from "../hub/switchboard.ts";
 import { makeCredentials } from "../nats/nats_credentials.ts";
 import { ignore, NatsServer, type NatsServerOptions } from "../nats/nats_server.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { has, OLLIE, ollie, Running, shell, startServer } from "./ollie.ts";
+import { OLLIE, ollie, Running, shell, startServer } from "./ollie.ts";
 
 const STREAM = ["--stream", "EVENTS", "--create-stream"];
 

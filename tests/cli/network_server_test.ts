@@ -1,7 +1,8 @@
 /** `ollie mqtt` and `ollie ntfy`, with the clients and the commands that their documentation shows. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { has, ollie, Running, shell, startListening } from "./ollie.ts";
+import { ollie, Running, shell, startListening } from "./ollie.ts";
 
 const ignore = !has("mosquitto_pub") || !has("mosquitto_sub");
 if (ignore) console.error("there are no clients of Mosquitto on this machine: they are not tried");

@@ -1,14 +1,10 @@
-/** Runs ollie as a process: from its source, or the executable that the environment variable OLLIE names. */
+/** Runs ollie as a process: the bundle of `deno task bundle`, with the permissions of the executable. */
 import { Queue } from "../../lib/internal/async/queue.ts";
-import { ENTRY, PERMISSIONS, ROOT } from "../../tools/release/executable.ts";
+import { BUNDLE, bundleArguments } from "../../tools/release/program.ts";
 import { within } from "../deadline.ts";
 
-const executable = Deno.env.get("OLLIE");
-
 /** The command line that starts ollie: a program, and the arguments before ollie's own. */
-export const OLLIE: readonly [string, ...string[]] = executable === undefined
-  ? [Deno.execPath(), "run", "--quiet", ...PERMISSIONS, new URL(ENTRY, ROOT).pathname]
-  : [executable];
+export const OLLIE: readonly [string, ...string[]] = [Deno.execPath(), "run", "--quiet", ...bundleArguments(BUNDLE)];
 
 /** OLLIE as a word of a shell script. */
 export const OLLIE_IN_SHELL = OLLIE.map((word) => `'${word}'`).join(" ");
@@ -221,16 +217,6 @@ export class Lines {
     const lines = [];
     for (let line; (line = this.#lines.shift()) !== undefined;) lines.push(line);
     return lines;
-  }
-}
-
-/** Returns whether this machine has a program. Tests that need a missing one are ignored. */
-export function has(program: string): boolean {
-  try {
-    return new Deno.Command("sh", { args: ["-c", 'command -v "$1"', "-", program], stdout: "null", stderr: "null" })
-      .outputSync().success;
-  } catch {
-    return false;
   }
 }
 

@@ -1,10 +1,11 @@
 /** The shell function `ollie_pub`, in the shells that it is for. */
 import assert from "node:assert/strict";
-import { encodeTopic } from "../../lib/bus/event/topic.ts";
 import { DirectoryPublisher } from "../../lib/backends/directory/publish/publisher.ts";
+import { encodeTopic } from "../../lib/bus/event/topic.ts";
+import { has } from "../../tools/bench/server.ts";
 import { within } from "../deadline.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../temporary.ts";
-import { AS_OTHERS, has, ollie, OLLIE_IN_SHELL } from "./ollie.ts";
+import { AS_OTHERS, ollie, OLLIE_IN_SHELL } from "./ollie.ts";
 
 const SHELLS = { bash: ["bash", "-c"], zsh: ["zsh", "-f", "-c"] } as const;
 const FUNCTION = (await ollie(["completions", "--pub"])).stdout;

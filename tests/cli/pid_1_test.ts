@@ -1,8 +1,9 @@
 /** Ollie as the first process of a container: the kernel drops signals that such a process has no listener for. */
 import assert from "node:assert/strict";
-import { exists, temporaryDirectory } from "../temporary.ts";
+import { has } from "../../tools/bench/server.ts";
 import { until } from "../deadline.ts";
-import { has, OLLIE, Running, startServer } from "./ollie.ts";
+import { exists, temporaryDirectory } from "../temporary.ts";
+import { OLLIE, Running, startServer } from "./ollie.ts";
 
 /** Words before a command that run it as process 1, and end it with the test. */
 const AS_PID_1 = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"];

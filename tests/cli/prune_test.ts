@@ -1,13 +1,14 @@
 /** `ollie prune`, `--retain`, and what `ollie sub` reports about removed events. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
-import { keyOf } from "../../lib/backends/directory/names/lists.ts";
-import { GapError } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { make, nameAt, namesIn } from "../directory/bus_files.ts";
+import { keyOf } from "../../lib/backends/directory/names/lists.ts";
+import { REJECT } from "../../lib/bus/subscription/subscription.ts";
+import { GapError } from "../../mod.ts";
+import { has } from "../../tools/bench/server.ts";
 import { until, within } from "../deadline.ts";
+import { make, nameAt, namesIn } from "../directory/bus_files.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
-import { AS_OTHERS, has, OLLIE, ollie, OLLIE_IN_SHELL, Running, startListening } from "./ollie.ts";
+import { AS_OTHERS, OLLIE, ollie, OLLIE_IN_SHELL, Running, startListening } from "./ollie.ts";
+import assert from "node:assert/strict";
 
 const names = Array.from({ length: 10 }, (_, i) => nameAt(i));
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { AS_OTHERS, has, OLLIE, ollie, OLLIE_IN_SHELL, Running, shell } from "./ollie.ts";
+import { AS_OTHERS, OLLIE, ollie, OLLIE_IN_SHELL, Running, shell } from "./ollie.ts";
 
 /** Returns the topics and payloads of the events in a directory, in order. */
 function eventsIn(bus: string): { topic: string; payload: string }[] {

@@ -1,9 +1,10 @@
 /** The command line on Redis: TLS, contradictory options, and servers that have dropped permissions. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { startHub } from "../hub/running_hub.ts";
 import { ignore, TestRedis } from "../redis/redis_server.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { has, ollie, shell, startServer } from "./ollie.ts";
+import { ollie, shell, startServer } from "./ollie.ts";
 
 Deno.test("a hub and a 9P server share the events of Redis", { ignore }, async () => {
   using directory = temporaryDirectory();

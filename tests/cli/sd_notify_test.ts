@@ -1,7 +1,8 @@
 /** The notifications that a server sends to its service manager once clients can connect. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { has, OLLIE, Running, shell } from "./ollie.ts";
+import { OLLIE, Running, shell } from "./ollie.ts";
 
 /** A service manager: prints each notification and its sender. */
 const MANAGER = `

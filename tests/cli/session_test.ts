@@ -1,7 +1,8 @@
 /** Ollie together with the shell pair `inotify-pub` and `inotify-sub`, whose events it shares. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { has, OLLIE, Running, shell } from "./ollie.ts";
+import { OLLIE, Running, shell } from "./ollie.ts";
 
 Deno.test("three terminals receive red, blue, one, two and green", async () => {
   using directory = temporaryDirectory();

@@ -1,9 +1,10 @@
 /** The units in docs/systemd: systemd accepts them, their exposure is low, and their command lines work. */
 import assert from "node:assert/strict";
 import { freePort } from "../../lib/internal/network/listener.ts";
+import { has } from "../../tools/bench/server.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { has, OLLIE, ollie, Running } from "./ollie.ts";
+import { OLLIE, ollie, Running } from "./ollie.ts";
 
 const UNITS = new URL("../../docs/systemd/", import.meta.url).pathname;
 const ignore = !has("systemd-analyze");

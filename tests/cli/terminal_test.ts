@@ -1,9 +1,10 @@
 /** The text of other publishers cannot control a terminal. The tests use a pseudo-terminal of script(1). */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { has } from "../../tools/bench/server.ts";
 import { ScriptedHub } from "../hub/scripted_hub.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { has, OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "./ollie.ts";
+import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "./ollie.ts";
 
 const ignore = !has("script");
 

@@ -3,8 +3,9 @@
  * cannot reach this checkout. They run with only the permissions that they need.
  */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { linkedFrom } from "../../tools/release/contents.ts";
-import { has, Running } from "../cli/ollie.ts";
+import { Running } from "../cli/ollie.ts";
 import { browserPath, startBrowser } from "../hub/browser.ts";
 import { type RunningHub, startHub } from "../hub/running_hub.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../temporary.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { NinepBus } from "../../lib/ninep/mod.ts";
-import { bundle } from "../../tools/release/bundle.ts";
+import { bundle } from "../../tools/release/browser_bundle.ts";
 import { shell, startServer } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { browserPath, startBrowser } from "../hub/browser.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
-import { has } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
 import { until } from "../deadline.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { temporaryDirectory } from "../temporary.ts";

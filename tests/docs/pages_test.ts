@@ -1,8 +1,8 @@
 /** The shell examples of the README and of the guides run, and print what the pages say. */
-import { has } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
 import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";
-import { examplesOf, runPage, runsHere } from "./page.ts";
 import { startMosquitto } from "./mosquitto.ts";
+import { examplesOf, runPage, runsHere } from "./page.ts";
 
 /** Pages with tests of their own: they need events, servers or handlers that they do not make. */
 const TESTED_ELSEWHERE = ["9p", "files", "history", "hub", "install", "iroh", "mqtt", "ntfy", "redis", "scale", "work"]

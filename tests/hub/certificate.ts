@@ -1,6 +1,6 @@
 /** Certificates for tests of TLS. */
 import assert from "node:assert/strict";
-import { has } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
 
 /** Whether this machine has no `openssl` to create certificates. */
 export const noOpenssl = !has("openssl");

@@ -4,7 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { has, Running } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
+import { Running } from "../cli/ollie.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { HubProcess } from "./hub_process.ts";
 import { type Heard, RawWebSocket } from "./raw_websocket.ts";

@@ -1,14 +1,14 @@
 /** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
 import assert from "node:assert/strict";
-import { type Job, type Jobs, MemoryBus } from "../../mod.ts";
-import { Hub, HubBus, serveHub, type ServeHubOptions, Tokens } from "../../lib/hub/mod.ts";
+import { ClientAccess } from "../../lib/auth/client_access.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { MAX_PAYLOAD_BYTES } from "../../lib/bus/event/event.ts";
-import { ClientAccess } from "../../lib/auth/client_access.ts";
-import { ActiveResponses } from "../../lib/serving/active_responses.ts";
+import { Hub, HubBus, serveHub, type ServeHubOptions, Tokens } from "../../lib/hub/mod.ts";
 import { WorkPaths } from "../../lib/hub/routes/work.ts";
 import { MemoryBudget } from "../../lib/internal/memory.ts";
-import { has } from "../cli/ollie.ts";
+import { ActiveResponses } from "../../lib/serving/active_responses.ts";
+import { type Job, type Jobs, MemoryBus } from "../../mod.ts";
+import { has } from "../../tools/bench/server.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
@@ -199,7 +199,16 @@ Deno.test("requests for the same list share it", async () => {
   const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, () => {});
   const accessNow = () => Promise.resolve(undefined);
   const never = () => () => {};
-  const context = { bus, hub, responses, access: undefined, accessNow, address: undefined, whenGone: never, keep: never };
+  const context = {
+    bus,
+    hub,
+    responses,
+    access: undefined,
+    accessNow,
+    address: undefined,
+    whenGone: never,
+    keep: never,
+  };
   const paths = new WorkPaths({ maxBytes: 1, memory: new MemoryBudget(1) }, () => {});
   let lists = 0;
   const { groups } = bus;

@@ -1,7 +1,8 @@
 /** The hub's HTTP, tested with `fetch`, with `curl`, and with raw bytes where neither can send the request. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { has, Running } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
+import { Running } from "../cli/ollie.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { BytesReader, writeAll } from "./bytes_reader.ts";
 import { eventIdOf, EventStream } from "./event_stream.ts";

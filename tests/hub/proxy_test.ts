@@ -1,7 +1,8 @@
 /// <reference lib="dom" />
 /** A hub under a path of a real nginx and of a real Caddy, with the configuration of docs/guides/proxy.md. */
 import assert from "node:assert/strict";
-import { has, ollie, Running } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
+import { ollie, Running } from "../cli/ollie.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { browserPath, connected, startBrowser, Tabs } from "./browser.ts";
 import { certificate, noOpenssl } from "./certificate.ts";

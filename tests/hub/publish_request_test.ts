@@ -10,7 +10,8 @@ import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 import { MemoryBudget } from "../../lib/internal/memory.ts";
 import { readBody } from "../../lib/serving/http_event.ts";
 import { MemoryBus } from "../../mod.ts";
-import { has, Running } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
+import { Running } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
 
 /** A bus that records the options of `publish`. */

@@ -1,7 +1,8 @@
 /** The client in c/worker.c, a worker in C that speaks 9P2000 without a library. */
 import assert from "node:assert/strict";
 import { NinepBus } from "../../lib/ninep/mod.ts";
-import { has, Running, startServer } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
+import { Running, startServer } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

@@ -1,9 +1,10 @@
 /** The client in go/main.go, which reads events by a Go library for 9P. */
 import assert from "node:assert/strict";
-import { until, within } from "../deadline.ts";
-import { has, Running, startServer } from "../cli/ollie.ts";
-import { NinepBus } from "../../lib/ninep/mod.ts";
 import { NinepClient } from "../../lib/ninep/client/client.ts";
+import { NinepBus } from "../../lib/ninep/mod.ts";
+import { has } from "../../tools/bench/server.ts";
+import { Running, startServer } from "../cli/ollie.ts";
+import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 const ignore = !has("go");

@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { HubBus } from "../../lib/hub/mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
-import { has, Running } from "../cli/ollie.ts";
-import { within } from "../deadline.ts";
+import { has } from "../../tools/bench/server.ts";
 import { take } from "../bus/reading.ts";
+import { Running } from "../cli/ollie.ts";
+import { within } from "../deadline.ts";
 import { RestartedHub } from "../hub/running_hub.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

@@ -1,6 +1,7 @@
 /** A hub and its client on two machines with a wire between them, as network namespaces of Linux. */
 import assert from "node:assert/strict";
-import { has, OLLIE, ollie, Running } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
+import { OLLIE, ollie, Running } from "../cli/ollie.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 /** Two machines, which end with the block. */

@@ -1,7 +1,7 @@
 /** Runs a real `nats-server` on a free port. It can be killed and restarted with its data. */
 import { jetstreamManager, type NatsConnection } from "../../lib/backends/nats/library.ts";
 import { connect, DenoTransport } from "../../lib/backends/nats/transport.ts";
-import { has } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
 import { until, within } from "../deadline.ts";
 import { ServerProcess } from "../server_process.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../temporary.ts";

@@ -3,10 +3,11 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { type Bus, BusError, MemoryBus } from "../../mod.ts";
 import { serveNtfy, type ServeNtfyOptions, Tokens } from "../../lib/ntfy/mod.ts";
+import { type Bus, BusError, MemoryBus } from "../../mod.ts";
+import { has } from "../../tools/bench/server.ts";
 import { take } from "../bus/reading.ts";
-import { has, Running } from "../cli/ollie.ts";
+import { Running } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

@@ -1,7 +1,7 @@
 /** Installs the executable with the install script of a release, which checks its signature. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { ABOUT } from "../../tools/release/about.ts";
-import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { writeRelease } from "./signed_release.ts";

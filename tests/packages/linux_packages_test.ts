@@ -1,8 +1,8 @@
 /** Installs and removes the `.deb` and the `.rpm` in a copy of this machine, in which systemd runs. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { ABOUT } from "../../tools/release/about.ts";
 import { linuxPackage } from "../../tools/release/linux_packages.ts";
-import { has } from "../cli/ollie.ts";
 import { until } from "../deadline.ts";
 import { canRun, OPTIONS, Podman } from "./podman.ts";
 import { ignore as noExecutable, target, unpackTo } from "./unpacked.ts";

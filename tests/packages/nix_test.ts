@@ -1,9 +1,9 @@
 /** Builds the Nix flake of a release with Nix. A small flake stands in for Nixpkgs, which a test cannot download. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { ABOUT } from "../../tools/release/about.ts";
-import { ROOT } from "../../tools/release/executable.ts";
+import { ROOT } from "../../tools/release/program.ts";
 import { run } from "../../tools/release/unpack.ts";
-import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { writeRelease } from "./signed_release.ts";

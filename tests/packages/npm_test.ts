@@ -1,9 +1,10 @@
 /** Installs the npm packages from a registry on this machine. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
+import { ABOUT } from "../../tools/release/about.ts";
 import { mainPackage, platformPackage } from "../../tools/release/npm.ts";
 import { TARGETS } from "../../tools/release/targets.ts";
-import { ABOUT } from "../../tools/release/about.ts";
-import { has, Running } from "../cli/ollie.ts";
+import { Running } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { NpmRegistry } from "./npm_registry.ts";

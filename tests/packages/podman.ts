@@ -1,5 +1,5 @@
 /** Runs containers on this machine. */
-import { has } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 

@@ -1,6 +1,6 @@
 /** An unpacked release for this machine, for tests of the packages that are built from it. */
 import { PRINTED, UNLINKED } from "../../tools/release/contents.ts";
-import { ROOT } from "../../tools/release/executable.ts";
+import { ROOT } from "../../tools/release/program.ts";
 import { TARGETS } from "../../tools/release/targets.ts";
 
 /** The target of this machine. */

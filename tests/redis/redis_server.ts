@@ -2,7 +2,7 @@
  * Runs a real server on a free port: `redis-server`, or the one that $REDIS_SERVER names. Tests can kill it, and
  * restart it with its data.
  */
-import { has } from "../cli/ollie.ts";
+import { has } from "../../tools/bench/server.ts";
 import { until } from "../deadline.ts";
 import { ServerProcess } from "../server_process.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../temporary.ts";

@@ -1,7 +1,7 @@
 /** Archives, as the system's own tools read them. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { type ArchivedFile, pack } from "../../tools/release/archive.ts";
-import { has } from "../cli/ollie.ts";
 import { temporaryDirectory } from "../temporary.ts";
 
 /** The configuration of Deno that names the libraries. */

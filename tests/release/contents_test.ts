@@ -1,7 +1,7 @@
 /** Each file that the documentation links to exists, both in the repository and in an archive. */
 import assert from "node:assert/strict";
 import { linkedFrom } from "../../tools/release/contents.ts";
-import { ROOT } from "../../tools/release/executable.ts";
+import { ROOT } from "../../tools/release/program.ts";
 
 Deno.test("the files that the documentation links to exist, and none is hidden", () => {
   const linked = [...linkedFrom("README.md")];

@@ -1,11 +1,11 @@
 /** Installs a release from a server on this machine, which publishes it. */
 import assert from "node:assert/strict";
+import { has } from "../../tools/bench/server.ts";
 import { ABOUT } from "../../tools/release/about.ts";
 import { pack } from "../../tools/release/archive.ts";
 import { PRINTED } from "../../tools/release/contents.ts";
 import { writeInstallers } from "../../tools/release/installers.ts";
 import { archiveName, directoryName, type Target, TARGETS } from "../../tools/release/targets.ts";
-import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 

@@ -1,12 +1,12 @@
 /** `deno task release`, from the command to an archive that is unpacked and run. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import project from "../../deno.json" with { type: "json" };
-import { ROOT } from "../../tools/release/executable.ts";
+import { has } from "../../tools/bench/server.ts";
+import { ROOT } from "../../tools/release/program.ts";
 import { archiveName, directoryName, TARGETS } from "../../tools/release/targets.ts";
-import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
+import project from "../../deno.json" with { type: "json" };
 
 /** The exit status and the output of a command. */
 interface Ended {

@@ -1,9 +1,9 @@
 /** The workflows of the repository: each task, program and version that they name exists. */
 import assert from "node:assert/strict";
 import project from "../../deno.json" with { type: "json" };
-import { ROOT } from "../../tools/release/executable.ts";
+import { has } from "../../tools/bench/server.ts";
+import { ROOT } from "../../tools/release/program.ts";
 import { TARGETS } from "../../tools/release/targets.ts";
-import { has } from "../cli/ollie.ts";
 import { within } from "../deadline.ts";
 import { exists } from "../temporary.ts";
 

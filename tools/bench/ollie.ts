@@ -4,7 +4,7 @@
  * Set OLLIE to compare executables or releases of Deno in the same benchmark: `OLLIE=dist/ollie`, or
  * `OLLIE="PATH/deno run --no-prompt --allow-all --unstable-net --unstable-worker-options cli.ts"`.
  */
-import { ENTRY, PERMISSIONS, ROOT, UNSTABLE } from "../release/executable.ts";
+import { ENTRY, PERMISSIONS, ROOT, UNSTABLE } from "../release/program.ts";
 
 const given = Deno.env.get("OLLIE");
 

@@ -1,7 +1,7 @@
 /**
  * Describes the setup of a benchmark: the machine, Deno, and the versions of the programs with which it compares Ollie.
  */
-import { ROOT } from "../release/executable.ts";
+import { ROOT } from "../release/program.ts";
 import { BUN, WS } from "./hub.ts";
 import { SOCKET_IO } from "./redis.ts";
 import { PERSIST_QUEUE } from "./work.ts";

@@ -1,9 +1,9 @@
 /** Measures how much longer `ollie pub` takes than an empty program, as a whole process. */
-import { compile, compileOllie, FLAGS } from "../release/executable.ts";
+import { compileBundle, compileOllie } from "../release/executable.ts";
+import { IMPORT_MAP } from "../release/program.ts";
 import { CLI, inTurn, type Row, RUN, temporaryDirectory } from "./measure.ts";
 
 const TIMES = 60;
-const EMPTY = "tools/bench/empty.ts";
 
 /** Publishes one event from standard input, compared with an empty program that is run in the same way. */
 export async function startup(): Promise<Row[]> {
@@ -21,7 +21,11 @@ export async function startup(): Promise<Row[]> {
     await measure("with `deno run`", [...RUN, new URL("empty.ts", import.meta.url).pathname], [...RUN, CLI]),
   ];
   const [empty, ollie] = [`${directory.path}/empty`, `${directory.path}/ollie`];
-  if (await compile(...FLAGS, `--output=${empty}`, EMPTY) && await compileOllie(ollie)) {
+  const bundle = `${directory.path}/bundle`;
+  Deno.mkdirSync(bundle);
+  Deno.writeTextFileSync(`${bundle}/cli.js`, "");
+  Deno.writeTextFileSync(`${bundle}/${IMPORT_MAP}`, "{}");
+  if (await compileBundle(bundle, empty) && await compileOllie(ollie)) {
     rows.push(await measure("compiled", [empty], [ollie]));
   } else {
     console.error("skipped the start-up of the executable: Deno cannot compile it here");

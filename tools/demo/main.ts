@@ -9,7 +9,7 @@
 import { printError } from "../../lib/cli/output/failure.ts";
 import { firstSignal } from "../../lib/cli/signals.ts";
 import { openBus } from "../../mod.ts";
-import { ENTRY, PERMISSIONS, ROOT } from "../release/executable.ts";
+import { ENTRY, PERMISSIONS, ROOT } from "../release/program.ts";
 import { perform, type Publish } from "./services.ts";
 import { quoted, Stage } from "./stage.ts";
 

@@ -1,40 +1,114 @@
 /**
- * Bundles modules for browsers, which cannot run TypeScript. `deno task page` writes the script of the dashboard. It is
- * kept in the repository, since a hub that runs from source also serves it.
+ * Bundles the command line with its packages. `deno task bundle` writes `dist/bundle`, which the tests run and the
+ * executable embeds.
+ *
+ * The source names each worker, each file to read and each module that loads late as `new URL("PATH", import.meta.url)`. Each
+ * of these becomes a file of the bundle, and the code that they share goes into chunks. So a package costs only the
+ * subcommands that load it. Names are not minified, and source maps lead a stack trace back to `lib/`.
  *
  * @module
  */
-import project from "../../deno.json" with { type: "json" };
-import { ROOT } from "./executable.ts";
+import { cpSync, globSync, rmSync } from "node:fs";
+import { createRequire, isBuiltin } from "node:module";
+import { dirname, join, relative, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+import { build, type Plugin, stop } from "esbuild";
+import { BUNDLE, ENTRY, IMPORT_MAP, ROOT } from "./program.ts";
 
-const FORMAT = ["--bundle", "--format=esm", "--target=es2022", "--charset=utf8"];
+const root = fileURLToPath(ROOT);
 
-/** The dashboard's script: its module, and the file that the hub serves. */
-export const PAGE = { entry: "lib/hub/dashboard/page.ts", file: "lib/hub/dashboard/served/page.js" } as const;
+/** The path of another file in a module. `cli.ts` has a function for it. */
+const REFERENCE = /(?<=beside\(")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.url)/g;
+
+/** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
+const NATIVE = "npm:@number0/iroh";
 
 /**
- * Bundles a module with all its imports.
+ * Writes the bundle.
  *
- * @param entry path of the module within the project
- * @param flags further flags of esbuild, such as `--minify`
- * @returns the JavaScript, the same with every supported release of Deno
+ * @param directory where to write it; its old content is removed
  * @throws {Error} If esbuild fails. It prints the reason.
  */
-export async function bundle(entry: string, ...flags: readonly string[]): Promise<string> {
-  const command = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--allow-all", project.imports.esbuild, entry, ...FORMAT, ...flags],
-    cwd: ROOT,
-    stdin: "null",
-    stderr: "inherit",
-  });
-  const { success, stdout } = await command.output();
-  if (!success) throw new Error(`cannot bundle ${entry}`);
-  return new TextDecoder().decode(stdout);
+export async function writeBundle(directory: string): Promise<void> {
+  const modules = [ENTRY, ...globSync("lib/**/*.ts", { cwd: root })].map((path) => join(root, path));
+  const referred = [...new Set([modules[0], ...modules.flatMap(referencesOf)])].sort();
+  rmSync(directory, { recursive: true, force: true });
+  const { outputFiles } = await build({
+    entryPoints: referred.filter(isModule).map((path) => ({ in: path, out: bundledName(path).slice(0, -3) })),
+    absWorkingDir: root,
+    // Nothing is written there. It makes the paths in source maps those of the project, wherever the bundle is.
+    outdir: root,
+    write: false,
+    bundle: true,
+    splitting: true,
+    format: "esm",
+    platform: "node",
+    sourcemap: "linked",
+    sourcesContent: false,
+    logLevel: "warning",
+    plugins: [references, packages],
+  }).finally(stop);
+  Deno.mkdirSync(directory, { recursive: true });
+  for (const { path, contents } of outputFiles) Deno.writeFileSync(join(directory, relative(root, path)), contents);
+  for (const path of referred.filter((path) => !isModule(path) && bundledName(path) !== "")) {
+    cpSync(path, join(directory, bundledName(path)), { recursive: true });
+  }
+  // Without this map, `import()` in an executable reads any file of the disk, whatever the permissions.
+  Deno.writeTextFileSync(join(directory, IMPORT_MAP), JSON.stringify({ imports: { "file:///": null, "./": "./" } }));
 }
 
-if (import.meta.main) {
-  const header = `// Generated from ${PAGE.entry} by "deno task page". Do not edit it.\n`;
-  // Names stay as they are, so that users can read the script.
-  const script = await bundle(PAGE.entry, "--minify-whitespace", "--line-limit=120");
-  await Deno.writeTextFile(new URL(PAGE.file, ROOT), header + script);
+function isModule(path: string): boolean {
+  return path.endsWith(".ts");
 }
+
+function referencesOf(module: string): string[] {
+  return Array.from(Deno.readTextFileSync(module).matchAll(REFERENCE), ([path]) => resolve(dirname(module), path));
+}
+
+/** The bundle is flat, so a relative URL is right in whichever chunk it stands. */
+function bundledName(path: string): string {
+  return relative(root, path).replace(/[\\/]/g, "-").replace(/\.ts$/, ".js");
+}
+
+/** Replaces the paths of other files with their names in the bundle. */
+const references: Plugin = {
+  name: "references",
+  setup({ onLoad }) {
+    onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => ({
+      loader: "ts",
+      contents: Deno.readTextFileSync(path).replace(REFERENCE, (other) => {
+        return `./${bundledName(resolve(dirname(path), other))}${other.endsWith("/") ? "/" : ""}`;
+      }),
+    }));
+  },
+};
+
+/** Finds packages in Deno's cache, in the versions of `deno.lock`. */
+const packages: Plugin = {
+  name: "packages",
+  setup({ onResolve, onLoad }) {
+    // The bundle must not depend on where the cache is.
+    const cache = fileURLToPath(import.meta.resolve("esbuild")).replace(/esbuild[\\/][\d.]+[\\/].*$/, "");
+    const cached = (file: string) => ({ namespace: "npm", path: relative(cache, file) });
+    onResolve({ filter: /^npm:/ }, async ({ path }) => {
+      if (path.startsWith(NATIVE)) return { external: true };
+      // This downloads the package if it is missing.
+      await import(path);
+      return cached(fileURLToPath(import.meta.resolve(path)));
+    });
+    onResolve({ filter: /./, namespace: "npm" }, ({ path, importer }) => {
+      if (isBuiltin(path)) return { namespace: "builtin", path };
+      return cached(createRequire(join(cache, importer)).resolve(path));
+    });
+    onLoad({ filter: /./, namespace: "npm" }, ({ path }) => ({
+      loader: "default",
+      contents: Deno.readFileSync(join(cache, path)),
+    }));
+    // An ES module has no `require`.
+    onLoad({ filter: /./, namespace: "builtin" }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule("${path}");`,
+    }));
+  },
+};
+
+if (import.meta.main) await writeBundle(BUNDLE);

@@ -4,8 +4,8 @@
  * @module
  */
 import type { ArchivedFile } from "./archive.ts";
-import { bundle } from "./bundle.ts";
-import { ENTRY, ROOT } from "./executable.ts";
+import { bundle } from "./browser_bundle.ts";
+import { ENTRY, ROOT } from "./program.ts";
 
 /** Files that belong in the archives although no document links to them. */
 export const UNLINKED = [

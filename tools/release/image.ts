@@ -9,7 +9,7 @@
  * @module
  */
 import { ABOUT } from "./about.ts";
-import { ROOT } from "./executable.ts";
+import { ROOT } from "./program.ts";
 import { directoryName, TARGETS } from "./targets.ts";
 import { ARCHIVES, run, unpack } from "./unpack.ts";
 

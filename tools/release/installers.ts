@@ -10,7 +10,7 @@
  */
 import { createHash } from "node:crypto";
 import { ABOUT } from "./about.ts";
-import { ROOT } from "./executable.ts";
+import { ROOT } from "./program.ts";
 import { ARCHIVES, run } from "./unpack.ts";
 
 /** The files in `tools/release/templates`, which become a part of the release. */

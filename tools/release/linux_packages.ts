@@ -10,7 +10,7 @@
  * @module
  */
 import { ABOUT } from "./about.ts";
-import { ROOT } from "./executable.ts";
+import { ROOT } from "./program.ts";
 import { directoryName, type Target, TARGETS } from "./targets.ts";
 import { ARCHIVES, run, unpack } from "./unpack.ts";
 

@@ -11,11 +11,11 @@
  */
 import { createHash } from "node:crypto";
 import { parseArgs } from "node:util";
-import project from "../../deno.json" with { type: "json" };
 import { type ArchivedFile, pack } from "./archive.ts";
 import { contents } from "./contents.ts";
-import { compileOllie, FLAGS } from "./executable.ts";
+import { compileOllie } from "./executable.ts";
 import { archiveName, directoryName, type Target, TARGETS } from "./targets.ts";
+import project from "../../deno.json" with { type: "json" };
 
 /** The name of the file for `sha256sum -c`. */
 const SUMS = "SHA256SUMS";
@@ -88,7 +88,7 @@ async function build(target: Target, besides: readonly ArchivedFile[]): Promise<
   const directory = await Deno.makeTempDir({ prefix: "ollie-release-" });
   try {
     const executable = `${directory}/${target.executable}`;
-    if (!await compileOllie(executable, [...FLAGS, `--target=${target.triple}`])) {
+    if (!await compileOllie(executable, `--target=${target.triple}`)) {
       throw new ReleaseError(`cannot compile for ${target.triple}: see Deno's message above`);
     }
     const files = [

@@ -12,7 +12,7 @@
  */
 import { ABOUT } from "./about.ts";
 import { type ArchivedFile, pack } from "./archive.ts";
-import { ROOT } from "./executable.ts";
+import { ROOT } from "./program.ts";
 import { directoryName, type Target, TARGETS } from "./targets.ts";
 import { unpack } from "./unpack.ts";
 

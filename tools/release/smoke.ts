@@ -5,7 +5,7 @@
  * deno run --allow-all tools/release/smoke.ts dist/ollie
  * ```
  *
- * The executable prints its version, and sends an event through a hub and a directory. So the test also covers the
+ * The executable prints its version, and sends an event through a hub, a directory and 9P. So the test also covers the
  * embedded modules and files.
  *
  * @module
@@ -22,21 +22,25 @@ async function ollie(...args: string[]): Promise<string> {
   return new TextDecoder().decode(stdout);
 }
 
-async function throughHub(): Promise<void> {
-  await using hub = new Deno.Command(executable, {
-    args: ["hub", "--listen", "127.0.0.1:0"],
-    stdin: "null",
-    stdout: "null",
-    stderr: "piped",
-  }).spawn();
-  let said = "";
-  const listening = /listening on (\S+)\n/;
-  for await (const chunk of hub.stderr.pipeThrough(new TextDecoderStream())) {
-    said += chunk;
-    if (listening.test(said)) break;
+/** Starts a server. */
+function serve(...args: string[]): Deno.ChildProcess {
+  return new Deno.Command(executable, { args, stdin: "null", stdout: "null", stderr: "piped" }).spawn();
+}
+
+/** Waits until a server listens, and returns its address. */
+async function addressOf(server: Deno.ChildProcess): Promise<string> {
+  let log = "";
+  for await (const chunk of server.stderr.pipeThrough(new TextDecoderStream())) {
+    log += chunk;
+    const [, address] = /listening on (\S+)\n/.exec(log) ?? [];
+    if (address !== undefined) return address;
   }
-  const address = listening.exec(said)?.[1];
-  assert(address !== undefined, `the hub did not listen: ${said}`);
+  assert.fail(`the server did not listen: ${log}`);
+}
+
+async function throughHub(): Promise<void> {
+  await using hub = serve("hub", "--listen", "127.0.0.1:0");
+  const address = await addressOf(hub);
   const page = await fetch(address);
   assert.equal(page.status, 200);
   assert.match(await page.text(), /<title>/);
@@ -53,6 +57,8 @@ async function throughDirectory(): Promise<void> {
   try {
     await ollie("pub", "--data", "red", bus, "color");
     assert.equal(await ollie("sub", "--format", "text", bus), "color red\n");
+    await using server = serve("serve9p", "--listen", `unix:${bus}/9p`, bus);
+    assert.equal(await ollie("sub", "--historic", "--format", "text", await addressOf(server)), "color red\n");
   } finally {
     await Deno.remove(bus, { recursive: true });
   }

@@ -1,16 +1,17 @@
 /** HubBus, which uses a hub as a bus. */
 import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
-import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";
-import { has, OLLIE, ollie, Running, shell } from "../../cli/ollie.ts";
+import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
+import { has } from "../../../tools/bench/server.ts";
+import { payloadsOf, take, textsOf } from "../../bus/reading.ts";
+import { OLLIE, ollie, Running, shell } from "../../cli/ollie.ts";
 import { until, within } from "../../deadline.ts";
+import { temporaryDirectory } from "../../temporary.ts";
 import { HubProcess } from "../hub_process.ts";
 import { RestartedHub, startHub } from "../running_hub.ts";
 import { eventOf, type Peer, ScriptedHub, timeOf } from "../scripted_hub.ts";
 import { Switchboard } from "../switchboard.ts";
-import { temporaryDirectory } from "../../temporary.ts";
-import { payloadsOf, take, textsOf } from "../../bus/reading.ts";
+import assert from "node:assert/strict";
 
 Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason", async () => {
   await using bus = new HubBus("ws://127.0.0.1:1");

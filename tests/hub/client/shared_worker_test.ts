@@ -5,7 +5,7 @@ import type { Page } from "playwright-core";
 import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import type { SpokeEvent } from "../../../lib/hub/spoke/mod.ts";
-import { bundle } from "../../../tools/release/bundle.ts";
+import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { until } from "../../deadline.ts";
 import { browserPath, startBrowser } from "../browser.ts";
 

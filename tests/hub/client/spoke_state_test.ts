@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { BusError, FilterError } from "../../../mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
-import { bundle } from "../../../tools/release/bundle.ts";
+import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { Spoke, type SpokeState } from "../../../lib/hub/spoke/mod.ts";
 import { until, within } from "../../deadline.ts";
 import { temporaryDirectory } from "../../temporary.ts";

@@ -1,6 +1,6 @@
 /** The JavaScript that the hub serves to browsers. */
 import assert from "node:assert/strict";
-import { bundle, PAGE } from "../../../tools/release/bundle.ts";
+import { bundle, PAGE } from "../../../tools/release/browser_bundle.ts";
 
 Deno.test("the dashboard's script is the output of `deno task page`, apart from comments", async () => {
   const [served, fresh] = await Promise.all(

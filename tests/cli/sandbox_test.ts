@@ -1,36 +1,30 @@
 /**
  * An attacker who controls the code that parses clients' messages cannot leave the server's process. The tests run
- * programs with such a hole, from source and compiled, and let them try everything that must be forbidden.
+ * programs with such a hole, and let them try everything that must be forbidden.
  */
 import assert from "node:assert/strict";
+import { cpSync, globSync } from "node:fs";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
-import { ENTRY, FLAGS, IMPORT_MAP, PERMISSIONS, ROOT, UNSTABLE } from "../../tools/release/executable.ts";
+import { BUNDLE, bundleArguments, ROOT } from "../../tools/release/program.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { ATTEMPT_COUNT } from "./confinement/attack.ts";
+import { ATTEMPT_COUNT } from "./attack.ts";
 import { ollie, Running, subcommandNames } from "./ollie.ts";
 
-/** An import map that replaces the modules which parse messages by modules with a hole. */
-const HOLES = importMap("import_map.json");
+/** The functions that first get a message of a client: of 9P, a hub, MQTT and a worker. */
+const PARSERS = ["decodeMessage", "parseEnvelope", "parsePacket", "reply"];
 
-/** An import map with which any client's message blocks the server. */
-const HANGING = importMap("hanging_map.json");
-
-function importMap(name: string): string {
-  return `--import-map=${new URL(`confinement/${name}`, import.meta.url).pathname}`;
-}
-
-/** A module that runs ollie and tries to start a program. */
-const STARTING = "tests/cli/confinement/starting.ts";
-
-/** Returns the command line of ollie from its source, with an import map. */
-function fromSource(map: string): string[] {
-  return [
-    ...[Deno.execPath(), "run", "--quiet", "--no-check", map],
-    ...PERMISSIONS,
-    ...UNSTABLE,
-    new URL("cli.ts", ROOT).pathname,
-  ];
+/** Copies the bundle, with some code at the start of some functions. Returns the command line that starts the copy. */
+function bundleWith(directory: string, code: string, functions: readonly string[]): string[] {
+  cpSync(BUNDLE, directory, { recursive: true });
+  Deno.copyFileSync(new URL("attack.ts", import.meta.url), `${directory}/attack.ts`);
+  const start = new RegExp(`^(async )?function (${functions.join("|")})\\(.*{$`, "gm");
+  for (const path of globSync(`${directory}/*.js`)) {
+    const text = Deno.readTextFileSync(path);
+    const changed = text.replace(start, `$& ${code}`);
+    if (changed !== text) Deno.writeTextFileSync(path, `import { attack } from "./attack.ts"; ${changed}`);
+  }
+  return [Deno.execPath(), "run", "--quiet", ...bundleArguments(directory)];
 }
 
 /** Starts a server with a hole, runs the attack, and returns the result of each attempt. */
@@ -107,7 +101,7 @@ async function attackAll(program: readonly string[]): Promise<void> {
 
 Deno.test("each attempt succeeds where the permissions allow it", async () => {
   const { stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--no-check", "--allow-all", "--unstable-worker-options", "tests/cli/confinement/attack.ts"],
+    args: ["run", "--no-check", "--allow-all", "--unstable-worker-options", "tests/cli/attack.ts"],
     cwd: ROOT,
     env: { NO_COLOR: "1" },
   }).output();
@@ -116,58 +110,30 @@ Deno.test("each attempt succeeds where the permissions allow it", async () => {
   for (const line of lines) assert.doesNotMatch(line, /NotCapable|Requires|PermissionDenied/);
 });
 
-Deno.test("a server from source prevents each attempt", async () => {
-  await attackAll(fromSource(HOLES));
+Deno.test("a server prevents each attempt", async () => {
+  using bundle = temporaryDirectory();
+  await attackAll(bundleWith(bundle.path, "attack();", PARSERS));
 });
 
-/** Compiles a program like the executable, with another import map. Returns whether this machine can. */
-async function compile(entry: string, importMap: string, output: string): Promise<boolean> {
-  const flags = FLAGS.map((flag) => flag === IMPORT_MAP ? importMap : flag);
-  const { success, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["compile", "--quiet", ...flags, `--output=${output}`, entry],
-    cwd: ROOT,
-    stderr: "piped",
-  }).output();
-  const said = new TextDecoder().decode(stderr);
-  if (!success && said.includes("denort")) {
-    console.log("ignored: this machine cannot compile executables");
-    return false;
-  }
-  assert(success, said);
-  return true;
-}
-
-Deno.test("a compiled server prevents each attempt", async (test) => {
-  using directory = temporaryDirectory();
-  const executable = `${directory.path}/ollie`;
-  if (await compile(ENTRY, HOLES, executable)) await test.step("no way out", () => attackAll([executable]));
-});
-
-/** Checks that no subcommand but `ollie work` and `ollie doctor` can start a program. */
-async function assertOnlyWorkStarts([program, ...args]: readonly string[]): Promise<void> {
+Deno.test("only ollie work and ollie doctor can start a program", async () => {
+  using bundle = temporaryDirectory();
+  const program = bundleWith(bundle.path, 'new Deno.Command("true").outputSync();', ["printAnswer"]);
   for (const name of await subcommandNames()) {
-    const { stderr } = await new Deno.Command(program, { args: [...args, name, "--help"], env: { NO_COLOR: "1" } })
-      .output();
-    assert.equal(
-      new TextDecoder().decode(stderr),
-      ["work", "doctor"].includes(name) ? "started\n" : "NotCapable\n",
+    await using help = new Running([...program, name, "--help"]);
+    assert.match(
+      await help.stderr.next() ?? "started",
+      ["work", "doctor"].includes(name) ? /^started$/ : /--allow-run/,
       name,
     );
   }
-}
-
-Deno.test("only ollie work and ollie doctor can start a program", async (test) => {
-  await assertOnlyWorkStarts([Deno.execPath(), "run", "--quiet", "--no-check", ...PERMISSIONS, ...UNSTABLE, STARTING]);
-  using directory = temporaryDirectory();
-  const executable = `${directory.path}/ollie`;
-  if (!await compile(STARTING, IMPORT_MAP, executable)) return;
-  await test.step("no other compiled subcommand can start a program", () => assertOnlyWorkStarts([executable]));
 });
 
 Deno.test("a blocked server exits on a signal and removes its socket", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/s`;
-  await using server = new Running([...fromSource(HANGING), "serve9p", "--listen", `unix:${path}`]);
+  using bundle = temporaryDirectory();
+  const hanging = bundleWith(bundle.path, 'console.error("hanging"); for (;;);', ["decodeMessage"]);
+  await using server = new Running([...hanging, "serve9p", "--listen", `unix:${path}`]);
   assert.match(await server.stderr.next() ?? "", / listening on /);
   using connection = await Deno.connect({ transport: "unix", path });
   await connection.write(new Uint8Array([19, 0, 0, 0, 100, 255, 255, 0, 0, 1, 0, 6, 0, 57, 80, 50, 48, 48, 48]));

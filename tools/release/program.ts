@@ -1,0 +1,40 @@
+/**
+ * Ollie as a program: where its source and its bundle are, and the flags that Deno runs it with.
+ *
+ * @module
+ */
+import { fileURLToPath } from "node:url";
+
+/** The root of the project. */
+export const ROOT = new URL("../../", import.meta.url);
+
+/** The directory that `deno task bundle` writes. */
+export const BUNDLE = fileURLToPath(new URL("dist/bundle", ROOT));
+
+/** The file in a bundle that restricts imports to its own modules. */
+export const IMPORT_MAP = "import_map.json";
+
+/** The main module of the executable. */
+export const ENTRY = "cli.ts";
+
+/** Its permissions. Each subcommand drops those that it does not need. */
+export const PERMISSIONS = [
+  "--no-prompt",
+  "--allow-read",
+  "--allow-write",
+  "--allow-net",
+  "--allow-env=OLLIE_BUS,OLLIE_9P,NATS_CREDS,NOTIFY_SOCKET,TRACEPARENT,NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI",
+  "--allow-ffi",
+  // All subcommands but `ollie work` and `ollie doctor` drop this before they load another module.
+  "--allow-run",
+];
+
+/**
+ * Unstable features of Deno: the sockets of service managers, and workers with fewer permissions than their process.
+ */
+export const UNSTABLE = ["--unstable-net", "--unstable-worker-options"];
+
+/** Returns the arguments of `deno run` and `deno compile` for the bundle in a directory. */
+export function bundleArguments(directory: string): string[] {
+  return [...PERMISSIONS, ...UNSTABLE, "--no-config", `--import-map=${directory}/${IMPORT_MAP}`, `${directory}/cli.js`];
+}

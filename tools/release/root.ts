@@ -1,2 +1,0 @@
-/** The directory of the project. */
-export const ROOT = new URL("../..", import.meta.url);
