@@ -1,4 +1,8 @@
-/** Lets a server start on the base of Deno 2.4, which refuses a Unix socket among the network permissions of a worker. */
+/** The parts of Deno 2.9 that the smoke test needs, for the base of Deno 2.4. */
+
+Uint8Array.fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
+
+// That base refuses a Unix socket among the network permissions of a worker.
 globalThis.Worker = class extends Worker {
   constructor(module, options) {
     const { permissions } = options.deno;

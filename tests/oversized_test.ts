@@ -1,9 +1,11 @@
 /** One event of 600 MB in a directory: each interface reports it, with its name and size, and delivers the next. */
-import { REJECT } from "../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
 import { connectAsync } from "mqtt";
+import { DirectoryBus } from "../lib/backends/directory/mod.ts";
 import { formatName } from "../lib/backends/directory/names/name.ts";
+import { HubBus } from "../lib/hub/mod.ts";
+import { Spoke } from "../lib/hub/spoke/mod.ts";
 import { NinepClient } from "../lib/ninep/client/client.ts";
+import { NinepBus } from "../lib/ninep/mod.ts";
 import { NinepError } from "../lib/ninep/protocol/error.ts";
 import {
   type Bus,
@@ -14,11 +16,7 @@ import {
   type Subscription,
   UnreadableEventError,
 } from "../mod.ts";
-import { DirectoryBus } from "../lib/backends/directory/mod.ts";
-import { HubBus } from "../lib/hub/mod.ts";
-import { NinepBus } from "../lib/ninep/mod.ts";
-import { Spoke } from "../lib/hub/spoke/mod.ts";
-import { take, textsOf } from "./bus/reading.ts";
+import { REJECT, take, textsOf } from "./bus/reading.ts";
 import { OLLIE, ollie, shell, startListening } from "./cli/ollie.ts";
 import { within } from "./deadline.ts";
 import { EventStream } from "./hub/event_stream.ts";
@@ -26,6 +24,7 @@ import { HubProcess } from "./hub/hub_process.ts";
 import { RawWebSocket } from "./hub/raw_websocket.ts";
 import { serve } from "./ninep/transcript.ts";
 import { temporaryDirectory } from "./temporary.ts";
+import assert from "node:assert/strict";
 
 const HUGE = 600 * 1024 * 1024;
 

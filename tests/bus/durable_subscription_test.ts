@@ -1,6 +1,6 @@
 /** Subscriptions with a cursor, and events that a subscription cannot return. */
 import assert from "node:assert/strict";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { CursorState } from "../../lib/bus/position/cursor.ts";
 import { DurableSubscription } from "../../lib/bus/subscription/durable.ts";
 import { PulledSubscription } from "../../lib/bus/subscription/subscription.ts";
@@ -12,10 +12,9 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
 import { within } from "../deadline.ts";
 import { make, nameAt } from "../directory/bus_files.ts";
+import { exists, temporaryDirectory } from "../temporary.ts";
 import { take, textsOf } from "./reading.ts";
 
 /** A store in memory. */

@@ -1,4 +1,7 @@
 /** Reading subscriptions in tests. */
+import assert from "node:assert/strict";
+import type { Job } from "../../lib/bus/job.ts";
+import type { Jobs } from "../../lib/bus/work.ts";
 import type { Bus, BusEvent, Subscription } from "../../mod.ts";
 import { within } from "../deadline.ts";
 
@@ -29,3 +32,17 @@ export async function storedTexts(bus: Bus): Promise<string[]> {
   for await (const event of bus.subscribe(">", { from: "start", until: "now" })) texts.push(event.text());
   return texts.sort();
 }
+
+/** Returns the next job. */
+export async function takeJob(jobs: Jobs): Promise<Job> {
+  const { value } = await within(jobs.next(), "a job");
+  assert(value !== undefined, "the worker was cancelled");
+  return value;
+}
+
+function rethrow(error: Error): never {
+  throw error;
+}
+
+/** Options that make `next()` reject with each gap and each unreadable event. */
+export const REJECT = { onGap: rethrow, onUnreadable: rethrow };

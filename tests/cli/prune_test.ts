@@ -1,7 +1,7 @@
 /** `ollie prune`, `--retain`, and what `ollie sub` reports about removed events. */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { keyOf } from "../../lib/backends/directory/names/lists.ts";
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
+import { REJECT } from "../bus/reading.ts";
 import { GapError } from "../../mod.ts";
 import { has } from "../../tools/bench/server.ts";
 import { until, within } from "../deadline.ts";

@@ -1,19 +1,18 @@
 /** Clients that resume at a restarted server: they receive each event once, and a gap for each removed one. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { formatName, isNameAfter } from "../../lib/backends/directory/names/name.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
 import { arrivalsFilesIn, ArrivalsWriter } from "../../lib/backends/directory/arrivals/arrivals_file.ts";
 import { PastArrivalsReader } from "../../lib/backends/directory/arrivals/past_arrivals.ts";
-import { positionAfter, type Settled } from "../../lib/bus/position/position.ts";
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { formatName, isNameAfter } from "../../lib/backends/directory/names/name.ts";
 import { formatTime, systemClock } from "../../lib/bus/event/time.ts";
+import { positionAfter, type Settled } from "../../lib/bus/position/position.ts";
 import { GapError, type SubscribeOptions } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { REJECT } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
+import { temporaryDirectory } from "../temporary.ts";
 import { skipTime, steppedClock, turnsDuring } from "../turns.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";
-import { temporaryDirectory } from "../temporary.ts";
 import { replace } from "./scripted_watch.ts";
 
 /** A subscription to all events. */

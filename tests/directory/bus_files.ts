@@ -1,9 +1,11 @@
-/** Creates and lists the event files of a directory bus. */
-import { formatName } from "../../lib/backends/directory/names/name.ts";
+/** Creates, lists and reads the event files of a directory bus. */
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import type { SubscribeOptions } from "../../mod.ts";
 
 /** Returns the name of an event that is dated a number of milliseconds after a moment long ago. */
 export function nameAt(milliseconds: number, topic = "n"): string {
-  return formatName(1_777_777_777_000_000_000n + BigInt(milliseconds) * 1_000_000n, topic);
+  const time = new Date(1_777_777_777_000 + milliseconds).toISOString();
+  return `${time.replace(".", ",").replace("Z", "000000+00:00")}_${topic}`;
 }
 
 /** Creates event files. Each has its name as its payload, unless another is given. */
@@ -20,4 +22,25 @@ export function make(bus: string, names: readonly string[], payload?: string): v
 /** Returns the names of the events, in order. */
 export function namesIn(bus: string): string[] {
   return Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name).sort();
+}
+
+/** Reads the stored events with a new bus. Returns their ids, and `gap ID` for each gap, with its last event. */
+export async function readStored(path: string, options: SubscribeOptions, filter = ">"): Promise<string[]> {
+  await using bus = new DirectoryBus(path);
+  const found: string[] = [];
+  const events = bus.subscribe(filter, {
+    ...options,
+    until: "now",
+    onGap: ({ until }) => found.push(`gap ${until.id}`),
+  });
+  for await (const { id } of events) found.push(id);
+  return found;
+}
+
+/** Returns a cursor that has begun at the stored events, and has acknowledged none. It stays there when it is used. */
+export async function cursorAtStart(path: string): Promise<SubscribeOptions["cursor"]> {
+  await using bus = new DirectoryBus(path);
+  let saved: string | undefined;
+  await bus.subscribe(">", { cursor: { load: () => saved, save: (text) => void (saved = text) } }).ready;
+  return { load: () => saved, save: () => {} };
 }

@@ -1,9 +1,8 @@
 /** Copies of events in a directory, and events that are published once. */
 import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { newIdentity } from "../../lib/bus/identity.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
 import { BusError, RefusedEventError } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { take, textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";

@@ -1,10 +1,9 @@
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
-import { BusError, FilterError, TopicError, UnreadableEventError } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { BusError, FilterError, TopicError, UnreadableEventError } from "../../mod.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
-import { payloadsOf, take, textsOf } from "../bus/reading.ts";
+import assert from "node:assert/strict";
 
 /** Returns the names of the files in a directory, in order. */
 function filesIn(path: string): string[] {
@@ -45,33 +44,6 @@ Deno.test("a burst is delivered completely and in order", async () => {
   const got = textsOf(events, count);
   for (const payload of sent) await writer.publish("n", payload);
   assert.deepEqual(await got, sent);
-});
-
-Deno.test("leaving the loop, disposing, a signal and closing the bus end a subscription", async () => {
-  using directory = temporaryDirectory();
-  const bus = new DirectoryBus(directory.path);
-  const stop = new AbortController();
-  const left = bus.subscribe(">", { ...REJECT, from: "start" });
-  const disposed = bus.subscribe(">", REJECT);
-  const stopped = bus.subscribe(">", { ...REJECT, signal: stop.signal });
-  const ended = bus.subscribe(">", REJECT);
-  const unready = bus.subscribe(">", { ...REJECT, signal: AbortSignal.abort() });
-  await bus.publish("a", "1");
-  for await (const _ of left) break;
-  await disposed[Symbol.asyncDispose]();
-  const waiting = stopped.next();
-  await stopped.ready;
-  assert.equal((await waiting).value?.topic, "a");
-  stop.abort();
-  await bus[Symbol.asyncDispose]();
-  for (const subscription of [left, disposed, stopped, ended, unready]) {
-    assert.deepEqual(await within(subscription.next(), "the end"), { done: true, value: undefined });
-    await within(subscription.ready, "ready");
-  }
-  // The bus can be used again, with a new watch.
-  const again = bus.subscribe(">", { ...REJECT, from: "start" });
-  assert.deepEqual(await textsOf(again, 1), ["1"]);
-  await again.return();
 });
 
 Deno.test("an event is a file named by its time and topic, with the payload as its content", async () => {

@@ -1,16 +1,9 @@
-/** On a full disk, events can be removed, and the tombstones are exact, also after a kill. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
-import { keyOf } from "../../lib/backends/directory/names/lists.ts";
-import { TimeSlice } from "../../lib/internal/async/event_loop.ts";
-import { TombstonesReader, TombstonesWriter } from "../../lib/backends/directory/prune/tombstones_file.ts";
-import { GapError } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { within } from "../deadline.ts";
+/** On a full disk, events can be removed, and the gaps are exact, also after a kill. */
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { fillRest, isFull, mayMount, smallDisk } from "../small_disk.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
-import { nameAt, namesIn } from "./bus_files.ts";
+import { nameAt, namesIn, readStored } from "./bus_files.ts";
+import assert from "node:assert/strict";
 
 /** Creates old events until the disk is full. */
 function fill(bus: string, payload: string): string[] {
@@ -27,32 +20,17 @@ function fill(bus: string, payload: string): string[] {
   return names;
 }
 
-/** Returns the gap errors and events that a subscriber receives after it has received some events. */
-async function told(path: string, had: readonly string[], all: readonly string[]): Promise<(string | undefined)[]> {
-  await using bus = new DirectoryBus(path);
-  const rest = namesIn(path).filter((name) => !had.includes(name));
-  const from = { after: undefined, seen: had.map(keyOf) };
-  await using events = bus.subscribe("n", { ...REJECT, from });
-  const said: (string | undefined)[] = [];
-  const count = rest.length + (all.some((name) => !rest.includes(name) && !had.includes(name)) ? 1 : 0);
-  while (said.length < count) {
-    try {
-      said.push((await within(events.next(), "an event")).value?.id);
-    } catch (error) {
-      if (!(error instanceof GapError)) throw error;
-      said.push(`gap ${error.until.id}`);
-    }
-  }
-  return said;
-}
-
 /** Checks that exactly the removed events are recorded as removed. */
 async function assertExact(path: string, all: readonly string[]): Promise<void> {
   const there = namesIn(path);
   const gone = all.filter((name) => !there.includes(name));
-  assert.deepEqual(await told(path, gone, all), there, "a subscriber that has received the removed events gets no gap");
-  if (gone.length === 0) return;
-  assert.deepEqual(await told(path, gone.slice(0, -1), all), [`gap ${gone.at(-1)}`, ...there]);
+  const readAfter = (after = nameAt(-1e6)) => readStored(path, { from: { after } });
+  assert.deepEqual(
+    await readAfter(gone.at(-1)),
+    there,
+    "a subscriber that has received the removed events gets no gap",
+  );
+  if (gone.length > 0) assert.deepEqual(await readAfter(gone.at(-2)), [`gap ${gone.at(-1)}`, ...there]);
 }
 
 const DISKS = [
@@ -99,9 +77,7 @@ for (const [what, options, payload] of DISKS) {
     ignore: !mayMount(),
     fn: async () => {
       const program = `
-        import { prune } from ${
-        JSON.stringify(new URL("../../lib/backends/directory/prune/prune.ts", import.meta.url).href)
-      };
+        import { prune } from ${JSON.stringify(new URL("../../lib/backends/directory/mod.ts", import.meta.url).href)};
         let left = Number(Deno.args[1]);
         for (const name of ["linkSync", "renameSync", "removeSync", "openSync"]) {
           const does = Deno[name];
@@ -140,7 +116,7 @@ for (const [what, options, payload] of DISKS) {
 }
 
 Deno.test({
-  name: "if two processes prune a full disk, the second one stops, so that no tombstone is lost",
+  name: "if two processes prune a full disk, the gaps stay exact",
   ignore: !mayMount(),
   fn: async () => {
     using disk = smallDisk("size=16m,nr_inodes=300");
@@ -148,12 +124,11 @@ Deno.test({
     for (const part of ["events", "tmp"]) Deno.mkdirSync(`${path}/${part}`, { recursive: true });
     const names = fill(path, "x");
     fillRest(disk.path);
-    // There is no room for the usual lock.
-    using first = await TombstonesWriter.open(path);
-    for (const name of names.slice(0, 20)) Deno.removeSync(`${path}/events/${name}`);
-    using second = await TombstonesWriter.open(path);
-    await second.announce(names.slice(20, 21), new TimeSlice());
-    await assert.rejects(first.announce(names.slice(21, 22), new TimeSlice()), Deno.errors.Busy);
-    assert.deepEqual(new TombstonesReader(path).read().announced, names.slice(20, 21));
+    const results = await Promise.allSettled([prune(path, { keep: 100 }), prune(path, { keep: 10 })]);
+    assert(results.some(({ status }) => status === "fulfilled"));
+    for (const result of results) {
+      if (result.status === "rejected") assert.match(result.reason.message, /another process/);
+    }
+    await assertExact(path, names);
   },
 });

@@ -1,19 +1,11 @@
 /** Compares cursors with a model while events are published, removed and read in any order. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import type { GapError } from "../../mod.ts";
+import { take } from "../bus/reading.ts";
+import { temporaryDirectory } from "../temporary.ts";
+import { make, nameAt, namesIn, readStored } from "./bus_files.ts";
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { isNameAfter } from "../../lib/backends/directory/names/name.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
-import { CursorFile } from "../../lib/bus/position/cursor_file.ts";
-import { GapError } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import type { Position } from "../../lib/bus/position/position.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { make, nameAt, namesIn } from "./bus_files.ts";
-
-/** The cursor's window in milliseconds. Late events are dated within it. */
-const WINDOW_MS = 1000;
 
 type Step =
   | { readonly publish: number; readonly late: boolean; readonly topic: string }
@@ -43,28 +35,29 @@ Deno.test("a cursor receives each event once or a gap error for it, and no other
       let told: string | undefined;
       let now = 0;
       // A new cursor is not owed what was removed before it began. A subscriber that resumes is owed a gap.
-      const begin = () => {
-        if (!isNew) return { after: undefined, seen: [] };
-        const there = namesIn(path);
-        for (const name of owed) if (!there.includes(name)) owed.delete(name);
-        return "start";
+      let hasBegun = !isNew;
+      if (hasBegun) await readStored(path, { cursor: `${directory.path}/cursor` }, "wanted.*");
+      const resume = (count: number) => {
+        if (!hasBegun) { for (const name of owed.difference(new Set(namesIn(path)))) owed.delete(name); }
+        hasBegun = true;
+        return read(directory.path, count, owed);
       };
       for (const step of steps) {
         if ("publish" in step) {
           // A late event has an earlier date, like an event of a slow writer. Any other event has the next date.
           const at = step.late ? Math.max(0, now - step.publish) : now += step.publish;
           const name = nameAt(at, step.topic);
-          if (used.has(name) || (told !== undefined && !isNameAfter(name, told))) continue;
+          if (used.has(name) || (told !== undefined && name <= told)) continue;
           used.add(name);
           make(path, [name]);
           if (step.topic !== "other") owed.add(name);
         } else if ("keep" in step) {
           await prune(path, step);
         } else {
-          told = await read(directory.path, step.read, owed, told, begin);
+          told = await resume(step.read) ?? told;
         }
       }
-      await read(directory.path, 100, owed, told, begin);
+      await resume(100);
       assert.deepEqual([...owed], []);
     }),
     { numRuns: 60 },
@@ -72,41 +65,21 @@ Deno.test("a cursor receives each event once or a gap error for it, and no other
 });
 
 /** Reads some events with a cursor, as `ollie sub` does. Returns the last event of the last gap. */
-async function read(
-  directory: string,
-  count: number,
-  owed: Set<string>,
-  told: string | undefined,
-  begin: () => Position | "start",
-) {
-  using cursor = await CursorFile.open(`${directory}/cursor`, WINDOW_MS);
+async function read(directory: string, count: number, owed: Set<string>): Promise<string | undefined> {
+  let last: string | undefined;
+  const onGap = ({ until: { id } }: GapError) => {
+    const gone = owed.difference(new Set(namesIn(`${directory}/bus`)));
+    assert(gone.has(id), `${id} still exists, or was not expected`);
+    // Another gap follows if prune has kept an event between the removed ones.
+    for (const name of gone) if (name <= id) owed.delete(name);
+    last = id;
+  };
   await using bus = new DirectoryBus(`${directory}/bus`);
-  const end = (await bus.publish("end", "")).id;
-  await using events = bus.subscribe(["wanted.*", "end"], {
-    ...REJECT,
-    from: cursor.position ?? begin(),
-  });
-  const position = await events.ready;
-  assert(position !== undefined);
-  if (cursor.position === undefined) cursor.begin(position);
-  for (let i = 0; i < count; i++) {
-    try {
-      const { value } = await within(events.next(), "the next");
-      if (value === undefined || value.id === end) break;
-      assert(owed.delete(value.id), `${value.id} was not expected`);
-      cursor.record(value);
-    } catch (error) {
-      if (!(error instanceof GapError)) throw error;
-      const { id } = error.until;
-      const there = namesIn(`${directory}/bus`);
-      const gone = [...owed].filter((name) => !there.includes(name));
-      assert(gone.includes(id), `${id} still exists, or was not expected`);
-      // Another gap follows if prune has kept an event between the removed ones.
-      for (const name of gone) if (!isNameAfter(name, id)) owed.delete(name);
-      cursor.recordGap(error.until);
-      told = id;
-    }
+  await using events = bus.subscribe("wanted.*", { cursor: `${directory}/cursor`, until: "now", onGap });
+  await events.ready;
+  for (const event of await take(events, count)) {
+    assert(owed.delete(event.id), `${event.id} was not expected`);
+    await event.ack();
   }
-  Deno.removeSync(`${directory}/bus/events/${end}`);
-  return told;
+  return last;
 }

@@ -1,9 +1,8 @@
 /** Headers of events in a directory: the files in `headers/`. */
 import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { newIdentity } from "../../lib/bus/identity.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
 import { type BusEvent, RefusedEventError } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { take } from "../bus/reading.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { nameAt, namesIn } from "./bus_files.ts";

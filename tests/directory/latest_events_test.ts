@@ -1,9 +1,8 @@
 /** Subscriptions that begin with the last events of their topics, from memory, from `DIR/latest`, and after a listing. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import type { Subscription } from "../../lib/bus/bus.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { readLatest, writeLatest } from "../../lib/backends/directory/subscribe/latest_file.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import type { Subscription } from "../../lib/bus/bus.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
 import { make, nameAt } from "./bus_files.ts";

@@ -4,11 +4,10 @@
  */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import type { SubscribeOptions } from "../../lib/bus/bus.ts";
-import { writeLatest } from "../../lib/backends/directory/subscribe/latest_file.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { isDatedBefore, timeOf, topicOfName } from "../../lib/backends/directory/names/name.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { writeLatest } from "../../lib/backends/directory/subscribe/latest_file.ts";
+import type { SubscribeOptions } from "../../lib/bus/bus.ts";
 import { OLLIE, Running } from "../cli/ollie.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";

@@ -1,8 +1,7 @@
 /** A subscriber that is far behind a prune. It must pass removed events faster than the next prune removes more. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { EventFiles } from "../../lib/backends/directory/event_files.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
 

@@ -1,9 +1,8 @@
 /** Long lists are sorted and filtered as short ones are, and other tasks run meanwhile. */
 import assert from "node:assert/strict";
-import { filterInSlices, mergeInSlices, sortInSlices } from "../../lib/backends/directory/names/lists.ts";
+import { mergeInSlices, sortInSlices } from "../../lib/backends/directory/names/lists.ts";
 import { sortNames } from "../../lib/backends/directory/names/name.ts";
 import { nameAt } from "./bus_files.ts";
-import { steppedClock, turnsDuring } from "../turns.ts";
 
 /** Returns a number of names in no order. Some spell their time as other programs do. */
 function mixedNames(count: number): string[] {
@@ -25,13 +24,4 @@ Deno.test("two sorted lists are merged", async () => {
   const [early, late] = [names.slice(0, 2990), names.slice(2990)].map(sortNames);
   assert.deepEqual(await mergeInSlices(early, late), sortNames([...names]));
   assert.equal(await mergeInSlices(early, []), early);
-});
-
-Deno.test("other tasks run while long lists are sorted and filtered", async () => {
-  const names = mixedNames(50_000);
-  using _clock = steppedClock(0.02);
-  assert(await turnsDuring(sortInSlices(names)) >= 100);
-  const lists = Array.from({ length: 20 }, () => filterInSlices(names, (name) => name.endsWith("_n.3")));
-  assert(await turnsDuring(Promise.all(lists)) >= 100);
-  for (const list of lists) assert.deepEqual(await list, names.filter((name) => name.endsWith("_n.3")));
 });

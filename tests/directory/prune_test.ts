@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { formatName } from "../../lib/backends/directory/names/name.ts";
 import { BusError } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { exists, temporaryDirectory } from "../temporary.ts";
-import { textsOf } from "../bus/reading.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";
 
 const HOUR_MS = 3_600_000;

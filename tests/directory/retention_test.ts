@@ -1,5 +1,5 @@
 /** Retention: a server prunes its directory while it runs. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
+import { REJECT } from "../bus/reading.ts";
 import assert from "node:assert/strict";
 import { retain } from "../../lib/backends/directory/prune/retention.ts";
 import { keyOf } from "../../lib/backends/directory/names/lists.ts";

@@ -1,18 +1,12 @@
 /** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
-import { EventFiles } from "../../lib/backends/directory/event_files.ts";
-import { directoryIdentity } from "../../lib/backends/directory/identity.ts";
-import { fewFilesIn } from "../../lib/backends/directory/layout.ts";
-import { prune, type PruneProgress } from "../../lib/backends/directory/prune/prune.ts";
-import { CursorFile } from "../../lib/bus/position/cursor_file.ts";
+import { DirectoryBus, prune, type PruneProgress } from "../../lib/backends/directory/mod.ts";
 import { unlessMissing } from "../../lib/internal/files/paths.ts";
 import { BusError, UnreadableEventError } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { REJECT, textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { textsOf } from "../bus/reading.ts";
-import { make, nameAt, namesIn } from "./bus_files.ts";
+import { exists, temporaryDirectory } from "../temporary.ts";
+import { make, nameAt, namesIn, readStored } from "./bus_files.ts";
+import assert from "node:assert/strict";
 
 const names = Array.from({ length: 5 }, (_, i) => nameAt(i));
 
@@ -21,6 +15,12 @@ function makeSecret(directory: string): string {
   const path = `${directory}/secret`;
   Deno.writeTextFileSync(path, "secret", { mode: 0o600 });
   return path;
+}
+
+/** Subscribes to an empty bus with a cursor, which writes the cursor's file. */
+async function useCursor(cursor: string): Promise<void> {
+  using bus = temporaryDirectory();
+  await readStored(bus.path, { cursor });
 }
 
 function isUntouched(secret: string): boolean {
@@ -61,11 +61,8 @@ Deno.test("prune and cursors do not write to a link that has the name of their n
   Deno.symlinkSync(secret, `${path}/cursor.${Deno.pid}`);
   await prune(path, { keep: 2 });
   assert.deepEqual(namesIn(path), names.slice(-2));
-  {
-    using cursor = await CursorFile.open(`${path}/cursor`, 1000);
-    cursor.begin({ after: undefined, seen: [] });
-  }
-  using _again = await CursorFile.open(`${path}/cursor`, 1000);
+  await useCursor(`${path}/cursor`);
+  await useCursor(`${path}/cursor`);
   assert(isUntouched(secret));
 });
 
@@ -118,7 +115,7 @@ for (const part of ["tmp", "events", "via", "headers"] as const) {
     await assert.rejects(prune(path, { keep: 1 }), refusal);
     await using bus = new DirectoryBus(path);
     await assert.rejects(bus.publish("n", "x", { via: ["0".repeat(32)], headers: { a: "1" } }), refusal);
-    if (part === "tmp") assert.throws(() => directoryIdentity(path), refusal);
+    if (part === "tmp") await assert.rejects(new DirectoryBus(path).identity(), refusal);
     if (part === "events") {
       await using events = bus.subscribe(">", { ...REJECT, from: "start" });
       await assert.rejects(events.next(), refusal);
@@ -205,29 +202,32 @@ Deno.test("a file that replaces an event between the check and the opening is no
 
 Deno.test({
   name: "a pipe that replaces an event between the check and the opening does not block",
-  fn: () => {
+  fn: async () => {
     using directory = temporaryDirectory();
     const { path } = directory;
     make(path, names);
     Deno.chmodSync(`${path}/events`, 0o1777);
-    const files = new EventFiles(path);
+    await using bus = new DirectoryBus(path);
+    await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+    await events.ready;
     const event = `${path}/events/${names[0]}`;
     using _swap = swapAfterLook(event, () => {
       Deno.removeSync(event);
       run("mkfifo", event);
     });
-    assert.throws(() => files.read(names[0]), /it is a named pipe, not a file/);
+    await assert.rejects(events.next(), /it is a named pipe, not a file/);
   },
 });
 
-Deno.test("no file is read for a name that leads out of the directory", () => {
+Deno.test("no file is read for a name that leads out of the directory", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
   makeSecret(directory.path);
   Deno.mkdirSync(`${path}/events/${names[0]}`, { recursive: true });
   const name = `${names[0]}/../../../secret`;
   assert.equal(Deno.readTextFileSync(`${path}/events/${name}`), "secret");
-  assert.equal(new EventFiles(path).read(name), "none");
+  await using bus = new DirectoryBus(path);
+  assert.equal(await bus.catalog.read({ id: name, time: "", topic: "n" }), undefined);
 });
 
 Deno.test("neither the identity of a bus nor the `via` of an event is read from a link", async () => {
@@ -237,7 +237,7 @@ Deno.test("neither the identity of a bus nor the `via` of an event is read from 
   const other = `${directory.path}/other`;
   Deno.writeTextFileSync(other, `${"0".repeat(32)}\n`);
   Deno.symlinkSync(other, `${path}/id`);
-  assert.throws(() => directoryIdentity(path), /\/id: it is a symbolic link, not a file/);
+  await assert.rejects(new DirectoryBus(path).identity(), /\/id: it is a symbolic link, not a file/);
   await using bus = new DirectoryBus(path);
   const { id } = await bus.publish("n", "x", { via: ["1".repeat(32)] });
   Deno.removeSync(`${path}/via/${id}`);
@@ -251,25 +251,19 @@ Deno.test("a cursor follows a link, but not in a directory where other users may
   const own = `${directory.path}/own`;
   Deno.mkdirSync(own);
   Deno.symlinkSync(`${directory.path}/target`, `${own}/cursor`);
-  {
-    using cursor = await CursorFile.open(`${directory.path}/target`, 1000);
-    cursor.begin({ after: undefined, seen: [] });
-  }
-  (await CursorFile.open(`${own}/cursor`, 1000))[Symbol.dispose]();
+  await useCursor(`${directory.path}/target`);
+  await useCursor(`${own}/cursor`);
   assert(Deno.lstatSync(`${own}/cursor`).isSymlink);
   Deno.chmodSync(own, 0o1777);
-  await assert.rejects(CursorFile.open(`${own}/cursor`, 1000), /a symbolic link that another user may have created/);
+  await assert.rejects(useCursor(`${own}/cursor`), /a symbolic link that another user may have created/);
 });
 
 Deno.test("no file gets wider permissions: a cursor keeps its own, and `pruned` has those of events/", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  {
-    using cursor = await CursorFile.open(`${path}/cursor`, 1000);
-    cursor.begin({ after: undefined, seen: [] });
-  }
+  await useCursor(`${path}/cursor`);
   Deno.chmodSync(`${path}/cursor`, 0o600);
-  (await CursorFile.open(`${path}/cursor`, 1000))[Symbol.dispose]();
+  await useCursor(`${path}/cursor`);
   assert.equal(modeOf(`${path}/cursor`), 0o600);
   for (const [events, pruned] of [[0o700, 0o600], [0o755, 0o644], [0o2775, 0o664], [0o1777, 0o664], [0o711, 0o600]]) {
     make(path, names);
@@ -303,9 +297,8 @@ Deno.test("only users who may write to a bus can open the files that processes l
     };
     assert.equal((await prune(path, { keep: 1, force: true, onProgress })).events, 2);
     assert.deepEqual([...modes], [fileMode], directoryMode.toString(8));
-    assert(unlessMissing(() => Deno.lstatSync(`${path}/pruning`)) === undefined);
-    using cursor = await CursorFile.open(`${directory.path}/cursor`, 1000);
-    cursor.begin({ after: undefined, seen: [] });
+    assert(!exists(`${path}/pruning`));
+    await useCursor(`${directory.path}/cursor`);
     assert.equal(modeOf(`${directory.path}/cursor`), 0o600);
   }
 });
@@ -347,7 +340,10 @@ Deno.test("a server does not read a `pruned` or `id` of 2 GB, and the messages s
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe(">", { from: { after: names[0] } });
   await assert.rejects(events.next(), /\/pruned: it has 2000000000 bytes; remove it to continue/);
-  assert.throws(() => directoryIdentity(path), /\/id: it does not have 32 hexadecimal digits; remove it to get/);
+  await assert.rejects(
+    new DirectoryBus(path).identity(),
+    /\/id: it does not have 32 hexadecimal digits; remove it to get/,
+  );
 });
 
 Deno.test({
@@ -371,14 +367,12 @@ Deno.test({
   },
 });
 
-Deno.test("a directory with thousands of files of another user is read in parts", async () => {
+Deno.test("a subscriber works beside thousands of files of another user", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   await using bus = new DirectoryBus(path);
   await bus.publish("n", "old");
-  assert.equal(fewFilesIn(`${path}/recent`).length, 1);
   for (let i = 0; i < 20_000; i++) Deno.writeTextFileSync(`${path}/recent/${i}`, "");
-  assert.deepEqual(fewFilesIn(`${path}/recent`), []);
   await using events = bus.subscribe("n", { from: "start" });
   await bus.publish("n", "new");
   assert.deepEqual(await textsOf(events, 2), ["old", "new"]);
@@ -421,9 +415,9 @@ Deno.test(
     Deno.mkdirSync(`${path}/inner`, { mode: 0o755 });
     for (const link of [`${path}/state`, `${path}/inner/state`]) {
       Deno.symlinkSync(`${path}/private`, link);
-      (await CursorFile.open(`${link}/cursor`, 1000))[Symbol.dispose]();
+      await useCursor(`${link}/cursor`);
       assert(new Deno.Command("chown", { args: ["-h", "65534", link] }).outputSync().success);
-      await assert.rejects(CursorFile.open(`${link}/cursor`, 1000), /state is a symbolic link that another user/);
+      await assert.rejects(useCursor(`${link}/cursor`), /state is a symbolic link that another user/);
     }
   },
 );

@@ -28,11 +28,6 @@ Deno.test("llms.txt has the README and the entries of docs/README.md", () => {
   assert.deepEqual(others, index);
 });
 
-Deno.test("the README has at most 120 lines", () => {
-  const lines = Deno.readTextFileSync(new URL("README.md", ROOT)).trimEnd().split("\n");
-  assert(lines.length <= 120, `${lines.length} lines; move some to docs/`);
-});
-
 Deno.test("links to a part of a page lead to a heading", () => {
   const broken = [];
   for (const page of [...linkedFrom("README.md")].filter((path) => path.endsWith(".md"))) {

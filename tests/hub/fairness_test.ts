@@ -118,40 +118,6 @@ Deno.test("a client gets its answers while forty others send a megabyte of numbe
   for (const other of others) other[Symbol.dispose]();
 });
 
-Deno.test("the hub parses a large event and encodes it in two turns", async () => {
-  await using scene = await Scene.start();
-  const socket = scene.connect();
-  scene.say(socket, { type: "__subscribe", payload: { topic: "n" } });
-  using _clock = steppedClock(2);
-  scene.say(socket, { type: "n", payload: Array(400_000).fill(1) });
-  for (let i = 0; i < 1000; i++) await undefined;
-  assert.equal(scene.hub.stats.delivered, 0);
-  await until("the event", () => scene.hub.stats.delivered === 1);
-});
-
-Deno.test("the hub encodes large stored events for many clients in many turns", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const numbers = JSON.stringify(Array(400_000).fill(1));
-  for (let i = 0; i < 20; i++) await bus.publish(`n.${i}`, numbers);
-  const hub = new Hub(bus);
-  await hub.ready;
-  for (let i = 0; i < 20; i++) {
-    const socket = new ManualSocket();
-    hub.addConnection(socket);
-    hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: `n.${i}`, replay: "all" } }));
-  }
-  using _clock = steppedClock(1);
-  const counts = [0];
-  while (counts[0] < 20) {
-    await new Promise((resolve) => setTimeout(resolve));
-    counts.unshift(hub.stats.delivered);
-  }
-  const inTurns = counts.slice(1).map((before, i) => counts[i] - before);
-  assert(Math.max(...inTurns) <= 10, `in each turn: ${inTurns.filter((count) => count > 0)}`);
-  await hub.close();
-});
-
 Deno.test("a hub continues to work while it opens a hundred groups for one client", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

@@ -1,17 +1,16 @@
 /** The gaps that clients of a hub receive for events that were removed from its directory. */
 import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { keyOf } from "../../lib/backends/directory/names/lists.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
 import { PulledSubscription, type ReaderOptions, REJECT } from "../../lib/bus/subscription/subscription.ts";
 import { Hub } from "../../lib/hub/hub.ts";
-import { type BusEvent, GapError, MemoryBus, type SubscribeOptions, UnreadableEventError } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { HubBus } from "../../lib/hub/mod.ts";
-import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
-import { make, nameAt } from "../directory/bus_files.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
+import { type BusEvent, GapError, MemoryBus, type SubscribeOptions, UnreadableEventError } from "../../mod.ts";
 import { textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
+import { make, nameAt } from "../directory/bus_files.ts";
 import { event } from "../ninep/scripted.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { EventStream } from "./event_stream.ts";

@@ -196,13 +196,13 @@ Deno.test("requests for the same list share it", async () => {
   await jobs.ready;
   await bus.publish("a", "x");
   const hub = new Hub(bus);
-  const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, () => {});
+  const active = new ActiveResponses(new ClientAccess(undefined, false), () => {}, () => {});
   const accessNow = () => Promise.resolve(undefined);
   const never = () => () => {};
   const context = {
     bus,
     hub,
-    responses,
+    responses: active,
     access: undefined,
     accessNow,
     address: undefined,

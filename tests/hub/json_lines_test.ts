@@ -1,10 +1,9 @@
 /** `GET /sub/FILTER` with JSON lines, and the parameters that select the start and the end of a stream. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { increasing } from "../../lib/bus/event/time.ts";
 import { Access, serveHub, Tokens } from "../../lib/hub/mod.ts";
 import { isTurnOver } from "../../lib/internal/async/event_loop.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
-import { increasing } from "../../lib/bus/event/time.ts";
 import { MemoryBus, systemClock } from "../../mod.ts";
 import { until, within } from "../deadline.ts";
 import { make, nameAt } from "../directory/bus_files.ts";

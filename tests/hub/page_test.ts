@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../lib/backends/directory/directory_bus.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { prune } from "../../lib/backends/directory/mod.ts";
 import { until } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { browserPath, connected, startBrowser, startHub, Tabs } from "./browser.ts";

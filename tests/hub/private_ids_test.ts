@@ -1,10 +1,9 @@
 /** A client that may not read every event learns nothing about the others. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { HubBus } from "../../lib/hub/mod.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
 import { Access } from "../../lib/auth/access.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { ReadablePositions } from "../../lib/hub/delivery/readable_positions.ts";
+import { HubBus } from "../../lib/hub/mod.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { eventIdOf, EventStream } from "./event_stream.ts";

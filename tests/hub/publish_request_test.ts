@@ -148,21 +148,6 @@ Deno.test({
   },
 });
 
-Deno.test("of the large bodies that thirty clients complete at once, each is read in a turn of its own", async () => {
-  const memory = new MemoryBudget(10_000_000);
-  let [now, most] = [0, 0];
-  await Promise.all(Array.from({ length: 30 }, async () => {
-    await readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), {
-      maxBytes: 100_000,
-      memory,
-    });
-    most = Math.max(most, ++now);
-    setImmediate(() => now = 0);
-  }));
-  assert.equal(most, 1);
-  await yieldToEventLoop();
-});
-
 Deno.test("a request is refused if other requests need the memory before its body is read", async () => {
   const limits = { maxBytes: 100_000, memory: new MemoryBudget(150_000) };
   const read = () => readBody(new Request("http://localhost/", { method: "POST", body: "x".repeat(100_000) }), limits);

@@ -1,7 +1,7 @@
 /** The events that clients of a hub receive when events have old names, connections are lost, and the hub is killed. */
 import assert from "node:assert/strict";
 import { formatName } from "../../lib/backends/directory/names/name.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { prune } from "../../lib/backends/directory/mod.ts";
 import { systemClock } from "../../lib/bus/event/time.ts";
 import { HubBus } from "../../lib/hub/mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";

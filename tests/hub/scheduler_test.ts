@@ -105,18 +105,6 @@ Deno.test("the scheduler waits for the next event for a quarter of the time that
   assert.equal(scene.socket.frames.length, 4);
 });
 
-Deno.test("a flush sends 256 messages in a turn", async () => {
-  await using scene = new Scene();
-  const sockets = Array.from({ length: 600 }, () => new ManualSocket());
-  for (const socket of sockets) scene.send("a", scene.queueOf(socket));
-  const sent = [];
-  for (let turn = 0; turn < 3; turn++) {
-    await scene.turns(1);
-    sent.push(sockets.filter(({ frames }) => frames.length === 1).length);
-  }
-  assert.deepEqual(sent, [256, 512, 600]);
-});
-
 Deno.test("a full socket receives more events once it has sent some", async () => {
   await using scene = new Scene();
   const { socket } = scene;

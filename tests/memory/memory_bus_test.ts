@@ -1,21 +1,7 @@
 import assert from "node:assert/strict";
 import { BusError, FilterError, MemoryBus, SlowConsumerError, TopicError } from "../../mod.ts";
+import { textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
-import { payloadsOf, textsOf } from "../bus/reading.ts";
-
-Deno.test("each subscriber receives the events that match, once, in order", async () => {
-  await using bus = new MemoryBus();
-  const all = bus.subscribe(">");
-  const some = bus.subscribe(["color", "*", "c.*"]);
-  const colors = bus.subscribe("color");
-  assert.equal(await colors.ready, undefined);
-  for (const [topic, payload] of [["color", "red"], ["number", "one"], ["color", "blue"], ["c.d", "x"]]) {
-    await bus.publish(topic, payload);
-  }
-  assert.deepEqual(await textsOf(all, 4), ["red", "one", "blue", "x"]);
-  assert.deepEqual(await textsOf(some, 4), ["red", "one", "blue", "x"]);
-  assert.deepEqual(await textsOf(colors, 2), ["red", "blue"]);
-});
 
 Deno.test("an event has its own id, the time, its topic and its payload to the byte", async () => {
   let now = 1_777_777_777_123_456_789n;
@@ -32,34 +18,6 @@ Deno.test("an event has its own id, the time, its topic and its payload to the b
     payload: Uint8Array.of(0, 255, 10),
   });
   assert.notEqual((await bus.publish("a", "")).id, published.id);
-});
-
-Deno.test("waiting calls of next() are answered in their order", async () => {
-  await using bus = new MemoryBus();
-  const events = bus.subscribe(">");
-  const reads = [events.next(), events.next(), events.next()];
-  for (const payload of ["1", "2"]) await bus.publish("a", payload);
-  assert.deepEqual(payloadsOf([(await reads[0]).value, (await reads[1]).value]), ["1", "2"]);
-  await events.return();
-  assert.deepEqual(await reads[2], { done: true, value: undefined });
-});
-
-Deno.test("leaving the loop, disposing, a signal and closing the bus end a subscription", async () => {
-  const bus = new MemoryBus();
-  const stop = new AbortController();
-  const [left, disposed, stopped, ended] = [{}, {}, { signal: stop.signal }, {}].map((options) =>
-    bus.subscribe(">", options)
-  );
-  await bus.publish("a", "1");
-  for await (const _ of left) break;
-  await disposed[Symbol.asyncDispose]();
-  stop.abort();
-  await bus[Symbol.asyncDispose]();
-  for (const subscription of [left, disposed, stopped, ended]) {
-    assert.deepEqual(await within(subscription.next(), "the end"), { done: true, value: undefined });
-  }
-  const already = bus.subscribe(">", { signal: AbortSignal.abort() });
-  assert.deepEqual(await within(already.next(), "the end"), { done: true, value: undefined });
 });
 
 Deno.test("a slow reader receives the queued events, then an error", async () => {

@@ -1,12 +1,11 @@
 /** A NATS bus in a program that also uses nats.js itself. Each reconnects with its own transport. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
 import { connect, type NatsConnection, wsconnect } from "@nats-io/transport-node";
-import { GapError, type Subscription } from "../../mod.ts";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import { GapError, type Subscription } from "../../mod.ts";
+import { REJECT, textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
-import { textsOf } from "../bus/reading.ts";
+import assert from "node:assert/strict";
 
 /** A way to connect with nats.js. */
 interface Way {

@@ -1,10 +1,9 @@
 /** Headers, times and names of events on a real server, as Ollie and other NATS clients see them. */
 import assert from "node:assert/strict";
-import { BusEvent, type PublishOptions, RefusedEventError } from "../../mod.ts";
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import { asHeaders } from "../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
-import { take, textsOf } from "../bus/reading.ts";
+import { BusEvent, type PublishOptions, RefusedEventError } from "../../mod.ts";
+import { REJECT, take, textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
 

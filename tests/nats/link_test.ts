@@ -1,12 +1,11 @@
 /** Links to a stream and from it. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { link } from "../../mod.ts";
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
-import { take } from "../bus/reading.ts";
+import { link } from "../../mod.ts";
+import { REJECT, take } from "../bus/reading.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
 

@@ -1,7 +1,7 @@
 /** A NATS bus on a real server, with a stream and without one, and together with other NATS clients. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
-import fc from "fast-check";
+import { headers, jetstreamManager } from "../../lib/backends/nats/library.ts";
+import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import type { NatsOptions } from "../../lib/backends/nats/options.ts";
 import {
   BusError,
   type BusEvent,
@@ -11,13 +11,12 @@ import {
   SlowConsumerError,
   TopicError,
 } from "../../mod.ts";
-import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
-import type { NatsOptions } from "../../lib/backends/nats/options.ts";
-import { headers, jetstreamManager } from "../../lib/backends/nats/library.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
-import { payloadsOf, take, textsOf } from "../bus/reading.ts";
+import assert from "node:assert/strict";
+import fc from "fast-check";
 
 const STREAM = { stream: "EVENTS", createStream: true } as const;
 const KINDS: readonly (readonly [string, NatsOptions])[] = [["without a stream", {}], ["with a stream", STREAM]];
@@ -120,25 +119,6 @@ testBoth("property: every topic and every payload arrives unchanged", async (bus
     }),
     { numRuns: 100, endOnFailure: true },
   );
-});
-
-testBoth("leaving the loop, disposing, a signal and closing the bus end a subscription", async (bus) => {
-  const stop = new AbortController();
-  const [left, disposed, stopped, ended] = [{}, {}, { signal: stop.signal }, {}].map((options) =>
-    bus.subscribe(">", { ...REJECT, ...options })
-  );
-  await Promise.all([left, disposed, stopped, ended].map(({ ready }) => ready));
-  await bus.publish("a", "1");
-  for await (const _ of left) break;
-  await disposed[Symbol.asyncDispose]();
-  stop.abort();
-  const unborn = bus.subscribe(">", REJECT);
-  await bus[Symbol.asyncDispose]();
-  for (const subscription of [left, disposed, stopped, ended, unborn]) {
-    assert.deepEqual(await within(subscription.next(), "the end"), { done: true, value: undefined });
-  }
-  await assert.rejects(bus.publish("a", "2"), /was closed/);
-  await assert.rejects(bus.subscribe(">", REJECT).next(), /was closed/);
 });
 
 testBoth("an aborted signal leaves nothing behind, even before there is a connection", async (bus) => {

@@ -1,14 +1,13 @@
 /** The stored events that a subscription to a stream returns: the last of each topic, and those of a period. */
 import assert from "node:assert/strict";
-import type { Bus, BusEvent, Published, SubscribeOptions } from "../../mod.ts";
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import { millisecondsOf, timeAt } from "../../lib/bus/event/time.ts";
-import { compileFilters } from "../../lib/filter/filter.ts";
 import { parseEventId } from "../../lib/backends/nats/event_id.ts";
 import { asHeaders, encodeHeaders } from "../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { StreamReplay } from "../../lib/backends/nats/stream/replay.ts";
-import { payloadsOf, take, textsOf } from "../bus/reading.ts";
+import { millisecondsOf, timeAt } from "../../lib/bus/event/time.ts";
+import { compileFilters } from "../../lib/filter/filter.ts";
+import type { Bus, BusEvent, Published, SubscribeOptions } from "../../mod.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { testOnNats } from "./test_on_nats.ts";

@@ -1,9 +1,8 @@
 /** A bus of a NATS user with restricted rights. */
 import assert from "node:assert/strict";
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
 import { BusError } from "../../mod.ts";
-import { take } from "../bus/reading.ts";
+import { REJECT, take } from "../bus/reading.ts";
 import { until, within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { ignore, NatsServer } from "./nats_server.ts";

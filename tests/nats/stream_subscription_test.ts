@@ -1,9 +1,8 @@
 /** A subscription that replays a stream, and continues with live events. */
 import assert from "node:assert/strict";
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
 import { headers, NatsConnectionImpl } from "../../lib/backends/nats/library.ts";
 import { StreamReplay } from "../../lib/backends/nats/stream/replay.ts";
-import { take, textsOf } from "../bus/reading.ts";
+import { REJECT, take, textsOf } from "../bus/reading.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
 const STREAM = { stream: "EVENTS", createStream: true } as const;

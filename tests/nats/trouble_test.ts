@@ -1,12 +1,11 @@
 /** A NATS bus with failures: servers that are killed and restarted, streams that lose events, and slow readers. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
-import { BusError, type BusEvent, GapError, type Subscription } from "../../mod.ts";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import { BusError, type BusEvent, GapError, type Subscription } from "../../mod.ts";
+import { REJECT, take, textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { Switchboard } from "../hub/switchboard.ts";
 import { ignore, NatsServer } from "./nats_server.ts";
-import { take, textsOf } from "../bus/reading.ts";
+import assert from "node:assert/strict";
 
 const STREAM = { stream: "EVENTS", createStream: true } as const;
 

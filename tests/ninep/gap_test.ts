@@ -1,18 +1,16 @@
 /** The errors that readers of `event` get for removed events, and the gaps that a NinepBus makes of them. */
-import { REJECT } from "../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { keyOf } from "../../lib/backends/directory/names/lists.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
-import { ORDWR } from "../../lib/ninep/protocol/message.ts";
-import { parseGap } from "../../lib/ninep/protocol/bus_error.ts";
-import { GapError, type SubscribeOptions } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { NinepBus } from "../../lib/ninep/mod.ts";
-import { make, nameAt } from "../directory/bus_files.ts";
-import { textsOf } from "../bus/reading.ts";
+import { parseGap } from "../../lib/ninep/protocol/bus_error.ts";
+import { ORDWR } from "../../lib/ninep/protocol/message.ts";
+import { GapError, type SubscribeOptions } from "../../mod.ts";
+import { REJECT, textsOf } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
+import { make, nameAt } from "../directory/bus_files.ts";
 import { temporaryDirectory } from "../temporary.ts";
 import { Conversation, parseMessage, serve } from "./transcript.ts";
+import assert from "node:assert/strict";
 
 const names = Array.from({ length: 6 }, (_, i) => nameAt(i));
 const encoder = new TextEncoder();

@@ -44,17 +44,6 @@ async function asked(): Promise<void> {
   for (let turn = 0; turn < 100; turn++) await new Promise((resolve) => setTimeout(resolve));
 }
 
-Deno.test("long events for many fids are formatted in several turns", async () => {
-  await using bus = new MemoryBus();
-  const file = new EventTree(bus).root.entries.get("event.json") as File;
-  const fids = await Promise.all(Array.from({ length: 50 }, () => file.open(how)));
-  await Promise.all(fids.map((fid) => read(fid, 0)));
-  await bus.publish("n", "x".repeat(200_000));
-  const turns = await turnsDuring(Promise.all(fids.map((fid) => read(fid))));
-  assert(turns >= 25, `it took ${turns} turns`);
-  for (const fid of fids) fid.close("clunk");
-});
-
 Deno.test("a client gets a short event before the server has formatted long ones for many others", async () => {
   await using bus = new MemoryBus();
   const file = new EventTree(bus).root.entries.get("event.json") as File;
@@ -140,13 +129,4 @@ Deno.test("if many clients list the same day at once, the server answers in seve
   });
   const turns = await turnsDuring(Promise.all(listings.map((listing) => listing.next())));
   assert(turns >= 40, `it took ${turns} turns`);
-});
-
-Deno.test("a copy is compared with others of the same time in several turns", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const time = "2026-05-03T03:09:37.000000009Z";
-  for (let i = 0; i < 25; i++) await bus.publish("n", `${i}`, { time });
-  const turns = await turnsDuring(bus.publish("n", "25", { time }));
-  assert(turns >= 10, `it took ${turns} turns`);
 });

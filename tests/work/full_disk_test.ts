@@ -1,7 +1,6 @@
 /** The records that a work group in a directory keeps when there is no room for a change. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { prune } from "../../lib/backends/directory/prune/prune.ts";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { within } from "../deadline.ts";
 import { fillRest, mayMount, smallDisk } from "../small_disk.ts";
 

@@ -1,11 +1,10 @@
 /** Which events of a hub's bus a subscription returns, and where it ends. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
-import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
 import { ReplayRange } from "../../../lib/hub/client/replay_range.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
-import { textsOf } from "../../bus/reading.ts";
+import { REJECT, textsOf } from "../../bus/reading.ts";
 import { within } from "../../deadline.ts";
 import { temporaryDirectory } from "../../temporary.ts";
 import { RestartedHub, startHub } from "../running_hub.ts";

@@ -1,9 +1,8 @@
 /** HubBus, which uses a hub as a bus. */
-import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { has } from "../../../tools/bench/server.ts";
-import { payloadsOf, take, textsOf } from "../../bus/reading.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../../bus/reading.ts";
 import { OLLIE, ollie, Running, shell } from "../../cli/ollie.ts";
 import { until, within } from "../../deadline.ts";
 import { temporaryDirectory } from "../../temporary.ts";

@@ -1,5 +1,4 @@
-import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
+import { NinepBus } from "../../../lib/ninep/mod.ts";
 import {
   BusError,
   FilterError,
@@ -10,11 +9,11 @@ import {
   TopicError,
   UnreadableEventError,
 } from "../../../mod.ts";
-import { NinepBus } from "../../../lib/ninep/mod.ts";
-import { event, ScriptedBus } from "../scripted.ts";
+import { REJECT, take, textsOf } from "../../bus/reading.ts";
 import { until, within } from "../../deadline.ts";
+import { event, ScriptedBus } from "../scripted.ts";
 import { serve } from "../transcript.ts";
-import { take, textsOf } from "../../bus/reading.ts";
+import assert from "node:assert/strict";
 
 Deno.test("an event published through a server is on its bus, to the byte, with the id that publish returned", async () => {
   await using served = serve("directory");

@@ -1,9 +1,15 @@
 /**
  * A bus at a 9P server that stops and restarts: which errors subscribers and publishers receive, and which they do not.
  */
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription/subscription.ts";
-import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
+import { NinepBus, type ServedNinep, serveNinep } from "../../../lib/ninep/mod.ts";
+import { NinepError } from "../../../lib/ninep/protocol/error.ts";
+import { listenAt } from "../../../lib/ninep/server/listen.ts";
+import { NinepServer } from "../../../lib/ninep/server/server.ts";
+import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
+import type { File } from "../../../lib/ninep/tree/file.ts";
 import {
   type Bus,
   BusError,
@@ -13,18 +19,11 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from "../../../mod.ts";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { NinepBus, type ServedNinep, serveNinep } from "../../../lib/ninep/mod.ts";
-import { prune } from "../../../lib/backends/directory/prune/prune.ts";
-import type { File } from "../../../lib/ninep/tree/file.ts";
-import { NinepError } from "../../../lib/ninep/protocol/error.ts";
-import { listenAt } from "../../../lib/ninep/server/listen.ts";
-import { NinepServer } from "../../../lib/ninep/server/server.ts";
-import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import { until, within } from "../../deadline.ts";
-import { event } from "../scripted.ts";
-import { temporaryDirectory } from "../../temporary.ts";
 import { payloadsOf, take, textsOf } from "../../bus/reading.ts";
+import { until, within } from "../../deadline.ts";
+import { temporaryDirectory } from "../../temporary.ts";
+import { event } from "../scripted.ts";
+import assert from "node:assert/strict";
 
 /** A directory, and a socket at which the test serves it or not. */
 class Place implements AsyncDisposable {

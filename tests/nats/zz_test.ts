@@ -6,7 +6,7 @@ import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { within } from "../deadline.ts";
 import { ignore as ignoreNats, NatsServer } from "../nats/nats_server.ts";
 import { ignore as ignoreRedis, TestRedis } from "../redis/redis_server.ts";
-import { payloadsOf, take } from "./reading.ts";
+import { payloadsOf, take } from "../bus/reading.ts";
 
 const COUNT = 5000;
 

@@ -1,10 +1,20 @@
 /** Which subscribers get a gap when events are removed while they are away: on each backend, directly and at a server. */
 import assert from "node:assert/strict";
 import type { Bus, SubscribeOptions } from "../../mod.ts";
+import { take } from "../bus/reading.ts";
 import { within } from "../deadline.ts";
 import { temporaryDirectory } from "../temporary.ts";
-import { take } from "./reading.ts";
-import { type Access, direct, hub, ninep, publish, type Store, testOnEachStore } from "./removable_events.ts";
+import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
+
+/** Publishes events. The topic of each is its payload without digits. Returns their ids. */
+async function publish(store: Store, payloads: readonly string[]): Promise<string[]> {
+  // A directory's publisher writes the names of its last events when it is closed, or some milliseconds later. A new
+  // subscriber that finds such a name when the event is already removed gets a gap.
+  await using bus = store.open();
+  const ids = [];
+  for (const payload of payloads) ids.push((await bus.publish(payload.replace(/\d/, ""), payload)).id);
+  return ids;
+}
 
 /** How a subscriber resumes: after an event, with a cursor, or by itself when its server is there again. */
 const WAYS = {
@@ -82,19 +92,6 @@ async function resume(
   return result;
 }
 
-testOnEachStore(
-  "a subscriber that resumes gets a gap exactly if an event that it has not received was removed",
-  async (create) => {
-    await Promise.all(
-      Object.entries(WAYS).map(async ([name, way]) => {
-        const found: Record<string, string> = {};
-        for (const removed of Object.keys(EXPECTED)) found[removed] = await resume(create(), way, Number(removed));
-        assert.deepEqual(found, EXPECTED, name);
-      }),
-    );
-  },
-);
-
 /** What a subscriber finds that acknowledges some of the events `n1 n2 other n3 n4`, by the number of removed events. */
 const UNHANDLED: Record<string, readonly string[]> = {
   "n1 n2 n4": ["n3 n5", "n3 n5", "n3 n5", "n3 n5", "GAP n5", "GAP n5"],
@@ -127,21 +124,6 @@ async function resumeUnhandled(store: Store, access: Access, handled: string, re
   return await read(Infinity, []);
 }
 
-testOnEachStore(
-  "a subscriber with a cursor gets a gap exactly if an event that it has not acknowledged was removed",
-  async (create) => {
-    await Promise.all(
-      Object.entries({ direct, hub, ninep }).map(async ([name, access]) => {
-        for (const [handled, expected] of Object.entries(UNHANDLED)) {
-          const found = [];
-          for (const removed of expected.keys()) found.push(await resumeUnhandled(create(), access, handled, removed));
-          assert.deepEqual(found, expected, `${name}, ${handled}`);
-        }
-      }),
-    );
-  },
-);
-
 /** Reads the stored events with a cursor, and leaves the last few unacknowledged. Returns their payloads, and the gaps. */
 async function readWith(cursor: string, store: Store, access: Access, inFlight = 0): Promise<string> {
   const found: string[] = [];
@@ -159,26 +141,65 @@ async function readWith(cursor: string, store: Store, access: Access, inFlight =
   return found.join(" ");
 }
 
-testOnEachStore("a cursor that always has an event in flight gets no gap for acknowledged ones", async (create) => {
-  using directory = temporaryDirectory();
-  for (const [name, access] of Object.entries({ direct, hub, ninep })) {
-    const [store, cursor] = [create(), `${directory.path}/${name}`];
-    const ids = await publish(store, ["n1", "n2", "n3", "n4", "n5"]);
-    await readWith(cursor, store, access, 1);
-    await store.remove(ids, 3);
-    assert.equal(await readWith(cursor, store, access), "n5", name);
-  }
-});
+/** Tests the gaps of a backend. */
+export function testGaps(backend: StoringBackend): void {
+  const test = (name: string, run: (create: () => Store) => Promise<void>) =>
+    Deno.test(`${backend.name}: ${name}`, async () => {
+      await using stack = new AsyncDisposableStack();
+      await run(await backend.start(stack));
+    });
 
-testOnEachStore("a cursor gets one gap for an emptied bus, also after a new event", async (create) => {
-  using directory = temporaryDirectory();
-  for (const [name, access] of Object.entries({ direct, hub, ninep })) {
-    const [store, cursor] = [create(), `${directory.path}/${name}`];
-    const ids = await publish(store, ["n1", "n2"]);
-    await readWith(cursor, store, access, 1);
-    await store.remove(ids, 2);
-    assert.equal(await readWith(cursor, store, access), "GAP", name);
-    await publish(store, ["n3"]);
-    assert.equal(await readWith(cursor, store, access), "n3", name);
-  }
-});
+  test(
+    "a subscriber that resumes gets a gap exactly if an event that it has not received was removed",
+    async (create) => {
+      await Promise.all(
+        Object.entries(WAYS).map(async ([name, way]) => {
+          const found: Record<string, string> = {};
+          for (const removed of Object.keys(EXPECTED)) found[removed] = await resume(create(), way, Number(removed));
+          assert.deepEqual(found, EXPECTED, name);
+        }),
+      );
+    },
+  );
+
+  test(
+    "a subscriber with a cursor gets a gap exactly if an event that it has not acknowledged was removed",
+    async (create) => {
+      await Promise.all(
+        Object.entries({ direct, hub, ninep }).map(async ([name, access]) => {
+          for (const [handled, expected] of Object.entries(UNHANDLED)) {
+            const found = [];
+            for (const removed of expected.keys()) {
+              found.push(await resumeUnhandled(create(), access, handled, removed));
+            }
+            assert.deepEqual(found, expected, `${name}, ${handled}`);
+          }
+        }),
+      );
+    },
+  );
+
+  test("a cursor that always has an event in flight gets no gap for acknowledged ones", async (create) => {
+    using directory = temporaryDirectory();
+    for (const [name, access] of Object.entries({ direct, hub, ninep })) {
+      const [store, cursor] = [create(), `${directory.path}/${name}`];
+      const ids = await publish(store, ["n1", "n2", "n3", "n4", "n5"]);
+      await readWith(cursor, store, access, 1);
+      await store.remove(ids, 3);
+      assert.equal(await readWith(cursor, store, access), "n5", name);
+    }
+  });
+
+  test("a cursor gets one gap for an emptied bus, also after a new event", async (create) => {
+    using directory = temporaryDirectory();
+    for (const [name, access] of Object.entries({ direct, hub, ninep })) {
+      const [store, cursor] = [create(), `${directory.path}/${name}`];
+      const ids = await publish(store, ["n1", "n2"]);
+      await readWith(cursor, store, access, 1);
+      await store.remove(ids, 2);
+      assert.equal(await readWith(cursor, store, access), "GAP", name);
+      await publish(store, ["n3"]);
+      assert.equal(await readWith(cursor, store, access), "n3", name);
+    }
+  });
+}

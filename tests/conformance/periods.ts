@@ -3,16 +3,9 @@
  * its server.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import type { Bus, Published, SubscribeOptions } from "../../mod.ts";
-import { NatsBus } from "../../lib/backends/nats/mod.ts";
-import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
-import { RedisBus } from "../../lib/backends/redis/mod.ts";
-import { ignore as noNats, NatsServer } from "../nats/nats_server.ts";
-import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { take, textsOf } from "./reading.ts";
+import { take, textsOf } from "../bus/reading.ts";
+import { type Backend, testOn } from "./backend.ts";
 
 /** The events of a case, in their order: the last part of the topic, and the payload. */
 const HISTORY = ["red 1", "blue 2", "blue 3", "red 4", "red 5"].map((event) => event.split(" "));
@@ -33,48 +26,6 @@ const PERIODS: readonly (Period & { readonly name: string })[] = [
   { name: "from a time", from: ([, , third]) => ({ since: third.time }), events: "3 4 5" },
   { name: "after an event", from: ([, second]) => ({ after: second.id }), events: "3 4 5" },
 ];
-
-/** Opens a new bus. Its server stops at the end of the test. */
-type OpenBus = (stack: AsyncDisposableStack) => Promise<Bus>;
-
-function openDirectory(stack: AsyncDisposableStack): Promise<Bus> {
-  const { path } = stack.use(temporaryDirectory());
-  return Promise.resolve(stack.use(new DirectoryBus(path)));
-}
-
-async function openNinep(stack: AsyncDisposableStack): Promise<Bus> {
-  const { addresses: [address] } = stack.use(
-    await serveNinep(await openDirectory(stack), { listen: "tcp:127.0.0.1:0" }),
-  );
-  return stack.use(new NinepBus(address));
-}
-
-/** Opens a hub on another bus. */
-function hubOn(open: OpenBus): OpenBus {
-  return async (stack) => {
-    const { url } = stack.use(await serveHub(await open(stack), { port: 0, dashboard: false }));
-    return stack.use(new HubBus(url.replace("http", "ws")));
-  };
-}
-
-async function openStream(stack: AsyncDisposableStack): Promise<Bus> {
-  const server = stack.use(await NatsServer.start({ jetStream: true }));
-  return stack.use(new NatsBus(server.url(), { stream: "events", createStream: true }));
-}
-
-async function openRedis(stack: AsyncDisposableStack): Promise<Bus> {
-  return stack.use(new RedisBus(stack.use(await TestRedis.start()).url()));
-}
-
-const BUSES: Readonly<Record<string, OpenBus>> = {
-  "a directory": openDirectory,
-  "a 9P server": openNinep,
-  "a hub on a directory": hubOn(openDirectory),
-  "a hub on a 9P server": hubOn(openNinep),
-  "a NATS stream": openStream,
-  "a Redis stream": openRedis,
-  "a hub on a Redis stream": hubOn(openRedis),
-};
 
 /** Publishes the stored events under a topic. */
 async function publishHistory(bus: Bus, topic: string): Promise<Published[]> {
@@ -205,11 +156,9 @@ const CASES: Readonly<Record<string, Case>> = {
   },
 };
 
-for (const [kind, open] of Object.entries(BUSES)) {
-  const ignore = (kind.includes("NATS") && noNats) || (kind.includes("Redis") && noRedis);
-  Deno.test(`${kind} returns the events of a period`, { ignore }, async (test) => {
-    await using stack = new AsyncDisposableStack();
-    const bus = await open(stack);
+/** Tests the stored events of a backend. */
+export function testPeriods(backend: Backend): void {
+  testOn(backend, "a subscription returns the events of a period", async (bus, test) => {
     for (const [number, [name, run]] of Object.entries(CASES).entries()) {
       await test.step(name, () => run(bus, `case${number}`));
     }

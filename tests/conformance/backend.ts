@@ -1,0 +1,93 @@
+/**
+ * The backends of the conformance suite, and the servers through which clients reach them. Each module of the suite exports
+ * functions that register the same test bodies for any backend. They use only the public API.
+ */
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
+import type { Bus } from "../../mod.ts";
+
+/** Stored events, of which the first can be removed. */
+export interface Store {
+  /** Opens the bus. A bus that was open meanwhile may have removed events in memory. */
+  open(): Bus;
+  /** Removes the first few of the events with these ids. */
+  remove(ids: readonly string[], count: number): Promise<unknown>;
+}
+
+/** Serves a bus, if clients reach it at a server. */
+export interface Access {
+  serve(bus: Bus, port: number): Promise<{ readonly port: number; close(): Promise<unknown> }>;
+  connect(bus: Bus, port: number): Bus;
+}
+
+/** Uses the bus itself. */
+export const direct: Access = {
+  serve: () => Promise.resolve({ port: 0, close: () => Promise.resolve() }),
+  connect: (bus) => bus,
+};
+
+/** Uses a hub. */
+export const hub: Access = {
+  serve: async (bus, port) => {
+    const hub = await serveHub(bus, { port, dashboard: false });
+    return { port: Number(new URL(hub.url).port), close: () => hub.close() };
+  },
+  connect: (_, port) => new HubBus(`ws://127.0.0.1:${port}`),
+};
+
+/** Uses a 9P server. */
+export const ninep: Access = {
+  serve: async (bus, port) => {
+    const server = await serveNinep(bus, { listen: `tcp:127.0.0.1:${port}` });
+    return { port: Number(server.addresses[0].split(":").at(-1)), close: () => server.close() };
+  },
+  connect: (_, port) => new NinepBus(`tcp:127.0.0.1:${port}`),
+};
+
+/** A backend under test. */
+export interface Backend {
+  readonly name: string;
+  /** Starts its server, if it has one, until the end of the test. Returns a bus without events. */
+  open(stack: AsyncDisposableStack): Promise<Bus>;
+}
+
+/** A backend that keeps events. */
+export interface StoringBackend extends Backend {
+  /** Starts its server, if it has one, until the end of the test. Returns a function that creates an empty store. */
+  start(stack: AsyncDisposableStack): Promise<() => Store>;
+}
+
+/** Describes a backend that keeps events. */
+export function storing(name: string, start: StoringBackend["start"]): StoringBackend {
+  return { name, start, open: async (stack) => stack.use((await start(stack))().open()) };
+}
+
+function behind(name: string, access: Access, backend: Backend): Backend {
+  return {
+    name: `${name} on ${backend.name}`,
+    async open(stack) {
+      const bus = await backend.open(stack);
+      const server = await access.serve(bus, 0);
+      stack.defer(async () => void await server.close());
+      return stack.use(access.connect(bus, server.port));
+    },
+  };
+}
+
+/** Returns a hub that serves another backend. */
+export function hubOn(backend: Backend): Backend {
+  return behind("a hub", hub, backend);
+}
+
+/** Returns a 9P server that serves another backend. */
+export function ninepOn(backend: Backend): Backend {
+  return behind("a 9P server", ninep, backend);
+}
+
+/** Registers a test that gets a new bus. */
+export function testOn(backend: Backend, name: string, run: (bus: Bus, test: Deno.TestContext) => Promise<void>): void {
+  Deno.test(`${backend.name}: ${name}`, async (test) => {
+    await using stack = new AsyncDisposableStack();
+    await run(await backend.open(stack), test);
+  });
+}

@@ -1,0 +1,58 @@
+/** Delayed events on each backend, and through each server. */
+import assert from "node:assert/strict";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
+import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
+import type { Bus } from "../../mod.ts";
+import { type Backend, testOn } from "./backend.ts";
+
+const FAR = "2999-12-24T18:00:00.000000000Z";
+
+/** Publishes an event on one bus, and expects it on another when it is due. */
+async function checkDelay(publisher: Bus, subscriber: Bus): Promise<void> {
+  await using events = subscriber.subscribe("n");
+  await events.ready;
+  await publisher.publish("n", "at once", { due: "2000-01-01T00:00Z" });
+  assert.equal((await events.next()).value?.text(), "at once");
+  const due = new Date(Date.now() + 30).toISOString();
+  await publisher.publish("n", "later", { due, headers: { a: "b" }, via: ["0".repeat(32)] });
+  const { value } = await events.next();
+  assert.equal(value?.text(), "later");
+  assert(value.time >= due.slice(0, -1));
+  assert.deepEqual([value.headers, value.via], [{ a: "b" }, ["0".repeat(32)]]);
+}
+
+/** Delays events on a bus and on its servers, and cancels one. */
+async function checkBus(bus: Bus): Promise<void> {
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using ninep = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+  await using hubClient = new HubBus(hub.url.replace("http", "ws"));
+  await using ninepClient = new NinepBus(ninep.addresses[0]);
+  for (const publisher of [bus, hubClient, ninepClient]) await checkDelay(publisher, bus);
+
+  // The + of a time zone stands for a space here.
+  const byHttp = await fetch(`${hub.url}/pub/n?due=${FAR.replace("Z", "+00:00")}`, { method: "POST", body: "1" });
+  const { id, time } = await byHttp.json();
+  assert.equal(time, FAR);
+  assert.deepEqual(await bus.later?.list(), [{ id, time, topic: "n" }]);
+  assert.deepEqual([await bus.later?.cancel(id), await bus.later?.cancel(id)], [true, false]);
+  assert.deepEqual(await bus.later?.list(), []);
+  const wrong = await fetch(`${hub.url}/pub/n?due=soon`, { method: "POST", body: "1" });
+  assert.equal(await wrong.text(), 'due= takes a time, or a length of time such as 10m, not "soon"\n');
+}
+
+/**
+ * Lists events in the order in which they are due. Events that are due at the same moment are in the order of
+ * publication.
+ */
+async function checkOrder(bus: Bus): Promise<void> {
+  const ids = [];
+  for (let i = 0; i < 3; i++) ids.push((await bus.publish("n", `${i}`, { due: FAR })).id);
+  const first = await bus.publish("a", "", { due: "2999-01-01T00:00Z" });
+  assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [first.id, ...ids]);
+}
+
+/** Tests the delayed events of a backend. */
+export function testDelayedEvents(backend: Backend): void {
+  testOn(backend, "the bus and its servers publish an event when it is due", checkBus);
+  testOn(backend, "delayed events are listed in the order in which they are due", checkOrder);
+}

@@ -1,0 +1,28 @@
+/** The conformance suite on a directory. */
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { temporaryDirectory } from "../temporary.ts";
+import { hubOn, ninepOn, storing } from "./backend.ts";
+import { testDelayedEvents } from "./delayed.ts";
+import { testEvents } from "./events.ts";
+import { testGaps } from "./gaps.ts";
+import { testPeriods } from "./periods.ts";
+import { testOrderedWork, testWork } from "./work.ts";
+
+const directory = storing("a directory", (stack) =>
+  Promise.resolve(() => {
+    const { path } = stack.use(temporaryDirectory());
+    return {
+      open: () => new DirectoryBus(path),
+      remove: ({ length }, count) => prune(path, { keep: length - count }),
+    };
+  }));
+
+for (const backend of [directory, hubOn(directory), ninepOn(directory)]) {
+  testEvents(backend);
+  testPeriods(backend);
+  testWork(backend);
+  testOrderedWork(backend);
+}
+testPeriods(hubOn(ninepOn(directory)));
+testGaps(directory);
+testDelayedEvents(directory);

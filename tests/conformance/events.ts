@@ -1,0 +1,152 @@
+/** Live events, and the input that every bus refuses. */
+import assert from "node:assert/strict";
+import { type Bus, MAX_PAYLOAD_BYTES, RefusedEventError, reply, TopicError } from "../../mod.ts";
+import { payloadsOf, take, textsOf } from "../bus/reading.ts";
+import { within } from "../deadline.ts";
+import { type Backend, testOn } from "./backend.ts";
+
+/** Calls `publish` with a value that its type forbids, as JavaScript can. */
+const publishAny = (bus: Pick<Bus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>
+  Reflect.apply(bus.publish, bus, [topic, payload]);
+
+/** Values that are not a payload, and their names in the error. */
+const NO_PAYLOADS: [payload: unknown, name: string][] = [
+  [{ a: 1 }, "an Object"],
+  [[1, 2], "an Array"],
+  [undefined, "undefined"],
+  [null, "null"],
+  [5, "a Number"],
+  [true, "a Boolean"],
+  [new ArrayBuffer(3), "an ArrayBuffer"],
+  [new DataView(new ArrayBuffer(3)), "a DataView"],
+  [Uint16Array.of(1), "a Uint16Array"],
+  [new Uint8ClampedArray(1), "a Uint8ClampedArray"],
+];
+
+/** Names that are not topics, since they have a segment that only a filter may have. */
+const FILTERS = ["*", ">", "a.*", "a.>", "*.a", "a.>.b", "message.sent:*", "a:*.b", "a:b:*"];
+
+/** Tests the live events of a backend. */
+export function testEvents(backend: Backend): void {
+  testOn(backend, "each subscriber receives the events that match, once, in order", async (bus) => {
+    const subscriptions = [">", ["color", "*", "c.*"], "color", ["c.*", "*.d", "message:*"]].map((filter) =>
+      bus.subscribe(filter)
+    );
+    await Promise.all(subscriptions.map(({ ready }) => ready));
+    const events = [["color", "red"], ["c.d", "x"], ["number", "one"], ["message:5", "hi"], ["color", "blue"]];
+    for (const [topic, payload] of events) await bus.publish(topic, payload);
+    const [all, some, colors, overlapping] = subscriptions;
+    assert.deepEqual(await textsOf(all, 5), ["red", "x", "one", "hi", "blue"]);
+    assert.deepEqual(await textsOf(some, 5), ["red", "x", "one", "hi", "blue"]);
+    assert.deepEqual(await textsOf(colors, 2), ["red", "blue"]);
+    assert.deepEqual(await textsOf(overlapping, 2), ["x", "hi"]);
+  });
+
+  testOn(backend, "an event arrives to the byte, with the id and the time that its publisher received", async (bus) => {
+    await using events = bus.subscribe(">");
+    await events.ready;
+    const topic = "a.é/50%";
+    for (
+      const payload of [new Uint8Array(), Uint8Array.of(0, 255, 10, 13), new TextEncoder().encode('{ "n": 1.0 }\n')]
+    ) {
+      const { id, time } = await bus.publish(topic, payload);
+      const [event] = await take(events, 1);
+      assert.deepEqual({ ...event }, { id, time, topic, payload });
+    }
+  });
+
+  testOn(backend, "events keep their order when the publisher does not wait for each", async (bus) => {
+    await using events = bus.subscribe("n");
+    await events.ready;
+    const payloads = Array.from({ length: 200 }, (_, i) => `${i}`);
+    await Promise.all(payloads.map((payload) => bus.publish("n", payload)));
+    assert.deepEqual(await textsOf(events, payloads.length), payloads);
+  });
+
+  testOn(backend, "a request returns its answer", async (bus) => {
+    await using requests = bus.subscribe("double");
+    await requests.ready;
+    const answer = bus.request("double", "21");
+    const [request] = await take(requests, 1);
+    assert(await reply(bus, request, "42"));
+    assert.equal((await answer).text(), "42");
+  });
+
+  testOn(backend, "waiting calls of next() are answered in their order", async (bus) => {
+    const events = bus.subscribe(">");
+    await events.ready;
+    const reads = [events.next(), events.next(), events.next()];
+    for (const payload of ["1", "2"]) await bus.publish("a", payload);
+    assert.deepEqual(payloadsOf([(await reads[0]).value, (await reads[1]).value]), ["1", "2"]);
+    await events.return();
+    assert.deepEqual(await reads[2], { done: true, value: undefined });
+  });
+
+  testOn(backend, "leaving the loop, disposing, a signal and closing the bus end a subscription", async (bus) => {
+    const stop = new AbortController();
+    const [left, disposed, stopped, ended] = [{}, {}, { signal: stop.signal }, {}].map((options) =>
+      bus.subscribe(">", options)
+    );
+    await Promise.all([left, disposed, stopped, ended].map(({ ready }) => ready));
+    await bus.publish("a", "1");
+    for await (const _ of left) break;
+    await disposed[Symbol.asyncDispose]();
+    stop.abort();
+    await bus[Symbol.asyncDispose]();
+    for (const subscription of [left, disposed, stopped, ended]) {
+      assert.deepEqual(await within(subscription.next(), "the end"), { done: true, value: undefined });
+    }
+    const already = bus.subscribe(">", { signal: AbortSignal.abort() });
+    assert.deepEqual(await within(already.next(), "the end"), { done: true, value: undefined });
+  });
+
+  testOn(
+    backend,
+    "publish rejects with a TypeError when a payload is neither a string nor a Uint8Array",
+    async (bus) => {
+      await using events = bus.subscribe(">");
+      await events.ready;
+      for (const [payload, kind] of NO_PAYLOADS) {
+        await assert.rejects(publishAny(bus, "t", payload), (error) => {
+          assert(error instanceof TypeError, String(error));
+          assert.match(error.message, new RegExp(`^cannot publish "t": its payload is ${kind}; pass a string`));
+          return true;
+        });
+      }
+      await assert.rejects(publishAny(bus, 5, "x"), TypeError);
+      await bus.publish("t", Uint8Array.of(111, 107));
+      assert.deepEqual(await textsOf(events, 1), ["ok"]);
+    },
+  );
+
+  testOn(backend, "publish rejects with a TopicError when a topic is a filter", async (bus) => {
+    await using events = bus.subscribe(">");
+    await events.ready;
+    for (const topic of FILTERS) {
+      await assert.rejects(bus.publish(topic, "x"), (error) => {
+        assert(error instanceof TopicError, String(error));
+        assert.match(error.message, /is a filter, not a topic: no segment may be \* or >, or end with :\*$/);
+        return true;
+      });
+    }
+    await bus.publish("a*.*b.c>:d", "ok");
+    assert.deepEqual(await textsOf(events, 1), ["ok"]);
+  });
+
+  testOn(backend, "publish rejects with a RefusedEventError when a payload is longer than the limit", async (bus) => {
+    await using events = bus.subscribe(">");
+    await events.ready;
+    for (const payload of [new Uint8Array(MAX_PAYLOAD_BYTES + 1), "é".repeat(MAX_PAYLOAD_BYTES / 2) + "x"]) {
+      await assert.rejects(bus.publish("t", payload), (error) => {
+        assert(error instanceof RefusedEventError, String(error));
+        assert.match(
+          error.message,
+          /^cannot publish "t": its payload has 10485761 bytes, and 10485760 are allowed; /,
+        );
+        return true;
+      });
+    }
+    await bus.publish("t", "ok");
+    assert.deepEqual(await textsOf(events, 1), ["ok"]);
+  });
+}
