@@ -3,8 +3,19 @@ import assert from "node:assert/strict";
 
 const ROOT = new URL("../", import.meta.url);
 
-/** Folders that know nothing of events. */
-const FOUNDATIONS = ["async", "system", "text"];
+/** The parts of lib, from the bottom up. A part imports only those of earlier layers. */
+const LAYERS = [
+  ["internal"],
+  ["filter"],
+  ["bus"],
+  ["http", "work", "link"],
+  ["auth"],
+  ["serving"],
+  ["backends/directory", "backends/memory", "backends/nats", "backends/redis", "hub", "ninep", "mqtt", "ntfy"],
+  ["iroh"],
+  ["backends"],
+  ["cli"],
+];
 
 function* modulesIn(path: string): Iterable<string> {
   for (const { name, isDirectory } of Deno.readDirSync(new URL(path, ROOT))) {
@@ -26,20 +37,13 @@ const IMPORTS: ReadonlyMap<string, readonly string[]> = new Map(
   Array.from(modulesIn(""), (path) => [path, importsOf(path)]),
 );
 
-/** Returns the folder of lib that a module is in; `""` for one that is in none. */
-function folderOf(path: string): string {
-  return /^lib\/([^/]+)\//.exec(path)?.[1] ?? "";
+/** Returns the part of lib that a module is in. */
+function partOf(path: string): string {
+  return /^lib\/((?:backends\/)?[^/]+)\//.exec(path)?.[1] ?? path;
 }
 
-/** The folders of the backends in `lib/backends/registry.ts`. */
-const BACKENDS = IMPORTS.get("lib/backends/registry.ts")?.filter((path) => path.endsWith("/backend.ts")).map(folderOf)
-  .filter((folder) => folder !== "bus") ?? [];
-
-/** Lists the imports that a rule forbids. */
-function forbidden(rule: (from: string, to: string) => boolean): string[] {
-  return [...IMPORTS].flatMap(([from, imports]) =>
-    imports.filter((to) => rule(folderOf(from), folderOf(to))).map((to) => `${from} imports ${to}`)
-  );
+function layerOf(path: string): number {
+  return LAYERS.findIndex((parts) => parts.includes(partOf(path)));
 }
 
 /** Groups the modules that import each other, directly or through others. */
@@ -60,13 +64,11 @@ function cycles(): string[][] {
     .map((group) => group.split(" "));
 }
 
-Deno.test("the imports are found", () => {
-  assert.deepEqual(
-    BACKENDS.toSorted(),
-    Deno.readDirSync(new URL("lib/", ROOT)).map(({ name }) => name)
-      .filter((name) => name !== "bus" && IMPORTS.has(`lib/${name}/backend.ts`)).toArray().sort(),
-  );
-  assert(IMPORTS.get("lib/backends/open.ts")?.includes("lib/backends/registry.ts"));
+Deno.test("only mod.ts and cli.ts are outside the layers", () => {
+  assert.deepEqual([...IMPORTS.keys()].filter((path) => layerOf(path) < 0).sort(), ["cli.ts", "mod.ts"]);
+});
+
+Deno.test("each module that is loaded late exists", () => {
   assert(IMPORTS.get("lib/backends/nats/backend.ts")?.includes("lib/backends/nats/nats_bus.ts"));
   for (const [from, imports] of IMPORTS) for (const to of imports) assert(IMPORTS.has(to), `${from} imports ${to}`);
 });
@@ -75,36 +77,10 @@ Deno.test("no modules import each other", () => {
   assert.deepEqual(cycles(), []);
 });
 
-Deno.test("lib/internal/async, lib/system and lib/internal/text import nothing of the other folders", () => {
-  assert.deepEqual(forbidden((from, to) => FOUNDATIONS.includes(from) && !FOUNDATIONS.includes(to)), []);
-});
-
-Deno.test("lib/bus imports only lib/filter and the folders that know nothing of events", () => {
-  const allowed = ["bus", "filter", ...FOUNDATIONS];
-  assert.deepEqual(forbidden((from, to) => from === "bus" && !allowed.includes(to)), []);
-});
-
-Deno.test("no backend imports another one, or the list of them", () => {
-  // Over Iroh, clients speak to the same hub.
-  const isOwn = (from: string, to: string) => from === to || (from === "iroh" && to === "hub");
-  const found = forbidden((from, to) =>
-    BACKENDS.includes(from) && !isOwn(from, to) && (BACKENDS.includes(to) || to === "")
-  );
-  assert.deepEqual(found, []);
-});
-
-Deno.test("only cli.ts imports lib/cli", () => {
-  const found = forbidden((from, to) => to === "cli" && from !== "cli");
-  assert.deepEqual(found.filter((found) => !found.startsWith("cli.ts ")), []);
-});
-
-Deno.test("the worker of a server imports all modules that its backend loads late, since it may read no file later", () => {
-  const worker = Deno.readTextFileSync(new URL("lib/cli/sandbox/worker.ts", ROOT));
-  // A worker cannot load the native library of Iroh.
-  for (const backend of BACKENDS.filter((backend) => backend !== "iroh")) {
-    const description = Deno.readTextFileSync(new URL(`lib/${backend}/backend.ts`, ROOT));
-    for (const [, name] of description.matchAll(/\bnew URL\("\.\/([^"]+)"/g)) {
-      assert(worker.includes(`import("../${backend}/${name}")`), name);
-    }
+Deno.test("the parts of lib import only from earlier layers", () => {
+  for (const [from, imports] of IMPORTS) {
+    if (!from.startsWith("lib/")) continue;
+    const others = imports.filter((to) => partOf(to) !== partOf(from));
+    assert.deepEqual(others.filter((to) => layerOf(to) < 0 || layerOf(to) >= layerOf(from)), [], from);
   }
 });

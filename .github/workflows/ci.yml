@@ -13,13 +13,14 @@ permissions:
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    # Debian, npm and being root are all that the script builds on; it installs the rest.
-    container: node:20-bookworm
+    # Some tests mount disks and run containers.
+    container: { image: "node:20-bookworm", options: --privileged }
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
 
   # The tests need the shell, the signals and the /proc of Linux. On other systems, this job only tries the executable.

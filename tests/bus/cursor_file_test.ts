@@ -3,7 +3,7 @@ import { BusError, type Position } from "../../mod.ts";
 import { CursorFile } from "../../lib/bus/position/cursor_file.ts";
 import type { EventKey } from "../../lib/bus/event/event.ts";
 import { formatTime } from "../../lib/bus/event/time.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Returns an event that is dated a number of milliseconds after a fixed time. */
 function event(milliseconds: number, name = ""): EventKey {

@@ -4,7 +4,7 @@ import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { NatsBus } from "../../lib/backends/nats/mod.ts";
 import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { MemoryBus } from "../../mod.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 const FAR = "2999-12-24T18:00:00.000000000Z";
 

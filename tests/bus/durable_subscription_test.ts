@@ -12,10 +12,10 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from "../../mod.ts";
-import { within } from "../deadline.ts";
-import { make, nameAt } from "../directory/bus_files.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
-import { take, textsOf } from "./reading.ts";
+import { within } from "../support/deadline.ts";
+import { make, nameAt } from "../backends/directory/bus_files.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { take, textsOf } from "../support/reading.ts";
 
 /** A store in memory. */
 class TextStore implements CursorStore {

@@ -1,14 +1,11 @@
 /** The identity of a bus, which does not depend on its address, and the buses that an event has been on. */
 import assert from "node:assert/strict";
-import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
-import { RedisBus } from "../../lib/backends/redis/mod.ts";
-import { newIdentity } from "../../lib/bus/identity.ts";
-import { type Bus, BusError, MemoryBus } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { ignore, NatsServer } from "../nats/nats_server.ts";
-import { ignore as noRedis, TestRedis } from "../redis/redis_server.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
-import { take } from "./reading.ts";
+import { newIdentity } from "../../lib/bus/identity.ts";
+import { BusError, MemoryBus } from "../../mod.ts";
+import { take } from "../support/reading.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { checkVia } from "./identity_fixtures.ts";
 
 Deno.test("each mem: bus has an identity of its own, and a directory keeps its identity", async () => {
   using directory = temporaryDirectory();
@@ -69,17 +66,6 @@ Deno.test("a bus reports a file that holds no identity, and one that it cannot c
   );
 });
 
-/** Publishes an event that has been on other buses and one that has not. Returns the `via` of both. */
-async function checkVia(bus: Bus): Promise<void> {
-  const via = [newIdentity(), newIdentity()];
-  await using events = bus.subscribe(">");
-  await events.ready;
-  await bus.publish("n", "1", { via });
-  await bus.publish("n", "2");
-  const [linked, plain] = await take(events, 2);
-  assert.deepEqual([linked.via, "via" in plain], [via, false]);
-}
-
 Deno.test("an event keeps its via on mem: and in a directory", async () => {
   using directory = temporaryDirectory();
   await checkVia(new MemoryBus());
@@ -106,67 +92,3 @@ Deno.test("an event that cannot be published leaves no record of its buses", asy
   assert.deepEqual([...Deno.readDirSync(`${directory.path}/tmp`)], []);
   assert(!exists(`${directory.path}/via`) || [...Deno.readDirSync(`${directory.path}/via`)].length === 0);
 });
-
-Deno.test({
-  name: "a NATS bus has another identity with another prefix, without a stream, and after its stream was created again",
-  ignore,
-  fn: async () => {
-    await using server = await NatsServer.start({ jetStream: true });
-    const options = { stream: "EVENTS", createStream: true };
-    const identityOf = async (prefix: string, how: typeof options | Record<never, never> = options) => {
-      await using bus = new NatsBus(server.url(prefix), how);
-      return await bus.identity();
-    };
-    const first = await identityOf("a");
-    assert.equal(await identityOf("a"), first);
-    const others = [await identityOf("a", {}), await identityOf("b", {}), await identityOf("a.b")];
-    assert.equal(new Set([first, ...others]).size, 4);
-    await using bus = new NatsBus(server.url("a"), options);
-    await checkVia(bus);
-    await using live = new NatsBus(server.url("c"));
-    await checkVia(live);
-    await server.administer(({ streams }) => streams.delete("EVENTS"));
-    assert.notEqual(await identityOf("a"), first);
-  },
-});
-
-Deno.test({
-  name: "a NATS stream recognizes a repeated event by its deduplication id, and sets the time of each event",
-  ignore,
-  fn: async () => {
-    await using server = await NatsServer.start({ jetStream: true });
-    await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
-    const before = new Date().toISOString();
-    const first = await bus.publish("n", "1", { deduplicationId: "a/2026_\n\ud800é" });
-    const again = await bus.publish("n", "1", { deduplicationId: "a/2026_\n\ud800é" });
-    const other = await bus.publish("n", "2", { deduplicationId: "b" });
-    assert.equal(again.id, first.id);
-    await using events = bus.subscribe(">", { from: "start" });
-    const told = await take(events, 2);
-    assert.deepEqual(told.map(({ id }) => id), [first.id, other.id]);
-    assert(told.every(({ time }) => time >= before && time <= new Date(Date.now() + 1000).toISOString()));
-    // A server without a stream keeps nothing by which it could recognize an event.
-    await using live = new NatsBus(server.url("live"));
-    const ids = [1, 2].map(() => live.publish("n", "1", { deduplicationId: "a" }));
-    assert.equal(new Set((await Promise.all(ids)).map(({ id }) => id)).size, 2);
-  },
-});
-
-Deno.test(
-  "a Redis stream has the same identity for all clients, and after a restart",
-  { ignore: noRedis },
-  async () => {
-    await using server = await TestRedis.start(["--appendfsync", "always"]);
-    const identityOf = async (key: string) => {
-      await using bus = new RedisBus(server.url(key));
-      return await bus.identity();
-    };
-    const first = await identityOf("a");
-    await server.kill();
-    await server.restart();
-    assert.equal(await identityOf("a"), first);
-    assert.equal(new Set([first, await identityOf("b"), await identityOf("")]).size, 3);
-    await using bus = new RedisBus(server.url("a"));
-    await checkVia(bus);
-  },
-);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Hub } from "../../lib/hub/mod.ts";
 import { type Bus, MemoryBus } from "../../mod.ts";
-import { textsOf } from "./reading.ts";
+import { textsOf } from "../support/reading.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */
 const publishAny = (bus: Pick<Bus, "publish">, topic: unknown, payload: unknown): Promise<unknown> =>

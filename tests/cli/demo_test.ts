@@ -1,71 +1,10 @@
 /** `deno task demo`: the commands that it suggests work, and it leaves no process or file, however it ends. */
 import assert from "node:assert/strict";
 import { openBus } from "../../mod.ts";
-import { has } from "../../tools/bench/server.ts";
-import { until } from "../deadline.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
-import { Running, shell } from "./ollie.ts";
-
-const ROOT = new URL("../../", import.meta.url).pathname;
-const { tasks } = JSON.parse(Deno.readTextFileSync(`${ROOT}deno.json`));
-const [, ...words]: string[] = tasks.demo.command.split(" ");
-
-/** The command of the task. The test starts it directly, so that the process is the demo itself. */
-const DEMO = [Deno.execPath(), ...words.map((word) => word === "tools/demo/main.ts" ? ROOT + word : word)];
-/** The command that a user types. */
-const TASK = [Deno.execPath(), "task", "--quiet", "--cwd", ROOT, "demo"];
-
-/** A running demo and its output. */
-interface Demo extends AsyncDisposable {
-  readonly running: Running;
-  readonly directory: string;
-  readonly url: string;
-  /** The commands that the demo suggests. */
-  readonly commands: readonly string[];
-  /** Returns the processes that the demo has started. */
-  pids(): number[];
-  /** Waits until no process and no file is left. */
-  gone(): Promise<void>;
-}
-
-async function startDemo(command: readonly string[] = DEMO): Promise<Demo> {
-  const running = new Running(command);
-  const said: string[] = [];
-  for (let line; (line = (await running.stdout.next())?.trimEnd()) !== undefined;) {
-    said.push(line);
-    if (line.startsWith("Ctrl-C")) break;
-  }
-  const directory = /removes (.+)\.$/.exec(said.at(-1) ?? "")?.[1];
-  if (directory === undefined) throw new Error(`the demo has ended: ${(await running.stderr.rest()).join("\n")}`);
-  const url = /in a browser, at (\S+)\/$/.exec(said[0])?.[1] ?? "";
-  const demo = {
-    running,
-    directory,
-    url,
-    commands: said.slice(2, -1).filter((line) => line !== "" && !line.startsWith("#")),
-    pids: () => processesIn(directory),
-    gone: () => until(`the end of ${directory}`, () => !exists(directory) && processesIn(directory).length === 0),
-    async [Symbol.asyncDispose]() {
-      await running[Symbol.asyncDispose]();
-      await demo.gone();
-    },
-  };
-  return demo;
-}
-
-/** Returns the processes whose command lines name a directory. */
-function processesIn(directory: string): number[] {
-  const pids = [...Deno.readDirSync("/proc")].map(({ name }) => Number(name)).filter((pid) => pid > 0);
-  return pids.filter((pid) => {
-    try {
-      const words = Deno.readTextFileSync(`/proc/${pid}/cmdline`).split("\0");
-      return words.some((word) => word === directory || word.includes(`${directory}/`));
-    } catch {
-      // The process has exited meanwhile.
-      return false;
-    }
-  });
-}
+import { until } from "../support/deadline.ts";
+import { shell } from "../support/ollie.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { DEMO, startDemo, TASK } from "./demo_fixtures.ts";
 
 Deno.test("each command that the demo suggests works from any directory", async () => {
   await using demo = await startDemo();
@@ -182,26 +121,3 @@ Deno.test("a demo that cannot start reports the reason and leaves nothing", asyn
   assert.notEqual(stage, undefined);
   assert(!exists(stage));
 });
-
-for (
-  const [what, end] of [
-    ["Ctrl-C", (terminal: Running) => terminal.write("\x03")],
-    ["closing the terminal", (terminal: Running) => Promise.resolve(terminal.signal("SIGKILL"))],
-  ] as const
-) {
-  Deno.test({
-    name: `${what} ends the demo in a terminal without a message`,
-    ignore: !has("script"),
-    fn: async () => {
-      // If the tests run under `nohup`, they and all programs that they start ignore SIGHUP. So restore its default.
-      const terminal = ["env", "--default-signal=HUP", "script", "--quiet", "--return"];
-      await using demo = await startDemo([...terminal, "--command", TASK.join(" "), "/dev/null"]);
-      await end(demo.running);
-      const { code } = await demo.running.status;
-      await demo.gone();
-      if (what !== "Ctrl-C") return;
-      assert.equal(code, 130);
-      assert.deepEqual((await demo.running.stdout.rest()).map((line) => line.trim()), []);
-    },
-  });
-}

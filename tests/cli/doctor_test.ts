@@ -1,24 +1,17 @@
 /** `ollie doctor`. */
 import assert from "node:assert/strict";
-import { checkDirectory } from "../../lib/cli/commands/doctor/directory_checks.ts";
 import type { Finding } from "../../lib/cli/commands/doctor/finding.ts";
-import { parseSystemFacts, readSystemFacts, type SystemFacts } from "../../lib/cli/commands/doctor/system_facts.ts";
+import { parseSystemFacts, readSystemFacts } from "../../lib/cli/commands/doctor/system_facts.ts";
 import { HubProcess } from "../hub/hub_process.ts";
-import { fillRest, mayMount, smallDisk } from "../small_disk.ts";
-import { exists, type TemporaryDirectory, temporaryDirectory } from "../temporary.ts";
-import { ollie } from "./ollie.ts";
+import { ollie } from "../support/ollie.ts";
+import { exists, type TemporaryDirectory, temporaryDirectory } from "../support/temporary.ts";
+import { examine } from "./doctor_fixtures.ts";
 
 /** Makes a bus that has no fault. */
 function healthyBus(): TemporaryDirectory {
   const directory = temporaryDirectory();
   for (const part of ["events", "tmp"]) Deno.mkdirSync(`${directory.path}/${part}`);
   return directory;
-}
-
-/** Checks a directory, and returns the results by the names of the checks. */
-async function examine(path: string, facts: Partial<SystemFacts> = {}): Promise<Record<string, Finding>> {
-  const findings = await checkDirectory(path, { ...readSystemFacts(path), ...facts });
-  return Object.fromEntries(findings.map((finding) => [finding.check, finding]));
 }
 
 Deno.test("doctor finds no problem in a new bus, and changes nothing", async () => {
@@ -93,18 +86,6 @@ Deno.test("doctor notes file systems that report no changes of other machines", 
   assert.equal((await examine(directory.path, { fileSystem: "ext2/ext3" })).disk.level, "ok");
 });
 
-Deno.test({
-  name: "doctor finds a full disk",
-  ignore: !mayMount(),
-  async fn() {
-    using disk = smallDisk("size=256k");
-    for (const part of ["events", "tmp"]) Deno.mkdirSync(`${disk.path}/${part}`);
-    assert.equal((await examine(disk.path)).space.level, "ok");
-    fillRest(disk.path);
-    assert.equal((await examine(disk.path)).space.level, "problem");
-  },
-});
-
 Deno.test("the limits on watching files are compared with what is in use", async () => {
   const facts = parseSystemFacts("watches\t100\ninstances\t2\nused\t90\nused\t8\numask\t0027\n");
   assert.deepEqual([facts.watches, facts.instances, facts.umask], [
@@ -120,14 +101,10 @@ Deno.test("the limits on watching files are compared with what is in use", async
   assert.deepEqual([watches.level, watchers.level], ["problem", "problem"]);
 });
 
-Deno.test({
-  name: "the watches of a subscriber are counted",
-  ignore: Deno.build.os !== "linux",
-  fn() {
-    using directory = healthyBus();
-    using _watcher = Deno.watchFs(directory.path);
-    assert((readSystemFacts(directory.path).watches?.used ?? 0) > 0);
-  },
+Deno.test("the watches of a subscriber are counted", () => {
+  using directory = healthyBus();
+  using _watcher = Deno.watchFs(directory.path);
+  assert((readSystemFacts(directory.path).watches?.used ?? 0) > 0);
 });
 
 Deno.test("doctor checks a hub and a token for it", async () => {

@@ -4,9 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { until } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { OLLIE, Running } from "./ollie.ts";
+import { until } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { OLLIE, Running } from "../support/ollie.ts";
 
 const isRoot = Deno.uid() === 0;
 

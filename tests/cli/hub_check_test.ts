@@ -1,14 +1,7 @@
 /** `ollie hub --check`, with which containers and supervisors check a hub. */
 import assert from "node:assert/strict";
-import { certificate, noOpenssl } from "../hub/certificate.ts";
 import { HubProcess } from "../hub/hub_process.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { ollie } from "./ollie.ts";
-
-async function check(listen: string, env?: Record<string, string>, ...args: readonly string[]) {
-  const { code, stdout, stderr } = await ollie(["hub", "--check", "--listen", listen, ...args], { env });
-  return [code, stdout + stderr];
-}
+import { check } from "./hub_check_fixtures.ts";
 
 Deno.test("ollie hub --check reports by its status whether a hub answers", async () => {
   const hub = await HubProcess.start("--listen", "127.0.0.1:0");
@@ -24,17 +17,6 @@ Deno.test("ollie hub --check reports by its status whether a hub answers", async
 Deno.test("ollie hub --check finds a hub on IPv6", async () => {
   await using hub = await HubProcess.start("--listen", "[::1]:0");
   assert.deepEqual(await check(`[::1]:${hub.port}`), [0, ""]);
-});
-
-Deno.test({
-  name: "ollie hub --check finds a hub with TLS by its certificate",
-  ignore: noOpenssl,
-  async fn() {
-    using directory = temporaryDirectory();
-    const [cert, key] = await certificate(directory.path, "hub");
-    await using hub = await HubProcess.start("--cert", cert, "--key", key);
-    assert.deepEqual(await check(`${hub.port}`, {}, "--cert", cert), [0, ""]);
-  },
 });
 
 Deno.test("ollie hub --check fails if the answer is a page, or endless", async () => {

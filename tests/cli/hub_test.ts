@@ -1,13 +1,12 @@
 /** `ollie hub` as a user runs it: how it starts, which faults it survives, and how it stops. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { until } from "../deadline.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { OPCODE, RawWebSocket } from "../hub/raw_websocket.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { OLLIE, ollie, Running, shell, startServer } from "./ollie.ts";
+import { until } from "../support/deadline.ts";
+import { OLLIE, ollie, Running, shell, startServer } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", 130]] as const) {
   Deno.test(`${signal} makes the hub send all queued events, close every connection with 1001, and exit`, async () => {
@@ -31,40 +30,6 @@ for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", 130]] as const) {
     await assert.rejects(RawWebSocket.connect(hub.port));
   });
 }
-
-Deno.test("the hub publishes each event that it received before SIGTERM, acknowledged or not", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await HubProcess.start(directory.path);
-  using peer = await RawWebSocket.connect(hub.port);
-  const count = 3000;
-  await peer.say(...Array.from({ length: count }, (_, i) => ({ type: "n", payload: i })));
-  // The hub's answer shows that it has received all events, not that all are on the bus.
-  await peer.settled();
-  hub.running.signal("SIGTERM");
-  assert.equal((await hub.running.status).code, 0);
-  await using bus = new DirectoryBus(directory.path);
-  await using events = bus.subscribe("n", { from: "start" });
-  for (let i = 0; i < count; i++) {
-    assert.equal(new TextDecoder().decode((await events.next()).value?.payload), String(i));
-  }
-});
-
-Deno.test("a client that reads nothing cannot keep the hub from exiting", async () => {
-  await using hub = await HubProcess.start("--max-buffer", "100M");
-  using peer = await RawWebSocket.connect(hub.port);
-  await peer.say({ type: "__subscribe", payload: { topic: ">" } });
-  using connection = await Deno.connect({ hostname: "127.0.0.1", port: hub.port });
-  await writeAll(connection, new TextEncoder().encode(`GET /sub/%3E HTTP/1.1\r\nHost: localhost\r\n\r\n`));
-  await hub.untilMetric("streams", 1);
-  using publisher = await RawWebSocket.connect(hub.port);
-  // More bytes than the kernel's buffers hold.
-  const payload = "x".repeat(500_000);
-  while (await hub.metric("queued_bytes") < 1_000_000) await publisher.say({ type: "n", payload });
-  hub.running.signal("SIGTERM");
-  // A hub that gives up on its clients after ten seconds reports it and exits with another status.
-  assert.equal((await hub.running.status).code, 0);
-  assert.deepEqual(await hub.running.stderr.rest(), []);
-});
 
 Deno.test("the hub prints its address, and reports why it cannot listen", async () => {
   await using hub = await HubProcess.start();
@@ -203,35 +168,6 @@ Deno.test("a hub reports to all clients that the server of its bus is gone, also
   using _after = after;
   await shell(`ollie pub -d 1 ${socket} n`);
   assert.equal((await after.hear()).payload, 1);
-});
-
-Deno.test("a hub delivers each event once when the 9P server of its bus is killed and restarted", async () => {
-  using directory = temporaryDirectory();
-  const [bus, socket] = [`${directory.path}/bus`, `unix:${directory.path}/s`];
-  const start = async () => (await startServer("--listen", socket, bus)).running;
-  let server = await start();
-  await using hub = await HubProcess.start(socket);
-  using peer = await RawWebSocket.connect(hub.port);
-  await peer.subscribe("n");
-  const heard: unknown[] = [];
-  for (let round = 0; round < 4; round++) {
-    server.signal("SIGKILL");
-    await server[Symbol.asyncDispose]();
-    // The hub queues events that are published meanwhile.
-    await peer.say({ type: "n", payload: `hub ${round}`, ref: round });
-    await shell(`for i in 1 2 3; do ollie pub -d "event ${round}.$i" ${bus} n; done`);
-    server = await start();
-    const envelopes = await peer.take(5);
-    heard.push(...envelopes.filter(({ type }) => type === "n").map(({ payload }) => payload));
-    assert.equal(envelopes.filter(({ type }) => type === "__published").length, 1);
-  }
-  await using _server = server;
-  const expected = [0, 1, 2, 3].flatMap((round) => [
-    ...[1, 2, 3].map((i) => `event ${round}.${i}`),
-    `hub ${round}`,
-  ]);
-  assert.deepEqual(heard, expected);
-  assert.deepEqual(await peer.settled(), []);
 });
 
 Deno.test("--verbose logs clients that connect, leave or are refused, and escapes their names", async () => {

@@ -1,28 +1,11 @@
 /** `ollie jobs`: the groups of a bus, their jobs, and the actions of an operator. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { has } from "../../tools/bench/server.ts";
-import { make } from "../directory/bus_files.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
-import { OLLIE, ollie, Running } from "./ollie.ts";
+import { make } from "../backends/directory/bus_files.ts";
+import { ollie } from "../support/ollie.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { jobs, threeJobs } from "./jobs_fixtures.ts";
 import { startWork } from "./working.ts";
-
-/** Creates a group with a dead job, a running one and a waiting one. Returns their ids. */
-async function threeJobs(bus: DirectoryBus): Promise<string[]> {
-  const jobs = bus.work("g", ">", { worker: "me\n\ttoo", retries: 0 });
-  const ids = [];
-  for (const topic of ["a", "b", "c"]) ids.push((await bus.publish(topic, `payload ${topic}`)).id);
-  await (await jobs.next()).value?.retry(0, "exit status 3\nlong story\nno disk");
-  await jobs.next();
-  return ids;
-}
-
-/** Runs `ollie jobs` and checks that it succeeds. */
-async function jobs(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await ollie(["jobs", ...args]);
-  assert.deepEqual([code, stderr], [0, ""]);
-  return stdout;
-}
 
 Deno.test("ollie jobs lists the groups with the number of their jobs", async () => {
   using directory = temporaryDirectory();
@@ -123,21 +106,6 @@ Deno.test("ollie jobs refuses a wrong command line and creates nothing", async (
     assert(ended.stderr.startsWith(`ollie jobs: ${message}`), ended.stderr);
   }
   assert(!exists(missing));
-});
-
-Deno.test("ollie jobs --watch updates the table when jobs are added", { ignore: !has("script") }, async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const [id] = await threeJobs(bus);
-  await using terminal = new Running(["script", "-qec", `${OLLIE.join(" ")} jobs -w ${directory.path}`, "/dev/null"]);
-  const deadJobs = async () => {
-    for (let line; (line = await terminal.stdout.next()) !== undefined;) {
-      if (/^g /.test(line)) return line.split(/\s+/)[5];
-    }
-  };
-  assert.equal(await deadJobs(), "1");
-  await bus.groups.drop("g", [id]);
-  while (await deadJobs() !== "0");
 });
 
 Deno.test("a line break in the name of an event's file adds no line to tables and to the log", async () => {

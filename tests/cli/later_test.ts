@@ -4,10 +4,10 @@
 import assert from "node:assert/strict";
 import { DirectoryDelayedEvents } from "../../lib/backends/directory/delayed/delayed_events.ts";
 import { timeAt } from "../../lib/bus/event/time.ts";
-import { namesIn } from "../directory/bus_files.ts";
-import { until } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { OLLIE, ollie, Running, startListening } from "./ollie.ts";
+import { namesIn } from "../backends/directory/bus_files.ts";
+import { until } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { OLLIE, ollie, Running, startListening } from "../support/ollie.ts";
 
 const MANY = 1000;
 

@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
 import { describePortOwner } from "../../lib/cli/sandbox/port_owner.ts";
-import { DEADLINE_MS } from "../deadline.ts";
+import { DEADLINE_MS } from "../support/deadline.ts";
 import { HubProcess } from "../hub/hub_process.ts";
-import { ollie, startServer } from "./ollie.ts";
+import { ollie, startServer } from "../support/ollie.ts";
 
-const ignore = Deno.build.os !== "linux";
 const command = (port: number) => `(ss -ltnp 'sport = :${port}' names the program)`;
 
-Deno.test("describePortOwner recognizes the owner of a port by its answer", { ignore }, async () => {
+Deno.test("describePortOwner recognizes the owner of a port by its answer", async () => {
   await using hub = await HubProcess.start();
   const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0");
   await using _ = running;
@@ -22,7 +21,7 @@ Deno.test("describePortOwner recognizes the owner of a port by its answer", { ig
   );
 });
 
-Deno.test("ollie hub and ollie serve9p report an address that a silent program holds", { ignore }, async () => {
+Deno.test("ollie hub and ollie serve9p report an address that a silent program holds", async () => {
   using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = silent.addr;
   const refused = await Promise.all([

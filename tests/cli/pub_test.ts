@@ -1,16 +1,7 @@
 import assert from "node:assert/strict";
-import { has } from "../../tools/bench/server.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { AS_OTHERS, OLLIE, ollie, OLLIE_IN_SHELL, Running, shell } from "./ollie.ts";
-
-/** Returns the topics and payloads of the events in a directory, in order. */
-function eventsIn(bus: string): { topic: string; payload: string }[] {
-  const names = Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name).sort();
-  return names.map((name) => ({
-    topic: name.slice(name.indexOf("_") + 1),
-    payload: Deno.readTextFileSync(`${bus}/events/${name}`),
-  }));
-}
+import { AS_OTHERS, OLLIE, ollie, Running, shell } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { eventsIn } from "./pub_fixtures.ts";
 
 Deno.test("ollie pub publishes its standard input as one event and prints nothing", async () => {
   using directory = temporaryDirectory();
@@ -56,23 +47,6 @@ Deno.test("an event gets the trace that $TRACEPARENT names, unless --header name
   assert.deepEqual(await headersAfter(trace, "--header", "a=b"), { traceparent: trace, a: "b" });
   assert.deepEqual(await headersAfter(trace, "--header", `Traceparent=${other}`), { traceparent: other });
   assert.equal(await headersAfter("not a trace"), undefined);
-});
-
-Deno.test("payloads of 0 bytes and of 64 MiB arrive to the byte", async () => {
-  using directory = temporaryDirectory();
-  const bus = directory.path;
-  const large = new Uint8Array(64 * 1024 * 1024);
-  for (let at = 0; at < large.length; at += 65536) crypto.getRandomValues(large.subarray(at, at + 65536));
-  const { code, stderr } = await ollie(["pub", bus, "large"], { stdin: large });
-  assert.deepEqual([code, stderr], [
-    0,
-    "ollie pub: published 67108864 bytes, but only ollie sub -f raw on this directory prints them: " +
-    "everything else accepts at most 10485760\n",
-  ]);
-  assert.equal((await ollie(["pub", bus, "none"], { stdin: "" })).code, 0);
-  const got = await ollie(["sub", "-e", "large", bus]);
-  assert(got.bytes.length === large.length && got.bytes.every((byte, i) => byte === large[i]));
-  assert.deepEqual((await ollie(["sub", "-e", "none", "-0", bus])).bytes, Uint8Array.of(0));
 });
 
 Deno.test("--lines publishes each line at once, also if the input does not end", async () => {
@@ -131,17 +105,13 @@ Deno.test("ollie pub reports an input that it cannot read, and publishes nothing
   assert.deepEqual([...Deno.readDirSync(directory.path)], []);
 });
 
-Deno.test({
-  name: "ollie pub uses little memory for input that arrives in many small pieces",
-  ignore: Deno.build.os !== "linux",
-  fn: async () => {
-    using directory = temporaryDirectory();
-    await using pub = new Running([...OLLIE, "pub", directory.path]);
-    for (let i = 0; i < 3000; i++) await pub.write(`piece ${i}\n`);
-    assert(pub.peakMemory < 200_000_000, `${pub.peakMemory} bytes`);
-    await pub.closeInput();
-    assert.equal((await pub.status).code, 0);
-  },
+Deno.test("ollie pub uses little memory for input that arrives in many small pieces", async () => {
+  using directory = temporaryDirectory();
+  await using pub = new Running([...OLLIE, "pub", directory.path]);
+  for (let i = 0; i < 3000; i++) await pub.write(`piece ${i}\n`);
+  assert(pub.peakMemory < 200_000_000, `${pub.peakMemory} bytes`);
+  await pub.closeInput();
+  assert.equal((await pub.status).code, 0);
 });
 
 Deno.test("if ollie pub cannot print the id of an event, it reports that the event is published", async () => {
@@ -177,35 +147,17 @@ Deno.test("ollie pub reports a broken symbolic link", async () => {
   );
 });
 
-Deno.test({
-  name: "--sync fails before it publishes an event that it cannot sync",
-  ignore: Deno.uid() === 0 && !has("setpriv"),
-  fn: async () => {
-    using directory = temporaryDirectory();
-    const bus = directory.path;
-    await ollie(["pub", "-d", "1", bus]);
-    // The directory may be written to, but not opened to be synced.
-    Deno.chmodSync(`${bus}/events`, 0o333);
-    const { code, stderr } = await ollie(["pub", "--sync", "-d", "2", bus], { under: AS_OTHERS });
-    Deno.chmodSync(`${bus}/events`, 0o755);
-    assert.deepEqual([code, stderr], [1, `ollie pub: cannot publish to ${bus}: permission denied\n`]);
-    assert.equal(eventsIn(bus).length, 1);
-  },
+Deno.test("--sync fails before it publishes an event that it cannot sync", async () => {
+  using directory = temporaryDirectory();
+  const bus = directory.path;
+  await ollie(["pub", "-d", "1", bus]);
+  // The directory may be written to, but not opened to be synced.
+  Deno.chmodSync(`${bus}/events`, 0o333);
+  const { code, stderr } = await ollie(["pub", "--sync", "-d", "2", bus], { under: AS_OTHERS });
+  Deno.chmodSync(`${bus}/events`, 0o755);
+  assert.deepEqual([code, stderr], [1, `ollie pub: cannot publish to ${bus}: permission denied\n`]);
+  assert.equal(eventsIn(bus).length, 1);
 });
-
-Deno.test(
-  "ollie pub explains how to end the input on a terminal, and only there",
-  { ignore: !has("script") },
-  async () => {
-    using directory = temporaryDirectory();
-    const bus = directory.path;
-    const typed = await shell(`printf 'red\\n\\004' | script -qec '${OLLIE_IN_SHELL} pub ${bus} color' /dev/null`);
-    assert.match(typed.stdout, /ollie pub: reading standard input, until Ctrl-D/);
-    assert.deepEqual(eventsIn(bus), [{ topic: "color", payload: "red\n" }]);
-    const given = await shell(`script -qec '${OLLIE_IN_SHELL} pub -d blue ${bus} color' /dev/null`);
-    assert.equal(given.stdout, "");
-  },
-);
 
 Deno.test("--header adds headers, and --id publishes once", async () => {
   using directory = temporaryDirectory();

@@ -1,14 +1,13 @@
 /** Servers read their tokens and their certificates again while they serve, and survive SIGHUP. */
 import assert from "node:assert/strict";
-import { openBus } from "../../mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
-import { until } from "../deadline.ts";
-import { certificate, getOverTls, noOpenssl } from "../hub/certificate.ts";
+import { openBus } from "../../mod.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { OLLIE, Running, startListening } from "./ollie.ts";
+import { until } from "../support/deadline.ts";
+import { OLLIE, Running, startListening } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 const bearer = (token: string) => ({ Authorization: `Bearer ${token}` });
 
@@ -199,76 +198,5 @@ for (const subcommand of ["mqtt", "ntfy"] as const) {
     running.signal("SIGHUP");
     assert.equal(await running.stderr.next(), `ollie ${subcommand}: reloaded ${tokens}`);
     await connectTo(address);
-  });
-}
-
-Deno.test({
-  name: "new connections get a new certificate, and open ones stay open",
-  ignore: noOpenssl,
-  async fn() {
-    using directory = temporaryDirectory();
-    const { path } = directory;
-    const [cert, key] = await certificate(path, "old");
-    await using hub = await HubProcess.start("--cert", cert, "--key", key);
-    const before = Deno.readTextFileSync(cert);
-    const connection = await Deno.connectTls({ hostname: "localhost", port: hub.port, caCerts: [before] });
-    using peer = await RawWebSocket.over(connection, { headers: { Host: `localhost:${hub.port}` } });
-    await peer.subscribe("color");
-
-    // The key of another certificate.
-    const [newCert, newKey] = await certificate(path, "new");
-    Deno.copyFileSync(newKey, key);
-    hub.running.signal("SIGHUP");
-    assert.match(
-      await hub.running.stderr.next() ?? "",
-      /^ollie hub: cannot use the new certificate: .+; the server keeps the old contents$/,
-    );
-    assert.equal(await getOverTls(hub.port, before), "ok\n");
-
-    Deno.copyFileSync(newCert, cert);
-    hub.running.signal("SIGHUP");
-    assert.equal(await hub.running.stderr.next(), "ollie hub: new connections get the new certificate");
-    // The old listener may still close, and Linux then resets the connections that it has yet to accept.
-    await until("a connection with the new certificate", async () => {
-      return await getOverTls(hub.port, Deno.readTextFileSync(newCert)).catch(() => {}) === "ok\n";
-    });
-    await assert.rejects(getOverTls(hub.port, before));
-    assert.deepEqual(await peer.settled(), []);
-  },
-});
-
-for (const subcommand of ["mqtt", "ntfy"] as const) {
-  Deno.test({
-    name: `ollie ${subcommand} uses a new certificate once its key has changed, too`,
-    ignore: noOpenssl,
-    async fn() {
-      using directory = temporaryDirectory();
-      const [cert, key] = await certificate(directory.path, "old");
-      const [newCert, newKey] = await certificate(directory.path, "new");
-      const [before, after] = [cert, newCert].map((path) => Deno.readTextFileSync(path));
-      const args = ["-l", "127.0.0.1:0", "--cert", cert, "--key", key, "mem:"];
-      const { running, address } = await startListening(subcommand, args);
-      await using _ = running;
-      const shakeHands = async (caCert: string) => {
-        const port = Number(new URL(address).port);
-        using connection = await Deno.connectTls({ hostname: "localhost", port, caCerts: [caCert] });
-        await connection.handshake();
-      };
-      await shakeHands(before);
-
-      Deno.copyFileSync(newKey, key);
-      running.signal("SIGHUP");
-      assert.match(
-        await running.stderr.next() ?? "",
-        /: cannot use the new certificate: .+; the server keeps the old contents$/,
-      );
-      await shakeHands(before);
-
-      // The server notices a changed file without a signal.
-      Deno.copyFileSync(newCert, cert);
-      assert.equal(await running.stderr.next(), `ollie ${subcommand}: new connections get the new certificate`);
-      await until("a connection with the new certificate", () => shakeHands(after).then(() => true, () => false));
-      await assert.rejects(shakeHands(before), { message: /invalid peer certificate/ });
-    },
   });
 }

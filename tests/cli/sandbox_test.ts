@@ -7,9 +7,9 @@ import { cpSync, globSync } from "node:fs";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { BUNDLE, bundleArguments, ROOT } from "../../tools/release/program.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { ATTEMPT_COUNT } from "./attack.ts";
-import { ollie, Running, subcommandNames } from "./ollie.ts";
+import { ollie, Running, subcommandNames } from "../support/ollie.ts";
 
 /** The functions that first get a message of a client: of 9P, a hub, MQTT and a worker. */
 const PARSERS = ["decodeMessage", "parseEnvelope", "parsePacket", "reply"];

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { encodeMessage } from "../../lib/ninep/protocol/codec.ts";
 import { writeAll } from "../hub/bytes_reader.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
-import { until, within } from "../deadline.ts";
-import { OLLIE, ollie, Running, shell, startServer } from "./ollie.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { until, within } from "../support/deadline.ts";
+import { OLLIE, ollie, Running, shell, startServer } from "../support/ollie.ts";
 
 /** Begins a 9P conversation. The server closes a connection without one when it needs room. */
 async function saysVersion(connection: Deno.Conn): Promise<void> {

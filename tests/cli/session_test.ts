@@ -1,8 +1,7 @@
 /** Ollie together with the shell pair `inotify-pub` and `inotify-sub`, whose events it shares. */
 import assert from "node:assert/strict";
-import { has } from "../../tools/bench/server.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { OLLIE, Running, shell } from "./ollie.ts";
+import { OLLIE, Running, shell } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("three terminals receive red, blue, one, two and green", async () => {
   using directory = temporaryDirectory();
@@ -46,28 +45,4 @@ Deno.test("the events of ollie and of scripts have one order", async () => {
   );
   const order = "s1\no1\ns2\no2\ns3\no3\n";
   assert.equal(stdout, order + order);
-});
-
-Deno.test({
-  name: "inotifywait -m -e moved_to reports events that ollie publishes",
-  ignore: !has("inotifywait"),
-  fn: async () => {
-    using directory = temporaryDirectory();
-    const env = { BUS: directory.path };
-    await shell("ollie pub -d 0 $BUS first", { env });
-    await using watch = new Running([
-      "inotifywait",
-      "-m",
-      "-e",
-      "moved_to",
-      "--format",
-      "%f",
-      `${directory.path}/events`,
-    ]);
-    while (await watch.stderr.next() !== "Watches established.");
-    await shell("ollie pub -d 1 $BUS color; printf 'a\\nb\\n' | ollie pub -l $BUS number", { env });
-    const names = await watch.stdout.take(3);
-    assert.deepEqual(names.map((name) => name?.slice(35)), ["_color", "_number", "_number"]);
-    for (const name of names) assert.match(name ?? "", /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d,\d{9}\+00:00_/);
-  },
 });

@@ -1,8 +1,8 @@
 /** Commands that print the events of a period, the last of each topic, or all, and how they end. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { ollie, OLLIE_IN_SHELL, Running, shell } from "./ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { ollie, OLLIE_IN_SHELL, Running, shell } from "../support/ollie.ts";
 
 /** Publishes events as a script would, with its own times: one a day from 2026-01-01 on. */
 function publishDaily(bus: string, ...events: [topic: string, payload: string][]): void {
@@ -151,39 +151,31 @@ Deno.test("sub --speed prints all events when it is fast enough", async () => {
   }
 });
 
-Deno.test({
-  name: "sub --ready-fd writes a line and closes the descriptor once no event can be missed",
-  ignore: Deno.build.os !== "linux",
-  fn: async () => {
-    using directory = temporaryDirectory();
-    const { stdout, stderr } = await shell(
-      `mkfifo ready
+Deno.test("sub --ready-fd writes a line and closes the descriptor once no event can be missed", async () => {
+  using directory = temporaryDirectory();
+  const { stdout, stderr } = await shell(
+    `mkfifo ready
        ${OLLIE_IN_SHELL} sub -n --ready-fd 7 bus 7> ready > printed &
        cat ready
        ollie pub -d red bus
        wait $!
        cat printed`,
-      { cwd: directory.path },
-    );
-    assert.deepEqual([stdout, stderr], ["ready\nred", "ollie sub: there is no bus at bus yet: waiting for one\n"]);
-  },
+    { cwd: directory.path },
+  );
+  assert.deepEqual([stdout, stderr], ["ready\nred", "ollie sub: there is no bus at bus yet: waiting for one\n"]);
 });
 
-Deno.test({
-  name: "sub --ready-fd refuses a descriptor that is not open",
-  ignore: Deno.build.os !== "linux",
-  fn: async () => {
-    using directory = temporaryDirectory();
-    const message = "ollie sub: --ready-fd takes the number of an open file descriptor from 3 on";
-    for (const descriptor of ["1", "99999", "x", "-1"]) {
-      const { code, stderr } = await ollie(["sub", "-n", `--ready-fd=${descriptor}`, directory.path]);
-      assert.equal(code, 2);
-      assert(stderr.startsWith(message), stderr);
-    }
-    // Deno has opened these for itself.
-    const { stderr } = await shell("for n in 3 4 6; do ollie sub -n --ready-fd $n bus 3>&- 4>&- 6>&-; done", {
-      cwd: directory.path,
-    });
-    assert.equal(stderr.split(message).length, 4, stderr);
-  },
+Deno.test("sub --ready-fd refuses a descriptor that is not open", async () => {
+  using directory = temporaryDirectory();
+  const message = "ollie sub: --ready-fd takes the number of an open file descriptor from 3 on";
+  for (const descriptor of ["1", "99999", "x", "-1"]) {
+    const { code, stderr } = await ollie(["sub", "-n", `--ready-fd=${descriptor}`, directory.path]);
+    assert.equal(code, 2);
+    assert(stderr.startsWith(message), stderr);
+  }
+  // Deno has opened these for itself.
+  const { stderr } = await shell("for n in 3 4 6; do ollie sub -n --ready-fd $n bus 3>&- 4>&- 6>&-; done", {
+    cwd: directory.path,
+  });
+  assert.equal(stderr.split(message).length, 4, stderr);
 });

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { countInDirectory, countOnBus } from "../../lib/cli/output/event_counts.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
-import { ollie } from "./ollie.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { ollie } from "../support/ollie.ts";
 
 const FIRST = "2026-01-01T00:00:00.000000000Z";
 

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { JobStatus } from "../../mod.ts";
-import { until } from "../deadline.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
-import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "./ollie.ts";
+import { until } from "../support/deadline.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../support/ollie.ts";
 import { isRunning, startWork } from "./working.ts";
 
 /** A command that runs until it is killed, with a program in the background. It prints the ids of both. */

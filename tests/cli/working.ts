@@ -1,5 +1,5 @@
 /** Runs `ollie work` in tests. */
-import { OLLIE, Running } from "./ollie.ts";
+import { OLLIE, Running } from "../support/ollie.ts";
 
 /** Starts `ollie work` and waits until it takes jobs. The command is a script for `sh`. */
 export async function startWork(bus: string, options: readonly string[], script: string): Promise<Running> {

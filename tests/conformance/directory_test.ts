@@ -1,6 +1,6 @@
 /** The conformance suite on a directory. */
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { hubOn, ninepOn, storing } from "./backend.ts";
 import { testDelayedEvents } from "./delayed.ts";
 import { testEvents } from "./events.ts";

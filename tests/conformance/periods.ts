@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import type { Bus, Published, SubscribeOptions } from "../../mod.ts";
-import { take, textsOf } from "../bus/reading.ts";
+import { take, textsOf } from "../support/reading.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 /** The events of a case, in their order: the last part of the topic, and the payload. */

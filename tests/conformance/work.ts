@@ -1,8 +1,8 @@
 /** Work groups: which worker receives which job, and the effect of each answer. */
 import assert from "node:assert/strict";
 import { type Bus, BusError, type WorkGroups } from "../../mod.ts";
-import { takeJob } from "../bus/reading.ts";
-import { within } from "../deadline.ts";
+import { takeJob } from "../support/reading.ts";
+import { within } from "../support/deadline.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 function test(

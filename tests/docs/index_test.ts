@@ -1,5 +1,6 @@
 /** The index of the documentation and `llms.txt` name every page, with the same words. */
 import assert from "node:assert/strict";
+import { globSync } from "node:fs";
 import { linkedFrom } from "../../tools/release/contents.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -18,7 +19,7 @@ function entriesOf(path: string): Record<string, string> {
 const index = entriesOf("docs/README.md");
 
 Deno.test("docs/README.md names every page of the documentation", () => {
-  const pages = [...linkedFrom("README.md"), ...pagesIn("docs")].filter((path) => /^(docs|lib)\/.*\.md$/.test(path));
+  const pages = [...linkedFrom("README.md"), ...globSync("docs/**/*.md")].filter((path) => /^docs\/.*\.md$/.test(path));
   assert.deepEqual([...new Set(pages)].filter((path) => path !== "docs/README.md" && !(path in index)), []);
 });
 
@@ -46,9 +47,4 @@ function headingsOf(text: string): string[] {
     text.replace(/^```.*?^```/gms, "").matchAll(/^#+ (.+)$/gm),
     ([, heading]) => heading.toLowerCase().replace(/[^\w\- ]/g, "").replaceAll(" ", "-"),
   );
-}
-
-function pagesIn(directory: string): string[] {
-  return Array.from(Deno.readDirSync(new URL(directory, ROOT)), ({ name }) => `${directory}/${name}`)
-    .filter((path) => path.endsWith(".md"));
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ClientWebSocket } from "../../lib/http/client_websocket.ts";
 import { concatenated } from "../../lib/internal/bytes.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 
 const utf8 = new TextEncoder();
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { sizedResponse } from "../../lib/http/response.ts";
 import { type HttpServer, serveHttp } from "../../lib/http/server.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 
 /** More bytes than the system buffers for a client that does not read. */

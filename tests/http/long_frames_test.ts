@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { serveHttp } from "../../lib/http/server.ts";
 import { ServerWebSocket } from "../../lib/http/websocket.ts";
 import { MemoryBudget, SendBufferBudget } from "../../lib/internal/memory.ts";
-import { until, within } from "../deadline.ts";
+import { until, within } from "../support/deadline.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 
 /** Length of a message. The buffers of the system hold much less. */

@@ -4,10 +4,10 @@ import { HttpConnection } from "../../lib/http/connection.ts";
 import { serveHttp } from "../../lib/http/server.ts";
 import { textResponse } from "../../lib/http/response.ts";
 import { MemoryBudget } from "../../lib/internal/memory.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
-import { streamOf } from "../stream_of.ts";
-import { steppedClock } from "../turns.ts";
+import { streamOf } from "../support/stream_of.ts";
+import { steppedClock } from "../support/turns.ts";
 
 const utf8 = new TextEncoder();
 

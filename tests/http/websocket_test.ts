@@ -8,7 +8,7 @@ import { Queue } from "../../lib/internal/async/queue.ts";
 import { concatenated } from "../../lib/internal/bytes.ts";
 import { MemoryBudget, SendBufferBudget } from "../../lib/internal/memory.ts";
 import { type DuplexStream, Input } from "../../lib/internal/network/input.ts";
-import { until } from "../deadline.ts";
+import { until } from "../support/deadline.ts";
 import { encodeFrame, OPCODE, type SentFrame } from "../hub/raw_websocket.ts";
 
 /** A connection to which the test adds bytes to read, and which keeps the written ones. */

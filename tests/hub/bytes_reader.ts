@@ -1,6 +1,6 @@
 /** Reads a connection by numbers of bytes and by lines. */
 import { concatenated } from "../../lib/internal/bytes.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 
 /** A source of bytes, such as a connection. */
 export interface Source {

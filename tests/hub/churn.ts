@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { type Bus, compileFilter } from "../../mod.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 import type { Heard, RawWebSocket } from "./raw_websocket.ts";
 
 /** Every client subscribes to it, so that it hears how far the events have come. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { HubBus, serveHub, Tokens } from "../../lib/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../lib/ninep/mod.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a client of a hub cannot suppress the events of another by their deduplication ids", async () => {
   using directory = temporaryDirectory();

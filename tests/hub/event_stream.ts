@@ -1,5 +1,5 @@
 /** A client of Server-Sent Events that returns the fields of each event as they were sent, without comments. */
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 
 /** The fields of an event. */
 export interface StreamedEvent {

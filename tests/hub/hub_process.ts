@@ -1,6 +1,6 @@
 /** `ollie hub` as a process, with its counters, memory and open files. */
-import { until } from "../deadline.ts";
-import { type Running, startListening } from "../cli/ollie.ts";
+import { until } from "../support/deadline.ts";
+import { type Running, startListening } from "../support/ollie.ts";
 
 /** A running hub. It is killed at the end of the block. */
 export class HubProcess implements AsyncDisposable {

@@ -9,8 +9,8 @@ import { Page, readPage } from "../../lib/hub/routes/dashboard.ts";
 import { HubServer } from "../../lib/hub/routes/server.ts";
 import { serveHttp } from "../../lib/http/server.ts";
 import { OriginPolicy } from "../../lib/auth/origin_policy.ts";
-import { until, within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { until, within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { type Heard, OPCODE, RawWebSocket } from "./raw_websocket.ts";
 
 /** A socket that holds its frames, and reports them as buffered, until the test lets it send. */

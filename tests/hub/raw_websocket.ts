@@ -5,7 +5,7 @@
  * @see https://www.rfc-editor.org/rfc/rfc6455
  */
 import { concatenated } from "../../lib/internal/bytes.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 import { BytesReader, writeAll } from "./bytes_reader.ts";
 
 /** Opcodes, in the first byte of a frame. */

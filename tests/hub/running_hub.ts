@@ -1,5 +1,5 @@
 /** `ollie hub` as a process that can be killed and restarted at the same address. */
-import { type Running, startListening } from "../cli/ollie.ts";
+import { type Running, startListening } from "../support/ollie.ts";
 
 /** A running hub. */
 export interface RunningHub extends AsyncDisposable {

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Queue } from "../../lib/internal/async/queue.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 
 /** A message from a client. */
 export interface Asked {

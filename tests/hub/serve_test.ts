@@ -2,9 +2,8 @@
 import assert from "node:assert/strict";
 import { serveHub, Tokens } from "../../lib/hub/mod.ts";
 import { BusError, MemoryBus, openBus } from "../../mod.ts";
-import { textsOf } from "../bus/reading.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { certificate, noOpenssl } from "./certificate.ts";
+import { textsOf } from "../support/reading.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a served hub delivers events until it is closed, and leaves the bus open", async () => {
   await using bus = new MemoryBus();
@@ -72,21 +71,4 @@ Deno.test("serveHub rejects if it cannot subscribe to the bus", async () => {
   using directory = temporaryDirectory();
   await using bus = await openBus(`unix:${directory.path}/nothing`);
   await assert.rejects(serveHub(bus, { port: 0 }), { name: "BusError", message: /^cannot connect to unix:/ });
-});
-
-Deno.test({
-  name: "a closed hub refuses a new certificate, and does not listen again",
-  ignore: noOpenssl,
-  async fn() {
-    using directory = temporaryDirectory();
-    const [cert, key] = (await certificate(directory.path, "hub")).map((path) => Deno.readTextFileSync(path));
-    await using bus = new MemoryBus();
-    const hub = await serveHub(bus, { port: 0, tls: { cert, key } });
-    await hub.close();
-    assert.throws(() => hub.changeCertificate({ cert, key }), {
-      name: "BusError",
-      message: "cannot use the new certificate: the server is closed",
-    });
-    await assert.rejects(Deno.connect({ port: Number(new URL(hub.url).port) }), Deno.errors.ConnectionRefused);
-  },
 });

@@ -1,7 +1,7 @@
 /** A directory and a hub on it, in the process of the test. */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { type ServedHub, serveHub, type ServeHubOptions } from "../../lib/hub/mod.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** A bus, its directory and its hub. All close at the end of the block. */
 export class ServedDirectory implements AsyncDisposable {

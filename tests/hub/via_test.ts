@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { newIdentity } from "../../lib/bus/identity.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { HubProcess } from "./hub_process.ts";
 import { RawWebSocket } from "./raw_websocket.ts";
 

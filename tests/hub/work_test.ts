@@ -4,8 +4,8 @@ import process from "node:process";
 import { MemoryBus } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Hub, type HubSocket } from "../../lib/hub/mod.ts";
-import { until } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { until } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** A client in this process. When `say` returns, the hub has done the first slice of the work. */
 class Client {

@@ -1,5 +1,5 @@
 /** `ollie hub --iroh` as a process, which only this machine can reach. */
-import { type Running, startListening } from "../cli/ollie.ts";
+import { type Running, startListening } from "../support/ollie.ts";
 
 /** A hub that is running. */
 export interface IrohHub extends AsyncDisposable {

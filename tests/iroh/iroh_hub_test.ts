@@ -1,17 +1,10 @@
 /** A hub over Iroh: its clients are processes of their own, and QUIC goes over the loopback interface. */
 import assert from "node:assert/strict";
 import { openBus } from "../../mod.ts";
-import { ollie, Running } from "../cli/ollie.ts";
-import { browserPath, startBrowser, Tabs } from "../hub/browser.ts";
-import { tailIs } from "../hub/page_parts.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
-import { freeUdpPort, startIrohHub, takeUdpPort } from "./iroh_hub.ts";
-
-async function succeed(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await ollie(args);
-  assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
-  return stdout;
-}
+import { ollie, Running } from "../support/ollie.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
+import { startIrohHub, takeUdpPort } from "./iroh_hub.ts";
+import { succeed } from "./iroh_hub_fixtures.ts";
 
 Deno.test("a subscriber over Iroh receives the same events as one over WebSocket", async () => {
   using directory = temporaryDirectory();
@@ -32,25 +25,6 @@ Deno.test("a subscriber over Iroh receives the same events as one over WebSocket
     received.map((line) => JSON.parse(line ?? "").payload.slice(0, 14)),
     ["stored", "over Iroh", "over WebSocket", "x".repeat(14)],
   );
-});
-
-Deno.test("a subscriber resumes when the hub was killed and started again with the same key", async () => {
-  using directory = temporaryDirectory();
-  const [bus, key] = [`${directory.path}/bus`, `${directory.path}/key`];
-  const args = ["--iroh-key", key, bus];
-  const port = freeUdpPort();
-  const first = await startIrohHub(args, port);
-  assert.equal((Deno.statSync(key).mode ?? 0) & 0o777, 0o600);
-  await using sub = await Running.sub("-m", "-f", "text", first.address);
-  await succeed("pub", "-d", "1", first.address, "n");
-  assert.equal(await sub.stdout.next(), "n 1");
-
-  await first[Symbol.asyncDispose]();
-  await succeed("pub", "-d", "2", bus, "n");
-  await using second = await startIrohHub(args, port);
-  assert.equal(second.address, first.address);
-  await succeed("pub", "-d", "3", second.address, "n");
-  assert.deepEqual(await sub.stdout.take(2), ["n 2", "n 3"]);
 });
 
 Deno.test("a hub with tokens refuses a client over Iroh that has none, or a wrong one", async () => {
@@ -77,34 +51,6 @@ Deno.test("a hub refuses a client that knows its public key and not the secret o
   const { code, stderr } = await ollie(["sub", hub.address.replace(/\/\/\w+/, `//${"0".repeat(32)}`)]);
   assert.equal(code, 1);
   assert.match(stderr, /^ollie sub: cannot connect to iroh:\S+: .*the secret in the address is wrong.*\n$/);
-});
-
-Deno.test("the hub notices that a client was killed", async () => {
-  await using hub = await startIrohHub(["--verbose", "mem:"]);
-  const sub = await Running.sub("-m", hub.address);
-  assert.equal(await hub.running.stderr.next(), "ollie hub: connection 1 has come");
-  await sub[Symbol.asyncDispose]();
-  assert.equal(await hub.running.stderr.next(), "ollie hub: connection 1 has gone");
-});
-
-Deno.test({
-  name: "a browser, a shell and a client over Iroh receive an event that began as a file",
-  ignore: browserPath === undefined,
-}, async () => {
-  using directory = temporaryDirectory();
-  const bus = `${directory.path}/bus`;
-  await using hub = await startIrohHub([bus]);
-  const browser = await startBrowser();
-  await using stack = new AsyncDisposableStack();
-  stack.defer(() => browser.close());
-  await using tabs = await Tabs.of(browser, hub.url);
-  const page = await tabs.openConnected();
-  await using inShell = await Running.sub("-m", "-f", "text", bus);
-  await using peer = await Running.sub("-m", "-f", "text", hub.address);
-  await succeed("pub", "-d", "red", bus, "color");
-  assert.equal(await inShell.stdout.next(), "color red");
-  assert.equal(await peer.stdout.next(), "color red");
-  await tailIs(page, ["color red"]);
 });
 
 Deno.test("ollie link copies events from a hub over Iroh", async () => {

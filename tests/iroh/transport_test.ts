@@ -4,8 +4,8 @@ import { MemoryBus, openBus } from "../../mod.ts";
 import { serveHub } from "../../lib/hub/mod.ts";
 import { irohTransport, serveIroh } from "../../lib/iroh/mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a Spoke over Iroh follows the last event of each topic", async () => {
   using directory = temporaryDirectory();

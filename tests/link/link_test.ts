@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { MAX_HOPS, newIdentity } from "../../lib/bus/identity.ts";
 import { type Bus, BusError, type BusEvent, link, MemoryBus } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { take, textsOf } from "../bus/reading.ts";
-import { until, within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { take, textsOf } from "../support/reading.ts";
+import { until, within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Links two buses until the end of the block. */
 async function linked(from: Bus, to: Bus): Promise<AsyncDisposable & { readonly log: readonly string[] }> {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Transfers } from "../../lib/link/transfers.ts";
 import { BusError, BusEvent, RefusedEventError } from "../../mod.ts";
-import { until, within } from "../deadline.ts";
+import { until, within } from "../support/deadline.ts";
 
 /** An event that calls back when it is acknowledged. */
 class AcknowledgedEvent extends BusEvent {

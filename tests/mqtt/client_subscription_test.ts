@@ -4,9 +4,9 @@ import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { BusEvent } from "../../lib/bus/event/event.ts";
 import { ClientSubscription } from "../../lib/mqtt/client_subscription.ts";
 import { busFiltersOf } from "../../lib/mqtt/protocol/topic.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { steppedClock } from "../turns.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { steppedClock } from "../support/turns.ts";
 
 /** Subscribes to a filter, for a client whose session outlasts its connection. */
 function subscribeTo(bus: DirectoryBus, filter: string): ClientSubscription {

@@ -1,7 +1,7 @@
 /** MQTT.js as a client in tests, which read its messages one after another. */
 import { connect, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
 import { Queue } from "../../lib/internal/async/queue.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 
 /** A message that a client has received. */
 export interface Received {

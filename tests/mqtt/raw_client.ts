@@ -1,6 +1,6 @@
 /** MQTT clients that send the bytes of a test, so they can break the rules. */
 import mqtt from "mqtt-packet";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 
 /** The first packet of a client of version 3.1.1. */
 export const CONNECT = mqtt.generate({ cmd: "connect", clientId: "raw", clean: true, protocolVersion: 4 });

@@ -2,26 +2,15 @@
 import assert from "node:assert/strict";
 import mqtt from "mqtt-packet";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { type Bus, BusError, MemoryBus, reply } from "../../mod.ts";
-import { type ServedMqtt, serveMqtt, type ServeMqttOptions, Tokens } from "../../lib/mqtt/mod.ts";
-import { take, textsOf } from "../bus/reading.ts";
-import { within } from "../deadline.ts";
-import { certificate, noOpenssl } from "../hub/certificate.ts";
+import { serveMqtt, Tokens } from "../../lib/mqtt/mod.ts";
+import { BusError, MemoryBus, reply } from "../../mod.ts";
 import { handshakeText } from "../hub/raw_websocket.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { within } from "../support/deadline.ts";
+import { take, textsOf } from "../support/reading.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { TestClient } from "./mqtt_client.ts";
 import { CONNECT, ending, open, read } from "./raw_client.ts";
-
-/** Serves a directory on a free port. */
-async function serveDirectory(
-  options: ServeMqttOptions = {},
-): Promise<ServedMqtt & { readonly bus: Bus; readonly port: string }> {
-  const held = new AsyncDisposableStack();
-  const directory = held.use(temporaryDirectory());
-  const bus = held.use(new DirectoryBus(directory.path));
-  const served = held.use(await serveMqtt(bus, { port: 0, ...options }));
-  return { ...served, bus, port: served.url.replace(/^.*:/, ""), [Symbol.asyncDispose]: () => held.disposeAsync() };
-}
+import { serveDirectory } from "./serve_fixtures.ts";
 
 for (const protocolVersion of [4, 5] as const) {
   Deno.test(`a client of version ${protocolVersion} publishes events, and receives others`, async () => {
@@ -240,22 +229,6 @@ Deno.test("a server is not started where other machines could use it without a p
     serveMqtt(bus, { hostname: "0.0.0.0", port: 0 }),
     new BusError("cannot serve MQTT on 0.0.0.0:0: other machines can reach it; pass tokens, or anonymous: true"),
   );
-});
-
-Deno.test("a connection stays open while the server gets a new certificate", { ignore: noOpenssl }, async () => {
-  using directory = temporaryDirectory();
-  const [old, next] = await Promise.all(["old", "new"].map(async (name) => {
-    const [cert, key] = (await certificate(directory.path, name)).map((path) => Deno.readTextFileSync(path));
-    return { cert, key };
-  }));
-  await using served = await serveDirectory({ tls: old });
-  const port = Number(served.port);
-  using connection = await Deno.connectTls({ hostname: "localhost", port, caCerts: [old.cert] });
-  await connection.write(CONNECT);
-  assert.deepEqual(await read(connection, 4), [0x20, 2, 0, 0]);
-  served.changeCertificate(next);
-  await connection.write(mqtt.generate({ cmd: "pingreq" }));
-  assert.deepEqual(await read(connection, 2), [0xd0, 0]);
 });
 
 Deno.test("a server without a certificate refuses a new one", async () => {

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { ClientSubscription } from "../../lib/mqtt/client_subscription.ts";
 import { Sessions } from "../../lib/mqtt/sessions.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 const OWNER = { takeOver: () => Promise.reject(new Error("the session is free")) };
 

@@ -15,13 +15,12 @@ import { PacketStream } from "../../lib/mqtt/protocol/packet_stream.ts";
 import { Sessions } from "../../lib/mqtt/sessions.ts";
 import { FilterQuota } from "../../lib/serving/filter_quota.ts";
 import { MemoryBus } from "../../mod.ts";
-import { has } from "../../tools/bench/server.ts";
-import { textsOf } from "../bus/reading.ts";
-import { startListening } from "../cli/ollie.ts";
-import { within } from "../deadline.ts";
-import { streamOf } from "../stream_of.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { steppedClock, TurnCounter, turnsDuring } from "../turns.ts";
+import { within } from "../support/deadline.ts";
+import { startListening } from "../support/ollie.ts";
+import { textsOf } from "../support/reading.ts";
+import { streamOf } from "../support/stream_of.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { steppedClock, TurnCounter, turnsDuring } from "../support/turns.ts";
 import { TestClient } from "./mqtt_client.ts";
 import { CONNECT, ending, open, read } from "./raw_client.ts";
 import mqtt from "mqtt-packet";
@@ -162,25 +161,6 @@ Deno.test("clients that announce large packets and never send them do not block 
   assert.deepEqual(await ending(first), []);
   await using client = await TestClient.connect(address);
   await client.client.publishAsync("a", "x", { qos: 1 });
-});
-
-Deno.test({
-  name: "clients that reset their connections at once do not keep out the others",
-  ignore: !has("python3"),
-  fn: async () => {
-    await using bus = new MemoryBus();
-    await using served = await serveMqtt(bus, { port: 0 });
-    // Deno cannot reset a connection at will.
-    const program = `import socket, struct
-for i in range(4000):
-    client = socket.create_connection(("127.0.0.1", ${served.url.replace(/^.*:/, "")}))
-    client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    client.close()`;
-    const { success } = await within(new Deno.Command("python3", { args: ["-c", program] }).output(), "the resets");
-    assert(success);
-    await using client = await within(TestClient.connect(served.url), "a connection");
-    await client.client.publishAsync("a", "x", { qos: 1 });
-  },
 });
 
 Deno.test("a client whose token is revoked publishes no will", async () => {

@@ -9,7 +9,7 @@ import type { Message } from "../../lib/ninep/protocol/message.ts";
 import { NinepServer } from "../../lib/ninep/server/server.ts";
 import { Session } from "../../lib/ninep/server/session.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
-import { until } from "../deadline.ts";
+import { until } from "../support/deadline.ts";
 import { event, ScriptedBus } from "./scripted.ts";
 import { Conversation, parseMessage, serve } from "./transcript.ts";
 

@@ -7,8 +7,8 @@ import { listen } from "../../lib/ninep/server/listen.ts";
 import { type Message, NOFID, NOTAG } from "../../lib/ninep/protocol/message.ts";
 import { NinepServer } from "../../lib/ninep/server/server.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { Conversation } from "./transcript.ts";
 
 /** Creates a server whose root is a changing directory, and a client that has attached to it as fid 0. */

@@ -5,7 +5,7 @@ import { NinepClient } from "../../lib/ninep/client/client.ts";
 import { NinepError } from "../../lib/ninep/protocol/error.ts";
 import { FrameReader, FrameWriter } from "../../lib/ninep/protocol/frames.ts";
 import { NOTAG } from "../../lib/ninep/protocol/message.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 import { serve } from "./transcript.ts";
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);

@@ -11,8 +11,8 @@ import { Results } from "../../lib/ninep/tree/pub.ts";
 import { statOf } from "../../lib/ninep/tree/stat.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { MemoryBus } from "../../mod.ts";
-import { until } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { until } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { event } from "./scripted.ts";
 
 const how = (memory: MemoryBudget): OpenMode => ({

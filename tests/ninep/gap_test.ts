@@ -5,10 +5,10 @@ import { NinepBus } from "../../lib/ninep/mod.ts";
 import { parseGap } from "../../lib/ninep/protocol/bus_error.ts";
 import { ORDWR } from "../../lib/ninep/protocol/message.ts";
 import { GapError, type SubscribeOptions } from "../../mod.ts";
-import { REJECT, textsOf } from "../bus/reading.ts";
-import { within } from "../deadline.ts";
-import { make, nameAt } from "../directory/bus_files.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { REJECT, textsOf } from "../support/reading.ts";
+import { within } from "../support/deadline.ts";
+import { make, nameAt } from "../backends/directory/bus_files.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { Conversation, parseMessage, serve } from "./transcript.ts";
 import assert from "node:assert/strict";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { BusError } from "../../mod.ts";
 import { connectTo, formatNinepAddress, parseNinepAddress } from "../../lib/ninep/address.ts";
 import { listenAt } from "../../lib/ninep/server/listen.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("parsing a 9P address reverses formatting it", () => {
   for (const address of ["unix:/run/ollie", "unix:s", "tcp:127.0.0.1:5640", "tcp:[::1]:5640", "tcp:example.org:1"]) {

@@ -4,7 +4,7 @@ import type { Bus } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { NinepBus } from "../../lib/ninep/mod.ts";
 import { NinepClient } from "../../lib/ninep/client/client.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { serve } from "./transcript.ts";
 
 /** Names of events on two days, and of files that are not events. */

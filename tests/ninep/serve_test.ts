@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { BusError, MemoryBus, openBus } from "../../mod.ts";
 import { serveNinep } from "../../lib/ninep/mod.ts";
-import { take } from "../bus/reading.ts";
-import { exists, temporaryDirectory } from "../temporary.ts";
+import { take } from "../support/reading.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a bus is served at several addresses until the server closes", async () => {
   using directory = temporaryDirectory();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { SocketFile } from "../../lib/ninep/server/socket_file.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a file that replaces a new socket does not get the socket's mode", async () => {
   using directory = temporaryDirectory();

@@ -35,8 +35,8 @@ import {
 import { NinepServer, type NinepServerOptions } from "../../lib/ninep/server/server.ts";
 import { formatMessage } from "../../lib/ninep/protocol/text.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** A server of a bus at a new socket. */
 export interface Served extends AsyncDisposable {

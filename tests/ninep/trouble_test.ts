@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { BusError, MemoryBus, type Published } from "../../mod.ts";
-import { steppedClock } from "../turns.ts";
+import { steppedClock } from "../support/turns.ts";
 import { event, ScriptedBus } from "./scripted.ts";
 import { textOf } from "../../lib/bus/event/text.ts";
 import type { OpenMode } from "../../lib/ninep/tree/file.ts";
@@ -14,8 +14,8 @@ import { CurrentPosition } from "../../lib/ninep/tree/current_position.ts";
 import { EventStream } from "../../lib/ninep/tree/event.ts";
 import { LinePublisher } from "../../lib/ninep/tree/pub.ts";
 import { MemoryBudget } from "../../lib/internal/memory.ts";
-import { textsOf } from "../bus/reading.ts";
-import { until } from "../deadline.ts";
+import { textsOf } from "../support/reading.ts";
+import { until } from "../support/deadline.ts";
 import { Conversation, parseMessage, serve, type Served } from "./transcript.ts";
 
 async function attached(path: string, msize = 8192, version = "9P2000.u"): Promise<Conversation> {

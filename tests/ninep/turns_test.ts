@@ -10,8 +10,8 @@ import type { File, OpenFile, OpenMode } from "../../lib/ninep/tree/file.ts";
 import { CurrentPosition } from "../../lib/ninep/tree/current_position.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
 import { SubscribedCatalog } from "../../lib/ninep/tree/subscribed_catalog.ts";
-import { temporaryDirectory } from "../temporary.ts";
-import { steppedClock, TurnCounter, turnsDuring } from "../turns.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { steppedClock, TurnCounter, turnsDuring } from "../support/turns.ts";
 import { event } from "./scripted.ts";
 
 steppedClock(0.5);

@@ -2,40 +2,12 @@
  * ntfy clients publish events to a bus, and receive events from it. The requests are from the documentation of ntfy.
  */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { serveNtfy, type ServeNtfyOptions, Tokens } from "../../lib/ntfy/mod.ts";
-import { type Bus, BusError, MemoryBus } from "../../mod.ts";
-import { has } from "../../tools/bench/server.ts";
-import { take } from "../bus/reading.ts";
-import { Running } from "../cli/ollie.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
-
-/** Serves a directory on a free port. */
-function serveDirectory(
-  options: ServeNtfyOptions = {},
-): AsyncDisposable & { readonly bus: Bus; readonly url: string } {
-  const held = new AsyncDisposableStack();
-  const bus = held.use(new DirectoryBus(held.use(temporaryDirectory()).path));
-  const { url } = held.use(serveNtfy(bus, { port: 0, ...options }));
-  return { bus, url, [Symbol.asyncDispose]: () => held.disposeAsync() };
-}
-
-/** Runs a program to its end. Returns what it prints. */
-async function output(program: string, ...args: string[]): Promise<string> {
-  const { stdout } = await within(new Deno.Command(program, { args }).output(), `the end of ${program}`);
-  return new TextDecoder().decode(stdout);
-}
-
-/** The messages on lines of JSON, without their ids and times. */
-function messagesIn(lines: string): unknown[] {
-  return lines.trimEnd().split("\n").map((line) => {
-    const { id, time, ...message } = JSON.parse(line);
-    assert.equal(typeof id, "string");
-    assert(Number.isInteger(time) && new Date(time * 1000).getUTCFullYear() >= 2025);
-    return message;
-  });
-}
+import { serveNtfy, Tokens } from "../../lib/ntfy/mod.ts";
+import { BusError, MemoryBus } from "../../mod.ts";
+import { within } from "../support/deadline.ts";
+import { Running } from "../support/ollie.ts";
+import { take } from "../support/reading.ts";
+import { messagesIn, output, serveDirectory } from "./serve_fixtures.ts";
 
 Deno.test("a message of ntfy is an event whose headers have its title, priority and tags", async () => {
   await using served = serveDirectory();
@@ -189,24 +161,6 @@ Deno.test("a web page cannot publish by an image, which a browser requests by GE
     await using events = served.bus.subscribe(">", { from: "start", until: "now" });
     assert.equal((await events.next()).done, true);
   }
-});
-
-const ignore = !has("ntfy");
-if (ignore) console.error("there is no ntfy on this machine: its own client is not tried");
-
-Deno.test("the command of ntfy publishes and subscribes", { ignore }, async () => {
-  await using served = serveDirectory();
-  const backup = `${served.url}/backup`;
-  const options = ["--title", "Backup", "--tags", "warning", "--priority", "max"];
-  await output("ntfy", "publish", ...options, backup, "full");
-  const details = { title: "Backup", priority: 5, tags: ["warning"] };
-  const message = { event: "message", topic: "backup", message: "full", ...details };
-  assert.deepEqual(messagesIn(await output("ntfy", "subscribe", "--poll", backup)), [message]);
-  await using subscriber = new Running(["ntfy", "subscribe", "--since", "all", backup]);
-  assert.deepEqual(messagesIn(await subscriber.stdout.next() ?? ""), [message]);
-  await served.bus.publish("backup", "done");
-  const next = { event: "message", topic: "backup", message: "done" };
-  assert.deepEqual(messagesIn(await subscriber.stdout.next() ?? ""), [next]);
 });
 
 Deno.test("a server of ntfy is not started where other machines could use it without a token", async () => {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import project from "../../deno.json" with { type: "json" };
 import { BUNDLE, bundleArguments, ENTRY, PERMISSIONS, ROOT } from "../../tools/release/program.ts";
-import { Running } from "../cli/ollie.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { Running } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("ollie from its source has the permissions of the executable", () => {
   assert.equal(project.tasks.ollie.command, ["deno run", ...PERMISSIONS, ENTRY].join(" "));

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { BusError } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a worker whose signal is already aborted receives no jobs", async () => {
   using directory = temporaryDirectory();

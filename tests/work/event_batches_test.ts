@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { EventBatches } from "../../lib/work/event_batches.ts";
 import { MemoryBus } from "../../mod.ts";
-import { within } from "../deadline.ts";
+import { within } from "../support/deadline.ts";
 
 Deno.test("a batch ends when its subscription catches up without another event", async () => {
   await using bus = new MemoryBus();

@@ -5,9 +5,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { readLines } from "../../tools/bench/lines.ts";
-import { within } from "../deadline.ts";
-import { fillRest, mayMount, smallDisk } from "../small_disk.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { killWorkers } from "./killed_workers.ts";
 
 Deno.test("no job is lost, and none has two workers, while workers are killed and stopped", async () => {
@@ -50,52 +49,6 @@ Deno.test("a stopped worker keeps its job, and another worker adds the next even
     await Promise.all([readLines(child.stdout, () => {}), child.status]);
   }
 });
-
-Deno.test({
-  name: "an answer on a full disk is recorded once there is room",
-  ignore: !mayMount(),
-  async fn() {
-    using disk = smallDisk("size=2m");
-    const bus = new DirectoryBus(disk.path);
-    const count = 200;
-    for (let i = 0; i < count; i++) await bus.publish("a", `${i}`);
-    const jobs = bus.work("g");
-    const { value: first } = await jobs.next();
-    const warning = fullWarning();
-    // Others have used the room that the groups keep for themselves.
-    Deno.removeSync(`${disk.path}/work/reserve`);
-    fillRest(disk.path);
-    // Some answers still fit in the last block of the journal.
-    const working = (async () => {
-      let done = 1;
-      await first?.ack();
-      for await (const job of jobs) {
-        await job.ack();
-        if (++done === count) return;
-      }
-    })();
-    await within(warning, "the warning");
-    for (const { name } of [...Deno.readDirSync(disk.path)]) {
-      if (name.startsWith("rest.")) Deno.removeSync(`${disk.path}/${name}`);
-    }
-    await within(working, "the last answer");
-    const [{ done, jobs: left }] = await bus.groups.list();
-    assert.deepEqual([done, left], [count, { waiting: 0, running: 0, retrying: 0, dead: 0 }]);
-    await bus.close();
-  },
-});
-
-/** Resolves when a work group warns that the disk is full. */
-function fullWarning(): Promise<true> {
-  const { warn } = console;
-  return new Promise((resolve) => {
-    console.warn = (message: string) => {
-      console.warn = warn;
-      assert.match(message, /no space left on device; trying again/);
-      resolve(true);
-    };
-  });
-}
 
 Deno.test("a group continues after a line that a killed process or a power cut has damaged", async () => {
   using directory = temporaryDirectory();

@@ -5,9 +5,9 @@ import { MemoryGroups } from "../../lib/backends/memory/memory_groups.ts";
 import { Backlog } from "../../lib/bus/subscription/queued.ts";
 import { StoredGroups } from "../../lib/work/groups.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
-import { takeJob } from "../bus/reading.ts";
-import { within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { takeJob } from "../support/reading.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a list of dead jobs does not read all events", async () => {
   await using bus = new MemoryBus();

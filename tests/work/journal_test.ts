@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Journal } from "../../lib/backends/directory/work/journal.ts";
 import type { GroupRecord } from "../../lib/work/group_state.ts";
-import { until, within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { until, within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 function outOfFiles(): Error {
   return Object.assign(new Error("Too many open files (os error 24)"), { code: "EMFILE" });

@@ -1,8 +1,8 @@
 /** Workers that join and leave a group in a directory at unfavourable moments. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { until, within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { until, within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Locks the journal of a group, as another process does while it changes the group. */
 function lockJournal(path: string): Disposable {

@@ -1,8 +1,8 @@
 /** Other users of a group's files, who may write to them or replace them. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { until, within } from "../deadline.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { until, within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Creates a group `g` in a bus, then adds lines to its journal. */
 async function writeJournal(path: string, ...lines: string[]): Promise<void> {
@@ -73,32 +73,4 @@ Deno.test("a removed journal ends the workers with an error, not the process", a
   // The workers look at the journal when this file changes.
   Deno.utimeSync(`${path}/work/g/wake`, new Date(), new Date());
   await assert.rejects(within(next, "the error"), /cannot use .* no such file or directory/);
-});
-
-/** Runs a command as a user who may read and write all files, but owns only some. */
-const AS_GUEST = ["--bounding-set", "-fowner"];
-
-Deno.test({
-  name: "a worker shares a group whose files belong to another user",
-  ignore: Deno.uid() !== 0 || !new Deno.Command("sh", { args: ["-c", "command -v setpriv"] }).outputSync().success,
-  async fn() {
-    using directory = temporaryDirectory();
-    const path = `${directory.path}/bus`;
-    await using bus = new DirectoryBus(path);
-    {
-      await using jobs = bus.work("g", "job.*");
-      await jobs.ready;
-    }
-    for (const name of ["jobs", "lock", "wake"]) Deno.chownSync(`${path}/work/g/${name}`, 65_533, 65_533);
-    await bus.publish("job.x", "1");
-    const handler = new URL("handler.ts", import.meta.url).pathname;
-    const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", handler, path, "g", directory.path, "0"];
-    const child = new Deno.Command("setpriv", { args: [...AS_GUEST, Deno.execPath(), ...args], stdout: "piped" })
-      .spawn();
-    const output = child.stdout.getReader();
-    const { value } = await within(output.read(), "the handled job");
-    assert.equal(new TextDecoder().decode(value), "1\n");
-    child.kill("SIGKILL");
-    await Promise.all([output.cancel(), child.status]);
-  },
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { pruneOnce } from "../../lib/backends/directory/prune/prune.ts";
 import { unfinishedEvents } from "../../lib/backends/directory/work/unfinished_events.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("prune keeps the events that a work group has not finished", async () => {
   using directory = temporaryDirectory();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { temporaryDirectory } from "../temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Returns the order in which an answer is written, synced to the disk, and reported. */
 async function stepsOfAnswer(sync: boolean): Promise<string[]> {

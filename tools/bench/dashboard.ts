@@ -5,7 +5,7 @@
  * other programs use the processor. So an empty page receives the same events in turn with the dashboard.
  */
 import type { Browser, Page } from "playwright-core";
-import { browserPath, connected, startBrowser } from "../../tests/hub/browser.ts";
+import { browserPath, connected, startBrowser } from "../../tests/integration/browser/browser.ts";
 import { CLI, median, type Row, RUN, thousands } from "./measure.ts";
 import { Server } from "./server.ts";
 

@@ -1,6 +1,6 @@
 /**
  * The table of docs/reference/permissions.md: `deno task permissions` prints it. That the flags suffice, and that none of them can be left
- * out, is tested (`tests/docs/permissions_test.ts`).
+ * out, is tested (`tests/integration/docs/permissions_test.ts`).
  *
  * @module
  */

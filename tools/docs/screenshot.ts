@@ -4,8 +4,8 @@
  * `pngquant`, which takes three quarters off it.
  */
 import { perform } from "../demo/services.ts";
-import { connected, startBrowser, startHub } from "../../tests/hub/browser.ts";
-import { temporaryDirectory } from "../../tests/temporary.ts";
+import { connected, startBrowser, startHub } from "../../tests/integration/browser/browser.ts";
+import { temporaryDirectory } from "../../tests/support/temporary.ts";
 
 const [
   file = new URL("../../docs/dashboard.png", import.meta.url).pathname,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { parseHubAddress } from "../../../lib/hub/client/address.ts";
 import { connectFailureReason } from "../../../lib/hub/client/connect_error.ts";
-import { temporaryDirectory } from "../../temporary.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { HubProcess } from "../hub_process.ts";
 
 Deno.test("the reason of a failed connection depends on whether the hub accepts the token", async () => {

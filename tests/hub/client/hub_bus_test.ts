@@ -1,12 +1,10 @@
 /** HubBus, which uses a hub as a bus. */
 import { HubBus } from "../../../lib/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
-import { has } from "../../../tools/bench/server.ts";
-import { payloadsOf, REJECT, take, textsOf } from "../../bus/reading.ts";
-import { OLLIE, ollie, Running, shell } from "../../cli/ollie.ts";
-import { until, within } from "../../deadline.ts";
-import { temporaryDirectory } from "../../temporary.ts";
-import { HubProcess } from "../hub_process.ts";
+import { within } from "../../support/deadline.ts";
+import { ollie, Running } from "../../support/ollie.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { RestartedHub, startHub } from "../running_hub.ts";
 import { eventOf, type Peer, ScriptedHub, timeOf } from "../scripted_hub.ts";
 import { Switchboard } from "../switchboard.ts";
@@ -470,83 +468,6 @@ Deno.test("a hub on a mem: bus refuses to replay, and its restart fails a subscr
   assert.deepEqual(await textsOf(again, 1), ["2"]);
 });
 
-Deno.test("a subscription returns every event once, in order, through 20 kills of the hub", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await RestartedHub.start(directory.path);
-  await using bus = await openBus(hub.url);
-  await using publisher = new Running([...OLLIE, "pub", "--lines", "-v", directory.path, "n"]);
-  let written = 0;
-  const write = async (count: number) => {
-    await publisher.write(Array.from({ length: count }, () => `${written++}\n`).join(""));
-    await publisher.stdout.take(count);
-  };
-  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
-  await events.ready;
-  await write(10);
-  const got = await textsOf(events, 10);
-  for (let kill = 0; kill < 20; kill++) {
-    const writing = write(30);
-    // The hub is killed when some events are in flight, none, or all.
-    if (kill % 3 !== 0) got.push(...await textsOf(events, written - got.length - (kill % 3 === 1 ? 15 : 0)));
-    await hub.kill();
-    await writing;
-    await write(30);
-    await hub.restart();
-    got.push(...await textsOf(events, written - got.length));
-  }
-  assert.deepEqual(got, Array.from({ length: written }, (_, i) => String(i)));
-});
-
-Deno.test("a subscriber that pauses for 50 MB of events keeps some MB in memory and receives each once", async () => {
-  using directory = temporaryDirectory();
-  const bus = `${directory.path}/bus`;
-  await using hub = await startHub(bus);
-  const program = `${directory.path}/reader.ts`;
-  Deno.writeTextFileSync(
-    program,
-    `
-    import { HubBus } from ${JSON.stringify(new URL("../../../lib/hub/client/hub_bus.ts", import.meta.url).href)};
-    const count = Number(Deno.args[1]);
-    await using bus = new HubBus(Deno.args[0]);
-    await using events = bus.subscribe("n");
-    await events.ready;
-    console.log("ready");
-    await Deno.stdin.read(new Uint8Array(1));
-    const got = new Set();
-    let all = 0;
-    for await (const { payload } of events) {
-      got.add(parseInt(new TextDecoder().decode(payload)));
-      if (++all === count) break;
-    }
-    console.log(all, got.size, Math.max(...got));`,
-  );
-  const count = 5000;
-  await using reader = new Running([
-    Deno.execPath(),
-    ...["run", "--quiet", "--no-prompt", "--no-check", "--allow-net", "--allow-read", program, hub.url, `${count}`],
-  ]);
-  assert.equal(await reader.stdout.next(), "ready");
-  const before = reader.peakMemory;
-  await using there = await openBus(bus);
-  for (let i = 0; i < count; i++) await there.publish("n", `${i} ${"x".repeat(10_000)}`);
-  await until("the end of the reader's connection", async () => {
-    const metrics = await metricsOf(hub.url);
-    return metrics.ollie_connections === 0 && metrics.ollie_delivered_bytes_total > 4_000_000;
-  });
-  const grown = reader.peakMemory - before;
-  assert(grown < 40_000_000, `it took ${grown} bytes more than the ${before} before`);
-  await reader.write("\n");
-  assert.equal(await reader.stdout.next(), `${count} ${count} ${count - 1}`);
-});
-
-/** Returns the counters of a hub. */
-async function metricsOf(url: string): Promise<Record<string, number>> {
-  const text = await (await fetch(new URL("/metrics", url.replace("ws:", "http:")))).text();
-  return Object.fromEntries(
-    Array.from(text.matchAll(/^(\w+)(?:{kind="websocket"})? (\d+)$/gm), ([, name, value]) => [name, Number(value)]),
-  );
-}
-
 Deno.test("ollie pub and ollie sub use a hub, and a hub can serve another hub", async () => {
   using directory = temporaryDirectory();
   await using far = await startHub(directory.path);
@@ -604,78 +525,4 @@ Deno.test("ollie pub does not report a hub if another server without TLS answers
       "(received corrupt message of type InvalidContentType)\n",
     ]);
   }
-});
-
-/** Creates a self-signed certificate. Returns the paths of the certificate and its key. */
-async function makeCertificate(directory: string): Promise<[cert: string, key: string]> {
-  const { code, stderr } = await shell(
-    `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost \\
-       -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE \\
-       -keyout key.pem -out cert.pem`,
-    { cwd: directory },
-  );
-  assert.equal(code, 0, stderr);
-  return [`${directory}/cert.pem`, `${directory}/key.pem`];
-}
-
-Deno.test({
-  name: "ollie pub reports that it does not trust a hub's certificate",
-  ignore: !has("openssl"),
-  fn: async () => {
-    using directory = temporaryDirectory();
-    const [cert, key] = await makeCertificate(directory.path);
-    await using hub = await HubProcess.start("--cert", cert, "--key", key);
-    const { code, stderr } = await ollie(["pub", "-d", "x", `wss://127.0.0.1:${hub.port}`], {
-      env: { DENO_TLS_CA_STORE: "mozilla" },
-    });
-    assert.equal(code, 1);
-    assert.match(
-      stderr,
-      /: its certificate is not trusted \(invalid peer certificate: UnknownIssuer\); if it should be/,
-    );
-  },
-});
-
-Deno.test({
-  name: "ollie pub reports a certificate that it does not trust, also if a proxy answers a request without TLS",
-  ignore: !has("openssl"),
-  fn: async () => {
-    using directory = temporaryDirectory();
-    const [cert, key] = (await makeCertificate(directory.path)).map((path) => Deno.readTextFileSync(path));
-    let plain = 0;
-    await using encrypted = Deno.serve({ hostname: "127.0.0.1", port: 0, cert, key, onListen: () => {} }, () => {
-      return new Response("", { status: 400 });
-    });
-    // If a request does not begin as TLS, a proxy answers with an unencrypted error.
-    using proxy = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-    const serving = (async () => {
-      for await (const client of proxy) {
-        const first = new Uint8Array(4096);
-        const length = await client.read(first) ?? 0;
-        if (first[0] !== 0x16) {
-          plain++;
-          await client.write(new TextEncoder().encode("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"));
-          client.close();
-          continue;
-        }
-        const server = await Deno.connect({ hostname: "127.0.0.1", port: encrypted.addr.port });
-        await server.write(first.subarray(0, length));
-        client.readable.pipeTo(server.writable).catch(() => {});
-        server.readable.pipeTo(client.writable).catch(() => {});
-      }
-    })();
-    const url = `wss://:secret@127.0.0.1:${proxy.addr.port}`;
-    const untrusted = await ollie(["pub", "-d", "x", url], { env: { DENO_TLS_CA_STORE: "mozilla" } });
-    assert.deepEqual([untrusted.code, untrusted.stderr, plain], [
-      1,
-      `ollie pub: cannot connect to wss://127.0.0.1:${proxy.addr.port}/: its certificate is not trusted ` +
-      "(invalid peer certificate: UnknownIssuer); if it should be, set DENO_CERT to a file with its issuer's certificate, " +
-      "or DENO_TLS_CA_STORE=system\n",
-      0,
-    ]);
-    const trusted = await ollie(["pub", "-d", "x", url], { env: { DENO_CERT: `${directory.path}/cert.pem` } });
-    assert.match(trusted.stderr, /the server there accepts no WebSocket \(status 400\)/);
-    proxy.close();
-    await serving.catch(() => {});
-  },
 });

@@ -6,7 +6,7 @@ import type { HubClientOptions } from "../../../lib/hub/client/options.ts";
 import { parseHubAddress } from "../../../lib/hub/client/address.ts";
 import { ResumePoint } from "../../../lib/bus/position/resume_point.ts";
 import { transportTo } from "../../../lib/hub/client/transport.ts";
-import { within } from "../../deadline.ts";
+import { within } from "../../support/deadline.ts";
 import { eventOf, ScriptedHub, timeOf } from "../scripted_hub.ts";
 
 /** A client whose callbacks are recorded, one line each. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Hub } from "../../../lib/hub/mod.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
 import { Spoke, type SpokeTransport } from "../../../lib/hub/spoke/mod.ts";
-import { until, within } from "../../deadline.ts";
+import { until, within } from "../../support/deadline.ts";
 import { ScriptedHub, timeOf } from "../scripted_hub.ts";
 
 /** Publishes an event over a Spoke that listens for it. Returns what the listener receives. */

@@ -1,0 +1,205 @@
+/** A hub that accepts the tokens of an identity provider. */
+import assert from "node:assert/strict";
+import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
+import { JwtTokens } from "../../lib/auth/jwt_tokens.ts";
+import { ollie } from "../support/ollie.ts";
+import { until } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { HubProcess } from "../hub/hub_process.ts";
+import { RawWebSocket } from "../hub/raw_websocket.ts";
+
+const AUDIENCE = "https://bus.example";
+const ISSUER = "https://login.example";
+
+/** An identity provider with one key. */
+class Provider {
+  readonly #keys: CryptoKeyPair;
+  readonly #kid: string;
+  /** The public key. */
+  readonly key: object;
+
+  private constructor(keys: CryptoKeyPair, kid: string, key: object) {
+    this.#keys = keys;
+    this.#kid = kid;
+    this.key = { ...key, kid, alg: "ES256" };
+  }
+
+  static async make(kid: string): Promise<Provider> {
+    const keys = await generateKeyPair("ES256", { extractable: true });
+    return new Provider(keys, kid, await exportJWK(keys.publicKey));
+  }
+
+  /** Signs a token. The default of each claim is valid. */
+  token(claims: JWTPayload = {}): Promise<string> {
+    const now = Math.floor(Date.now() / 1000);
+    const all = { sub: "ann", aud: AUDIENCE, iss: ISSUER, exp: now + 600, ollie: "sub=light.> work=resize", ...claims };
+    return new SignJWT(all).setProtectedHeader({ alg: "ES256", kid: this.#kid }).sign(this.#keys.privateKey);
+  }
+}
+
+const text = (...providers: Provider[]) => JSON.stringify({ keys: providers.map(({ key }) => key) });
+
+const connect = ({ port }: HubProcess, token: string) =>
+  RawWebSocket.connect(port, { protocols: [`ollie.token.${token}`] });
+
+Deno.test("a signed token has the permissions in its claim, until it expires", async () => {
+  using directory = temporaryDirectory();
+  const provider = await Provider.make("1");
+  const file = `${directory.path}/keys`;
+  Deno.writeTextFileSync(file, text(provider));
+  Deno.writeTextFileSync(`${directory.path}/tokens`, "plain alice\n");
+  await using hub = await HubProcess.start(
+    ...["--jwks", file, "--jwt-audience", AUDIENCE, "--jwt-issuer", ISSUER, "--tokens", `${directory.path}/tokens`],
+  );
+  using alice = await connect(hub, "plain");
+  await alice.subscribe(">");
+  const exp = Math.floor(Date.now() / 1000) + 4;
+  using ann = await connect(hub, await provider.token({ exp }));
+  await ann.subscribe("light.north", "direct:ann");
+  await ann.say({ type: "__subscribe", payload: { topic: "color" } });
+  assert.equal((await ann.hear()).payload.reason, 'ann may not subscribe to "color", only to "light.>"');
+  assert.deepEqual(await ann.ending(), { code: 4401, reason: "the token has expired" });
+  assert(Date.now() >= exp * 1000);
+
+  // Replace the key.
+  using before = await connect(hub, await provider.token());
+  const next = await Provider.make("2");
+  Deno.writeTextFileSync(file, text(next));
+  hub.running.signal("SIGHUP");
+  assert.equal((await before.ending())?.code, 4401);
+  using _after = await connect(hub, await next.token());
+  assert.deepEqual(await alice.settled(), []);
+});
+
+Deno.test("a token with a wrong claim or signature is refused, and the operator gets the reason", async () => {
+  const provider = await Provider.make("1");
+  const now = Math.floor(Date.now() / 1000);
+  const reasons: string[] = [];
+  const options = {
+    audience: AUDIENCE,
+    issuer: ISSUER,
+    claim: "ollie",
+    onRefused: (reason: string) => reasons.push(reason),
+  };
+  const tokens = new JwtTokens({ ...options, keys: { text: text(provider) } });
+  for (
+    const [claims, reason] of [
+      [{ aud: "https://other.example" }, /aud/],
+      [{ aud: undefined }, /aud/],
+      [{ iss: "https://other.example" }, /iss/],
+      [{ exp: now - 1 }, /exp/],
+      [{ exp: undefined }, /exp/],
+      [{ nbf: now + 600 }, /nbf/],
+      [{ sub: undefined }, /sub/],
+      [{ sub: "" }, /sub/],
+      // The standard requires a text here, but a provider may send something else.
+      [Object({ sub: 7 }), /sub/],
+      [{ ollie: undefined }, /the claim "ollie" is missing or empty/],
+      [{ ollie: [] }, /the claim "ollie" is missing or empty/],
+      [{ ollie: "everything" }, /"everything" is not a permission/],
+      [{ ollie: ["sub=a..b"] }, /the filter "a\.\.b"/],
+    ] as const
+  ) {
+    assert.equal(await tokens.accessOf(await provider.token(claims)), undefined, JSON.stringify(claims));
+    assert.match(reasons.pop() ?? "", reason);
+  }
+  const stranger = await Provider.make("1");
+  assert.equal(await tokens.accessOf(await stranger.token()), undefined);
+  assert.match(reasons.pop() ?? "", /signature/);
+  const [head, body] = (await provider.token()).split(".");
+  const none = btoa('{"alg":"none"}').replaceAll("=", "");
+  for (const forged of [`${none}.${body}.`, `${none}.${body}.AA`, `${head}.${body}.AA`, "guess"]) {
+    assert.equal(await tokens.accessOf(forged), undefined, forged);
+  }
+  const mail = await tokens.accessOf(await provider.token({ sub: "ann@example.com", ollie: ["pub=>"] }));
+  assert.equal(mail?.name, "ann@example%2Ecom");
+  assert(mail.mayPublish("color") && !mail.maySubscribe("color") && !mail.mayWork("resize") && !mail.mayLink);
+});
+
+Deno.test("keys at a URL are read again when a token names an unknown one", async () => {
+  let keys = "";
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response(keys));
+  const [first, second] = [await Provider.make("1"), await Provider.make("2")];
+  keys = text(first);
+  const url = `http://127.0.0.1:${server.addr.port}/keys`;
+  const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys: { url } });
+  assert.equal((await tokens.accessOf(await first.token()))?.name, "ann");
+  keys = text(first, second);
+  // The hub requests the keys at most twice a minute.
+  const { now } = Date;
+  try {
+    Date.now = () => now() + 60_000;
+    assert.equal((await tokens.accessOf(await second.token()))?.name, "ann");
+    Date.now = () => now() + 3_600_000;
+    keys = "back soon";
+    // The token may be valid.
+    await assert.rejects(tokens.accessOf(await second.token()), {
+      name: "BusError",
+      message: "cannot check the token now: the hub cannot read the keys; retry later",
+    });
+  } finally {
+    Date.now = now;
+  }
+
+  keys = text(second);
+  await using hub = await HubProcess.start("-v", "--jwks", url, "--jwt-audience", AUDIENCE);
+  using _ = await connect(hub, await second.token());
+  await assert.rejects(connect(hub, await second.token({ aud: "x" })), { message: /^HTTP\/1\.1 401 / });
+  await until("the reason", async () => /refused a request: .*aud/.test(await hub.running.stderr.next() ?? ""));
+});
+
+Deno.test("if a provider has no keys, a hub asks it again only after a pause, even if invented tokens keep coming", async () => {
+  let requests = 0;
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => {
+    requests++;
+    return new Response("back soon", { status: 503 });
+  });
+  const keys = { url: `http://127.0.0.1:${server.addr.port}/keys` };
+  const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
+  const invented = await (await Provider.make("1")).token();
+  const { now } = performance;
+  try {
+    for (const time of [0, 1000]) {
+      performance.now = () => time;
+      for (let i = 0; i < 10; i++) await assert.rejects(tokens.accessOf(invented), { name: "BusError" });
+    }
+  } finally {
+    performance.now = now;
+  }
+  assert.equal(requests, 2);
+});
+
+Deno.test("an endless answer in place of keys is not read to its end", async () => {
+  let sent = 0;
+  const body = () =>
+    new ReadableStream({
+      pull(controller) {
+        sent += 65_536;
+        controller.enqueue(new Uint8Array(65_536).fill(32));
+      },
+    });
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response(body()));
+  const keys = { url: `http://127.0.0.1:${server.addr.port}/keys` };
+  const tokens = new JwtTokens({ audience: AUDIENCE, claim: "ollie", keys });
+  await assert.rejects(tokens.accessOf(await (await Provider.make("1")).token()), { name: "BusError" });
+  // Buffers on the way take some bytes.
+  assert(sent < 64 * 1024 * 1024, `${sent} bytes were sent`);
+});
+
+Deno.test("ollie hub reports wrong options for signed tokens", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/keys`;
+  Deno.writeTextFileSync(file, "{}");
+  for (
+    const [args, code, message] of [
+      [["--jwks", file], 2, "--jwks needs --jwt-audience"],
+      [["--jwt-audience", "a"], 2, "--jwt-audience goes with --jwks"],
+      [["--jwks", "http://login.example/keys", "--jwt-audience", "a"], 2, "--jwks takes a URL with https"],
+      [["--jwks", file, "--jwt-audience", "a"], 1, `--jwks ${file}: this is not a JSON Web Key Set: `],
+    ] as const
+  ) {
+    const result = await ollie(["hub", "--listen", "0", ...args]);
+    assert.equal(result.code, code, result.stderr);
+    assert(result.stderr.includes(message), result.stderr);
+  }
+});

@@ -1,0 +1,43 @@
+/**
+ * Reads a bus while its process has too many open files. Prints each event and job that comes after that. The argument
+ * is a directory. It contains the bus, and a file `event` that becomes the first event.
+ */
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { until } from "../../support/deadline.ts";
+import { make, nameAt } from "./bus_files.ts";
+
+// Deno 2.9 prepares for signals a moment after its start, and panics if it then gets no file descriptor. A listener
+// makes it prepare now.
+Deno.addSignalListener("SIGUSR2", () => {});
+
+const [directory] = Deno.args;
+const path = `${directory}/bus`;
+make(path, []);
+await using bus = new DirectoryBus(path);
+await using events = bus.subscribe("n", { onUnreadable: ({ message }) => console.log(message) });
+await using jobs = bus.work("g");
+await Promise.all([events.ready, jobs.ready]);
+const next = Promise.all([events.next(), jobs.next()]);
+using journal = Deno.openSync(`${path}/work/g/jobs`);
+
+const files: Deno.FsFile[] = [];
+try {
+  for (;;) files.push(Deno.openSync("/dev/null"));
+} catch {
+  // There are no more file descriptors.
+}
+Deno.renameSync(`${directory}/event`, `${path}/events/${nameAt(0)}`);
+// The subscription waits, and the worker has given its job back.
+await until("the subscription", () => events.caughtUp === false);
+const text = new Uint8Array(4096);
+let read = "";
+await until("the worker", () => {
+  read += new TextDecoder().decode(text.subarray(0, journal.readSync(text) ?? 0));
+  return read.includes('["wait",1,0,');
+});
+for (const file of files) file.close();
+
+const [{ value: event }, { value: job }] = await next;
+console.log(`event ${event?.text()}`);
+console.log(`job ${job?.text()}, attempt ${job?.attempt}`);
+await job?.ack();

@@ -1,0 +1,47 @@
+/** A process with too many open files, which the clients of a server can cause. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { until, within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { make, nameAt } from "./bus_files.ts";
+import { replace } from "./scripted_watch.ts";
+
+Deno.test("a subscriber and a worker wait for an event while their process has too many open files", async () => {
+  using directory = temporaryDirectory();
+  Deno.writeTextFileSync(`${directory.path}/event`, "red");
+  const program = new URL("out_of_files_program.ts", import.meta.url).pathname;
+  const { stdout, stderr } = await new Deno.Command("sh", {
+    args: ["-c", 'ulimit -n 100; exec "$@"', "-", Deno.execPath(), "run", "--no-check", "-A", program, directory.path],
+  }).output();
+  const text = new TextDecoder();
+  assert.equal(text.decode(stdout), "event red\njob red, attempt 1\n", text.decode(stderr));
+});
+
+Deno.test("a subscription begins once there are file descriptors, and the directory is then watched", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, [nameAt(0)]);
+  const { readDir, watchFs } = Deno;
+  let failures = 0;
+  let isFull = true;
+  const fail = () => {
+    failures++;
+    throw new Error("Too many open files (os error 24)");
+  };
+  const watched = Promise.withResolvers<void>();
+  using _readDir = replace("readDir", (path) => isFull ? fail() : readDir(path));
+  using _watchFs = replace("watchFs", (paths, options) => {
+    if (isFull) fail();
+    watched.resolve();
+    return watchFs(paths, options);
+  });
+  await using bus = new DirectoryBus(directory.path);
+  await using events = bus.subscribe("n", { from: "start" });
+  const next = events.next();
+  await until("another attempt", () => failures > 2);
+  isFull = false;
+  assert.equal((await within(next, "the event")).value?.id, nameAt(0));
+  await within(watched.promise, "the watch");
+  const live = events.next();
+  const { id } = await bus.publish("n", "red");
+  assert.equal((await within(live, "a live event")).value?.id, id);
+});

@@ -1,0 +1,389 @@
+/** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
+import { DirectoryBus, prune, type PruneProgress } from "../../../lib/backends/directory/mod.ts";
+import { unlessMissing } from "../../../lib/internal/files/paths.ts";
+import { BusError, UnreadableEventError } from "../../../mod.ts";
+import { until, within } from "../../support/deadline.ts";
+import { REJECT, textsOf } from "../../support/reading.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { make, nameAt, namesIn } from "./bus_files.ts";
+import { useCursor } from "./trust_fixtures.ts";
+import assert from "node:assert/strict";
+
+const names = Array.from({ length: 5 }, (_, i) => nameAt(i));
+
+/** Creates a file that only this user may read, as the target of another user's link. */
+function makeSecret(directory: string): string {
+  const path = `${directory}/secret`;
+  Deno.writeTextFileSync(path, "secret", { mode: 0o600 });
+  return path;
+}
+
+function isUntouched(secret: string): boolean {
+  return Deno.readTextFileSync(secret) === "secret" && modeOf(secret) === 0o600;
+}
+
+function modeOf(path: string): number {
+  return (Deno.lstatSync(path).mode ?? 0) & 0o7777;
+}
+
+function run(command: string, ...args: string[]): void {
+  const { success, stderr } = new Deno.Command(command, { args }).outputSync();
+  assert(success, new TextDecoder().decode(stderr));
+}
+
+/** Calls a function once, between the check of a file and its opening. */
+function swapAfterLook(path: string, swap: () => void): Disposable {
+  const { lstatSync } = Deno;
+  Deno.lstatSync = (looked) => {
+    const info = lstatSync(looked);
+    if (looked === path) {
+      Deno.lstatSync = lstatSync;
+      swap();
+    }
+    return info;
+  };
+  return { [Symbol.dispose]: () => void (Deno.lstatSync = lstatSync) };
+}
+
+Deno.test("prune and cursors do not write to a link that has the name of their new file", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const secret = makeSecret(path);
+  make(path, names);
+  Deno.chmodSync(`${path}/events`, 0o777);
+  Deno.mkdirSync(`${path}/tmp`);
+  Deno.symlinkSync(secret, `${path}/tmp/pruned.${Deno.pid}`);
+  Deno.symlinkSync(secret, `${path}/cursor.${Deno.pid}`);
+  await prune(path, { keep: 2 });
+  assert.deepEqual(namesIn(path), names.slice(-2));
+  await useCursor(`${path}/cursor`);
+  await useCursor(`${path}/cursor`);
+  assert(isUntouched(secret));
+});
+
+Deno.test("prune refuses a link in the place of its file, and says how to continue", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  make(path, names);
+  const secret = makeSecret(directory.path);
+  Deno.symlinkSync(secret, `${path}/pruned`);
+  const message = `cannot read the removed events from ${path}/pruned: it is a symbolic link, not a file; ` +
+    "remove it to continue, and subscribers get no gap for earlier removals";
+  await assert.rejects(prune(path, { keep: 2 }), new BusError(`cannot prune ${path}: ${message}`));
+  await using bus = new DirectoryBus(path);
+  await using events = bus.subscribe(">", { ...REJECT, from: { after: names[0] } });
+  await assert.rejects(events.next(), new BusError(message));
+  assert(isUntouched(secret));
+  Deno.removeSync(`${path}/pruned`);
+  assert.equal((await prune(path, { keep: 2 })).events, 3);
+});
+
+Deno.test("a damaged file of tombstones can be replaced as its message says", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, names);
+  await prune(path, { keep: 4 });
+  Deno.writeTextFileSync(`${path}/pruned`, "garbage");
+  const heal = /\/pruned: it does not begin with "ollie pruned 1"; remove it to continue, and subscribers/;
+  await assert.rejects(prune(path, { keep: 3 }), heal);
+  await using bus = new DirectoryBus(path);
+  await using refused = bus.subscribe("n", { ...REJECT, from: { after: names[1] } });
+  await assert.rejects(refused.next(), heal);
+  Deno.removeSync(`${path}/pruned`);
+  await using events = bus.subscribe("n", { ...REJECT, from: { after: names[1] } });
+  assert.deepEqual(await textsOf(events, 3), names.slice(2));
+  assert.equal((await prune(path, { keep: 3 })).events, 1);
+});
+
+for (const part of ["tmp", "events", "via", "headers"] as const) {
+  Deno.test(`a link in the place of ${part}/ is not followed`, async () => {
+    using directory = temporaryDirectory();
+    const path = `${directory.path}/bus`;
+    const elsewhere = `${directory.path}/elsewhere`;
+    make(path, part === "events" ? [] : names);
+    make(directory.path, names);
+    Deno.renameSync(`${directory.path}/events`, elsewhere);
+    for (const name of names) Deno.utimeSync(`${elsewhere}/${name}`, 0, 0);
+    if (part === "events") Deno.removeSync(`${path}/events`);
+    Deno.symlinkSync(elsewhere, `${path}/${part}`);
+    const refusal = new RegExp(`/${part} is a symbolic link, which is not followed; link the bus's directory instead`);
+    await assert.rejects(prune(path, { keep: 1 }), refusal);
+    await using bus = new DirectoryBus(path);
+    await assert.rejects(bus.publish("n", "x", { via: ["0".repeat(32)], headers: { a: "1" } }), refusal);
+    if (part === "tmp") await assert.rejects(new DirectoryBus(path).identity(), refusal);
+    if (part === "events") {
+      await using events = bus.subscribe(">", { ...REJECT, from: "start" });
+      await assert.rejects(events.next(), refusal);
+    }
+    assert.equal([...Deno.readDirSync(elsewhere)].length, names.length);
+    // The bus's own directory may be a link.
+    Deno.removeSync(`${path}/${part}`);
+    Deno.symlinkSync(path, `${directory.path}/link`);
+    await using linked = new DirectoryBus(`${directory.path}/link`);
+    await linked.publish("n", "x");
+  });
+}
+
+Deno.test("prune removes nothing from a directory that replaces another during the run", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  const other = `${directory.path}/other`;
+  make(path, names);
+  make(other, names);
+  const pruning = prune(path, {
+    keep: 1,
+    onProgress: ({ doing, done }) => {
+      if (doing !== "removing" || done !== 2) return;
+      Deno.renameSync(`${path}/events`, `${path}/before`);
+      Deno.renameSync(`${other}/events`, `${path}/events`);
+    },
+  });
+  await assert.rejects(pruning, /\/events has been replaced by another directory; 2 events were removed before that/);
+  assert.deepEqual(namesIn(path), names);
+});
+
+Deno.test("an event file that is a link, a pipe or a socket is reported, and the next event is delivered", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const at = (i: number) => `${path}/events/${nameAt(i)}`;
+  make(path, [nameAt(9)]);
+  const secret = makeSecret(path);
+  Deno.symlinkSync(secret, at(0));
+  Deno.symlinkSync("/nowhere", at(1));
+  Deno.symlinkSync(path, at(2));
+  run("mkfifo", at(3));
+  using _socket = Deno.listen({ transport: "unix", path: at(4) });
+  await using bus = new DirectoryBus(path);
+  await using events = bus.subscribe(">", { ...REJECT, from: "start" });
+  for (
+    const [i, kind] of ["a symbolic link", "a symbolic link", "a symbolic link", "a named pipe", "a socket"].entries()
+  ) {
+    await assert.rejects(
+      within(events.next(), kind),
+      {
+        name: "UnreadableEventError",
+        message: `cannot read the event "${nameAt(i)}" in ${path}: it is ${kind}, not a file`,
+      },
+    );
+  }
+  assert.deepEqual(await textsOf(events, 1), [nameAt(9)]);
+  // The same applies to live events.
+  Deno.symlinkSync(secret, `${path}/link`);
+  Deno.renameSync(`${path}/link`, at(10));
+  await assert.rejects(within(events.next(), "the link"), UnreadableEventError);
+});
+
+Deno.test("a file that replaces an event between the check and the opening is not read", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, names);
+  const secret = makeSecret(path);
+  for (const mode of [0o755, 0o777]) {
+    Deno.chmodSync(`${path}/events`, mode);
+    await using bus = new DirectoryBus(path);
+    await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+    await events.ready;
+    const event = `${path}/events/${names[0]}`;
+    using _swap = swapAfterLook(event, () => {
+      Deno.removeSync(event);
+      Deno.symlinkSync(secret, event);
+    });
+    await assert.rejects(events.next(), /it is a symbolic link, not a file/);
+    assert.deepEqual(await textsOf(events, 4), names.slice(1));
+    Deno.removeSync(event);
+    Deno.writeTextFileSync(event, names[0]);
+  }
+});
+
+Deno.test("a pipe that replaces an event between the check and the opening does not block", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, names);
+  Deno.chmodSync(`${path}/events`, 0o1777);
+  await using bus = new DirectoryBus(path);
+  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+  await events.ready;
+  const event = `${path}/events/${names[0]}`;
+  using _swap = swapAfterLook(event, () => {
+    Deno.removeSync(event);
+    run("mkfifo", event);
+  });
+  await assert.rejects(events.next(), /it is a named pipe, not a file/);
+});
+
+Deno.test("no file is read for a name that leads out of the directory", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  makeSecret(directory.path);
+  Deno.mkdirSync(`${path}/events/${names[0]}`, { recursive: true });
+  const name = `${names[0]}/../../../secret`;
+  assert.equal(Deno.readTextFileSync(`${path}/events/${name}`), "secret");
+  await using bus = new DirectoryBus(path);
+  assert.equal(await bus.catalog.read({ id: name, time: "", topic: "n" }), undefined);
+});
+
+Deno.test("neither the identity of a bus nor the `via` of an event is read from a link", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  Deno.mkdirSync(path);
+  const other = `${directory.path}/other`;
+  Deno.writeTextFileSync(other, `${"0".repeat(32)}\n`);
+  Deno.symlinkSync(other, `${path}/id`);
+  await assert.rejects(new DirectoryBus(path).identity(), /\/id: it is a symbolic link, not a file/);
+  await using bus = new DirectoryBus(path);
+  const { id } = await bus.publish("n", "x", { via: ["1".repeat(32)] });
+  Deno.removeSync(`${path}/via/${id}`);
+  Deno.symlinkSync(other, `${path}/via/${id}`);
+  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+  await assert.rejects(events.next(), /is not a file: it is a symbolic link/);
+});
+
+Deno.test("a cursor follows a link, but not in a directory where other users may write", async () => {
+  using directory = temporaryDirectory();
+  const own = `${directory.path}/own`;
+  Deno.mkdirSync(own);
+  Deno.symlinkSync(`${directory.path}/target`, `${own}/cursor`);
+  await useCursor(`${directory.path}/target`);
+  await useCursor(`${own}/cursor`);
+  assert(Deno.lstatSync(`${own}/cursor`).isSymlink);
+  Deno.chmodSync(own, 0o1777);
+  await assert.rejects(useCursor(`${own}/cursor`), /a symbolic link that another user may have created/);
+});
+
+Deno.test("no file gets wider permissions: a cursor keeps its own, and `pruned` has those of events/", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await useCursor(`${path}/cursor`);
+  Deno.chmodSync(`${path}/cursor`, 0o600);
+  await useCursor(`${path}/cursor`);
+  assert.equal(modeOf(`${path}/cursor`), 0o600);
+  for (const [events, pruned] of [[0o700, 0o600], [0o755, 0o644], [0o2775, 0o664], [0o1777, 0o664], [0o711, 0o600]]) {
+    make(path, names);
+    Deno.chmodSync(`${path}/events`, events);
+    await prune(path, { keep: 1 });
+    assert.equal(modeOf(`${path}/pruned`), pruned, events.toString(8));
+  }
+});
+
+Deno.test("only users who may write to a bus can open the files that processes lock", async () => {
+  for (const [directoryMode, fileMode] of [[0o755, 0o600], [0o2775, 0o660]]) {
+    using directory = temporaryDirectory();
+    Deno.chmodSync(directory.path, directoryMode);
+    const path = `${directory.path}/bus`;
+    await using bus = new DirectoryBus(path);
+    for (let i = 0; i < 3; i++) await bus.publish("n", "x", { deduplicationId: `${i}` });
+    const modes = new Set<number>();
+    {
+      await using jobs = bus.work("g");
+      await (await jobs.next()).value?.ack();
+      for (const { name } of Deno.readDirSync(`${path}/work/g/workers`)) {
+        modes.add(modeOf(`${path}/work/g/workers/${name}`));
+      }
+    }
+    modes.add(modeOf(`${path}/work/g/lock`));
+    for (const { name } of Deno.readDirSync(`${path}/keys`)) {
+      if (name.length === 32) modes.add(modeOf(`${path}/keys/${name}`));
+    }
+    const onProgress = ({ doing }: PruneProgress) => {
+      if (doing === "removing") modes.add(modeOf(`${path}/pruning`));
+    };
+    assert.equal((await prune(path, { keep: 1, force: true, onProgress })).events, 2);
+    assert.deepEqual([...modes], [fileMode], directoryMode.toString(8));
+    assert(!exists(`${path}/pruning`));
+    await useCursor(`${directory.path}/cursor`);
+    assert.equal(modeOf(`${directory.path}/cursor`), 0o600);
+  }
+});
+
+Deno.test("files in a directory of a group get the group's permissions with any umask", async () => {
+  const umask = Deno.umask(0o077);
+  try {
+    for (const [mode, group] of [[0o2775, 0o070], [0o2750, 0o050], [0o775, 0], [0o2700, 0]]) {
+      using directory = temporaryDirectory();
+      const { path } = directory;
+      Deno.chmodSync(path, mode);
+      await using bus = new DirectoryBus(`${path}/a/b`);
+      await bus.publish("n", "x", { via: ["0".repeat(32)] });
+      for (const part of ["", "/b", "/b/events", "/b/tmp", "/b/via"]) {
+        assert.equal(modeOf(`${path}/a${part}`) & 0o777, 0o700 | group, `${part} in ${mode.toString(8)}`);
+      }
+    }
+  } finally {
+    Deno.umask(umask);
+  }
+});
+
+/** Counts the open files of this process in a directory. Other tests run in this process, too. */
+function openFilesIn(path: string): number {
+  return Deno.readDirSync("/proc/self/fd").filter(({ name }) => {
+    return unlessMissing(() => Deno.readLinkSync(`/proc/self/fd/${name}`))?.startsWith(`${path}/`);
+  }).toArray().length;
+}
+
+Deno.test("a server does not read a `pruned` or `id` of 2 GB, and the messages say how to continue", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, names);
+  for (const name of ["pruned", "id"]) {
+    using file = Deno.createSync(`${path}/${name}`);
+    file.truncateSync(2_000_000_000);
+  }
+  await assert.rejects(prune(path, { keep: 2 }), /\/pruned: it has 2000000000 bytes; remove it to continue/);
+  await using bus = new DirectoryBus(path);
+  await using events = bus.subscribe(">", { from: { after: names[0] } });
+  await assert.rejects(events.next(), /\/pruned: it has 2000000000 bytes; remove it to continue/);
+  await assert.rejects(
+    new DirectoryBus(path).identity(),
+    /\/id: it does not have 32 hexadecimal digits; remove it to get/,
+  );
+});
+
+Deno.test("a subscriber opens at most 32 files of recent names", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await bus.publish("n", "old");
+  for (let i = 0; i < 1000; i++) {
+    const minute = new Date(1_000_000_000_000 + i * 60_000).toISOString().slice(0, 16);
+    Deno.writeTextFileSync(`${path}/recent/${minute}`, "");
+  }
+  const before = openFilesIn(path);
+  await using events = bus.subscribe("n");
+  await events.ready;
+  await bus.publish("n", "new");
+  assert.deepEqual(await textsOf(events, 1), ["new"]);
+  assert(openFilesIn(path) - before < 50, `${openFilesIn(path) - before} files have been opened`);
+});
+
+Deno.test("a subscriber works beside thousands of files of another user", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await bus.publish("n", "old");
+  for (let i = 0; i < 20_000; i++) Deno.writeTextFileSync(`${path}/recent/${i}`, "");
+  await using events = bus.subscribe("n", { from: "start" });
+  await bus.publish("n", "new");
+  assert.deepEqual(await textsOf(events, 2), ["old", "new"]);
+});
+
+Deno.test("prune waits for a lock once, however often another process has it", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, names);
+  const holder = new Deno.Command("flock", {
+    args: [`${path}/pruning`, "sh", "-c", "echo locked; read line"],
+    stdin: "piped",
+    stdout: "piped",
+  }).spawn();
+  const output = holder.stdout.getReader();
+  await output.read();
+  const refused = () => assert.rejects(prune(path, { keep: 2 }), /another process is using it/);
+  await refused();
+  const before = openFilesIn(path);
+  for (let i = 0; i < 5; i++) await refused();
+  assert.equal(openFilesIn(path), before);
+  await output.cancel();
+  await holder.stdin.close();
+  await holder.status;
+  await until("the lock", () => prune(path, { keep: 2 }).then(({ events }) => events === 3, () => false));
+});

@@ -1,0 +1,181 @@
+import assert from "node:assert/strict";
+import { BusError, FilterError, MemoryBus, SlowConsumerError, TopicError } from "../../../mod.ts";
+import { textsOf } from "../../support/reading.ts";
+import { within } from "../../support/deadline.ts";
+
+Deno.test("an event has its own id, the time, its topic and its payload to the byte", async () => {
+  let now = 1_777_777_777_123_456_789n;
+  await using bus = new MemoryBus({ clock: () => now++ });
+  const events = bus.subscribe(">");
+  const payload = Uint8Array.of(0, 255, 10);
+  const published = await bus.publish("a", payload);
+  payload.fill(7);
+  const { value } = await events.next();
+  assert.deepEqual({ ...value }, {
+    id: published.id,
+    time: "2026-05-03T03:09:37.123456789Z",
+    topic: "a",
+    payload: Uint8Array.of(0, 255, 10),
+  });
+  assert.notEqual((await bus.publish("a", "")).id, published.id);
+});
+
+Deno.test("a slow reader receives the queued events, then an error", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 2000 });
+  const slow = bus.subscribe(">");
+  const fast = bus.subscribe(">");
+  for (let i = 0; i < 10; i++) {
+    await bus.publish("a", `${i}`);
+    await fast.next();
+  }
+  assert.deepEqual(await textsOf(slow, 7), ["0", "1", "2", "3", "4", "5", "6"]);
+  await assert.rejects(
+    slow.next(),
+    (error) => error instanceof SlowConsumerError && /missed the events after 7;/.test(error.message),
+  );
+  assert.equal((await slow.next()).done, true);
+});
+
+Deno.test("an event larger than the queue reaches a reader whose queue is empty", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 1000 });
+  const events = bus.subscribe(">");
+  await bus.publish("a", new Uint8Array(5000));
+  assert.equal((await events.next()).value?.payload.length, 5000);
+});
+
+Deno.test("invalid input is refused", async () => {
+  await using bus = new MemoryBus();
+  await assert.rejects(bus.publish("a..b", ""), TopicError);
+  assert.throws(() => bus.subscribe(["a", "b..c"]), FilterError);
+  for (const from of ["start", { after: "1" }] as const) assert.throws(() => bus.subscribe(">", { from }), BusError);
+});
+
+Deno.test("a work group that has lost events reports it to its workers, and the next workers continue", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 1000 });
+  {
+    await using first = bus.work("g");
+    await first.ready;
+  }
+  for (let i = 0; i < 10; i++) await bus.publish("a", "x".repeat(200));
+  await using second = bus.work("g");
+  await assert.rejects(within(second.next(), "the error"), SlowConsumerError);
+  await using third = bus.work("g");
+  await third.ready;
+  await bus.publish("a", "new");
+  const payloads = [];
+  while (payloads.at(-1) !== "new") {
+    const { value: job } = await within(third.next(), "the new event");
+    await job?.ack();
+    payloads.push(job?.text());
+  }
+  // The queued events were not lost.
+  assert.equal(payloads.length, 4);
+});
+
+Deno.test("if all subscribers together have too many queued events, only the slowest lose theirs", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 10_000 });
+  const slow = Array.from({ length: 100 }, (_, index) => bus.subscribe(`slow.${index}`));
+  const [small, fast] = [bus.subscribe("small"), bus.subscribe(">")];
+  await bus.publish("small", "kept");
+  await fast.next();
+  for (let index = 0; index < 100; index++) {
+    await bus.publish(`slow.${index}`, new Uint8Array(9000));
+    assert.equal((await fast.next()).value?.topic, `slow.${index}`);
+  }
+  const results = await Promise.allSettled(
+    slow.map((subscription) => within(subscription.next(), "an event or an error")),
+  );
+  const failures = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
+  // The limit is 16 × 10,000 bytes.
+  assert(failures.length >= 100 - 17 && failures.length < 100, `${failures.length} of 100 have lost their events`);
+  for (const error of failures) {
+    assert(error instanceof SlowConsumerError);
+    assert.match(error.message, /all subscribers together .* missed 1 event/);
+  }
+  assert.equal((await small.next()).value?.text(), "kept");
+});
+
+Deno.test("subscribers that share their events do not exceed the limit for all of them", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 10_000 });
+  const many = Array.from({ length: 1000 }, () => bus.subscribe(">"));
+  await bus.publish("a", new Uint8Array(9000));
+  for (const subscription of many) assert.equal((await subscription.next()).value?.payload.length, 9000);
+});
+
+Deno.test("a work group that keeps too many events loses its jobs, and its workers learn of it", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 10_000 });
+  await using worker = bus.work("g", "job");
+  await worker.ready;
+  for (let index = 0; index < 10; index++) {
+    await bus.publish("job", new Uint8Array(9000));
+    const { value: job } = await within(worker.next(), "a job");
+    await job?.fail("no disk");
+  }
+  assert.equal((await bus.groups.jobs("g", ["dead"])).length, 10);
+  for (let index = 0; index < 10; index++) {
+    await bus.publish("job", new Uint8Array(9000));
+    const next = within(worker.next(), "a job or the error");
+    if (await next.then(({ value: job }) => job?.fail("no disk"), () => "lost") === "lost") break;
+  }
+  assert.deepEqual(await bus.groups.jobs("g", ["dead"]), []);
+  await using other = bus.work("g", "job");
+  await other.ready;
+  await bus.publish("job", "new");
+  // The event that was one too many may come first.
+  let text;
+  while (text !== "new") text = (await within(other.next(), "the new job")).value?.text();
+});
+
+Deno.test("a bus has a thousand work groups at most, since they stay when their workers have left", async () => {
+  await using bus = new MemoryBus();
+  for (let index = 0; index < 1000; index++) await bus.work(`g${index}`).return();
+  assert.throws(() => bus.work("other"), /cannot create the group other: .* delete one of them first/);
+  assert.equal((await bus.groups.list()).length, 1000);
+  await bus.groups.delete("g0");
+  await using other = bus.work("other");
+  await other.ready;
+});
+
+/**
+ * Returns the bytes that a process holds after some statements on a `bus`. A separate process can collect its garbage
+ * before its memory is measured.
+ */
+async function heldAfter(statements: string): Promise<number> {
+  const program = `
+    import { MemoryBus } from ${JSON.stringify(new URL("../../../mod.ts", import.meta.url).href)};
+    await using bus = new MemoryBus();
+    ${statements}
+    gc();
+    const { heapUsed, external } = Deno.memoryUsage();
+    console.log(heapUsed + external);`;
+  const args = ["eval", "--no-check", "--v8-flags=--expose-gc", program];
+  const { stdout, stderr } = await within(new Deno.Command(Deno.execPath(), { args }).output(), "the measurement");
+  const held = Number(new TextDecoder().decode(stdout));
+  assert(held > 0, new TextDecoder().decode(stderr));
+  return held;
+}
+
+Deno.test("a worker's finished jobs take no memory", async () => {
+  const held = await heldAfter(`
+    const jobs = bus.work("resize", "image");
+    for (let i = 0; i < 1000; i++) {
+      const next = jobs.next();
+      // Let the worker join before the first event.
+      await new Promise((resolve) => setTimeout(resolve));
+      await bus.publish("image", new Uint8Array(100_000));
+      await (await next).value.ack();
+    }`);
+  assert(held < 30_000_000, `${held} bytes are held after jobs of 100,000,000 bytes`);
+});
+
+Deno.test("a short reason of a failure keeps no long text in memory", async () => {
+  const held = await heldAfter(`
+    const jobs = bus.work("resize", "image");
+    await jobs.ready;
+    for (let i = 0; i < 100; i++) {
+      await bus.publish("image", "x");
+      const { value: job } = await jobs.next();
+      await job.retry(3_600_000, ("the disk is full" + " ".repeat(1_000_000)).trimEnd());
+    }`);
+  assert(held < 30_000_000, `${held} bytes are held for 100 short reasons`);
+});

@@ -1,0 +1,174 @@
+/** Which events of a hub's bus a subscription returns, and where it ends. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { ReplayRange } from "../../../lib/hub/client/replay_range.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
+import { REJECT, textsOf } from "../../support/reading.ts";
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { RestartedHub, startHub } from "../running_hub.ts";
+import { ScriptedHub, timeOf } from "../scripted_hub.ts";
+
+/** Reads a subscription to its end. */
+async function allOf(bus: HubBus, options: SubscribeOptions): Promise<string[]> {
+  const read = async () => {
+    const texts = [];
+    for await (const event of bus.subscribe("n.>", { ...REJECT, ...options })) texts.push(event.text());
+    return texts;
+  };
+  return await within(read(), "the end of the subscription");
+}
+
+Deno.test("a subscription asks again for the same events if it reconnects before the first", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  for (
+    const [options, asked] of [
+      [{ from: "latest" }, { replay: "latest" }],
+      [{ from: { since: timeOf(5) } }, { replay: "all", since: timeOf(5) }],
+      [{ from: { last: 2 }, until: "now" }, { replay: 2, until: "now" }],
+      [{ from: "start", until: { before: timeOf(9) } }, { replay: "all", until: timeOf(9) }],
+    ] as const
+  ) {
+    await using subscription = bus.subscribe("n", { ...REJECT, ...options });
+    for (let i = 0; i < 2; i++) {
+      const peer = await hub.next();
+      assert.deepEqual((await peer.expect("__subscribe")).payload, { topic: ["n"], ...asked, via: true });
+      // A hub on a remote bus answers before it has sent an event.
+      peer.send({ type: "__subscribed", payload: { topic: ["n"], until: "until" in options ? "now" : undefined } });
+      await subscription.ready;
+      peer.close();
+    }
+  }
+});
+
+Deno.test("a subscription that reconnects during a replay resumes after the last event, with the same end", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  for (const from of ["latest", { since: timeOf(1) }] as const) {
+    await using subscription = bus.subscribe("n", { ...REJECT, from, until: "now" });
+    const peer = await hub.next();
+    await peer.expect("__subscribe");
+    peer.send({ type: "__listed", payload: { time: timeOf(100) } });
+    peer.events(1, 2);
+    assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
+    peer.close();
+    const again = await hub.next();
+    assert.deepEqual((await again.expect("__subscribe")).payload, {
+      topic: ["n"],
+      after: "2",
+      listed: timeOf(100),
+      via: true,
+      until: "now",
+    });
+    again.events(3);
+    again.send({ type: "__ended", payload: { topic: ["n"] } });
+    assert.deepEqual(await textsOf(subscription, 1), ["3"]);
+    assert.deepEqual(await subscription.next(), { done: true, value: undefined });
+    await within(again.closed, "the end of the connection");
+  }
+});
+
+Deno.test("a subscription with `until: now` ends at the same event, even if it reconnects", () => {
+  const range = new ReplayRange({ from: "start", until: "now" });
+  assert.equal(range.until(), "now");
+  range.listed(timeOf(100));
+  range.listed(timeOf(200));
+  assert.equal(range.until(), "now");
+  assert.equal(range.until(performance.now() + 60_000), timeOf(105));
+  const endless = new ReplayRange({ from: "start" });
+  endless.listed(timeOf(100));
+  assert.equal(endless.until(performance.now() + 60_000), undefined);
+});
+
+Deno.test("a subscription with an end fails at a hub that does not know `until`", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", { ...REJECT, from: "start", until: "now" });
+  const peer = await hub.next();
+  peer.events(1);
+  await peer.accept("1", timeOf(1));
+  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
+  await assert.rejects(subscription.next(), /^BusError: ws:.*: this hub does not know "until".*; update the hub$/);
+});
+
+Deno.test("a subscription since a time skips the earlier events of a hub that does not know `since`", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", { ...REJECT, from: { since: timeOf(3) } });
+  const peer = await hub.next();
+  peer.events(1, 2, 3);
+  await peer.accept("3", timeOf(3));
+  peer.events(4);
+  assert.deepEqual(await textsOf(subscription, 2), ["3", "4"]);
+});
+
+Deno.test("a subscription without a filter ends if it has an end", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe([], { ...REJECT, until: "now" });
+  assert.equal((await within(subscription.next(), "the end")).done, true);
+});
+
+Deno.test("a HubBus returns the selected events of a directory, also through a second hub", async () => {
+  using directory = temporaryDirectory();
+  await using stored = new DirectoryBus(directory.path);
+  const times = [];
+  for (const [i, topic] of ["n.a", "n.b", "n.a", "m", "n.c"].entries()) {
+    times.push((await stored.publish(topic, `${i}`)).time);
+  }
+  await using near = await startHub(directory.path);
+  await using far = await startHub(near.url);
+  for (const { url } of [near, far]) {
+    await using bus = new HubBus(url);
+    assert.deepEqual(await allOf(bus, { from: "start", until: "now" }), ["0", "1", "2", "4"]);
+    assert.deepEqual(await allOf(bus, { from: "latest", until: "now" }), ["1", "2", "4"]);
+    assert.deepEqual(await allOf(bus, { from: { last: 2 }, until: "now" }), ["2", "4"]);
+    assert.deepEqual(await allOf(bus, { from: { since: times[2] }, until: "now" }), ["2", "4"]);
+    assert.deepEqual(await allOf(bus, { from: "start", until: { before: times[2] } }), ["0", "1"]);
+    assert.deepEqual(await allOf(bus, { from: "now", until: "now" }), []);
+  }
+});
+
+Deno.test("a subscription until now returns each stored event once when the hub is killed and restarted", async () => {
+  using directory = temporaryDirectory();
+  await using stored = new DirectoryBus(directory.path);
+  const payloads = Array.from({ length: 3000 }, (_, i) => `${i}`.padEnd(4000));
+  for (const payload of payloads) await stored.publish("n.a", payload);
+  await using hub = await RestartedHub.start(directory.path);
+  await using bus = new HubBus(hub.url);
+  const received: string[] = [];
+  for await (const event of bus.subscribe("n.>", { ...REJECT, from: "start", until: "now" })) {
+    received.push(event.text());
+    if (received.length % 1100 === 0) {
+      await hub.kill();
+      await hub.restart();
+    }
+  }
+  assert.deepEqual(received, payloads);
+});
+
+/** A bus that records with which options events are published. */
+class RecordingBus extends MemoryBus {
+  readonly options: (PublishOptions | undefined)[] = [];
+
+  override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions) {
+    this.options.push(options);
+    return super.publish(topic, payload, options);
+  }
+}
+
+Deno.test("a HubBus sends and receives headers, and sends the time of a copy", async () => {
+  await using memory = new RecordingBus();
+  await using served = await serveHub(memory, { port: 0 });
+  await using bus = new HubBus(served.url.replace("http", "ws"));
+  await using subscription = bus.subscribe("n", REJECT);
+  await subscription.ready;
+  await bus.publish("n", "1.0", { headers: { "Content-Type": "text/plain" }, time: timeOf(1) });
+  const { value } = await subscription.next();
+  assert.deepEqual(value?.headers, { "content-type": "text/plain" });
+  assert.equal(value.text(), "1.0");
+  assert.equal(memory.options[0]?.time, timeOf(1));
+  await assert.rejects(bus.publish("n", "", { headers: { "a b": "" } }), /"a b" is not the name of a header/);
+});

@@ -1,0 +1,299 @@
+/** One client cannot take the hub's time or memory from the others, nor end their connections. */
+import assert from "node:assert/strict";
+import { existsSync, readdirSync } from "node:fs";
+import { Access, Hub } from "../../../lib/hub/mod.ts";
+import { MemoryBus, type Subscription } from "../../../mod.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { isTurnOver, yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
+import { ReadablePositions } from "../../../lib/hub/delivery/readable_positions.ts";
+import { Replay } from "../../../lib/hub/session/replay.ts";
+import { parseSubscribe } from "../../../lib/hub/protocol/subscribe_request.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { until, within } from "../../support/deadline.ts";
+import { steppedClock } from "../../support/turns.ts";
+import { writeAll } from "../bytes_reader.ts";
+import { HubProcess } from "../hub_process.ts";
+import { ManualSocket } from "../manual_socket.ts";
+import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../raw_websocket.ts";
+
+/** A hub on a bus in memory, with sockets that the test controls. It closes at the end of the block. */
+class Scene implements AsyncDisposable {
+  readonly bus = new MemoryBus();
+  readonly hub = new Hub(this.bus);
+
+  static async start(): Promise<Scene> {
+    const scene = new Scene();
+    await scene.hub.ready;
+    return scene;
+  }
+
+  connect(access?: Access): ManualSocket {
+    const socket = new ManualSocket();
+    this.hub.addConnection(socket, { access });
+    return socket;
+  }
+
+  say(socket: ManualSocket, ...envelopes: readonly unknown[]): void {
+    for (const envelope of envelopes) this.hub.receive(socket, JSON.stringify(envelope));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.hub.close();
+    await this.bus.close();
+  }
+}
+
+/** Permissions that count how often the hub looks at them. */
+class CountedAccess extends Access {
+  looks = 0;
+
+  override maySubscribe(filter: string): boolean {
+    this.looks++;
+    return super.maySubscribe(filter);
+  }
+
+  override mayReceive(topic: string): boolean {
+    this.looks++;
+    return super.mayReceive(topic);
+  }
+
+  override mayRead(topic: string): boolean {
+    this.looks++;
+    return super.mayRead(topic);
+  }
+}
+
+Deno.test("a client gets its answer while ten others wait for long work", async () => {
+  await using hub = await HubProcess.start();
+  using quick = await RawWebSocket.connect(hub.port);
+  const topic = Array.from({ length: 9000 }, (_, i) => `session.${i}.*`);
+  const work = [{ type: "__subscribe", payload: { topic } }, { type: "__unsubscribe", payload: { topic } }]
+    .map((envelope) => encodeFrame(envelopeFrame(envelope)));
+  let done = 0;
+  const others = await Promise.all(Array.from({ length: 10 }, () => RawWebSocket.connect(hub.port)));
+  const working = others.map(async (other) => {
+    for (const frame of work) await writeAll(other.connection, frame);
+    await other.settled();
+    done++;
+  });
+  await until("the first filters", async () => await hub.metric("subscriptions") > 0);
+  await quick.settled();
+  assert(done < others.length / 2, `${done} of the others were done`);
+  await Promise.all(working);
+  for (const other of others) other[Symbol.dispose]();
+});
+
+Deno.test("a client gets twenty answers while another sends 100,000 messages", async () => {
+  await using hub = await HubProcess.start();
+  using quick = await RawWebSocket.connect(hub.port);
+  using busy = await RawWebSocket.connect(hub.port);
+  const message = encodeFrame(envelopeFrame({ type: "__subscribe", payload: { topic: "a.*" } }));
+  const messages = new Uint8Array(100_000 * message.length);
+  for (let at = 0; at < messages.length; at += message.length) messages.set(message, at);
+  let isDone = false;
+  const working = writeAll(busy.connection, messages).then(() => busy.settled()).then(() => isDone = true);
+  await until("the first message", async () => await hub.metric("subscriptions") > 0);
+  for (let i = 0; i < 20; i++) await quick.settled();
+  assert(!isDone, "the other client was done first");
+  await working;
+});
+
+Deno.test("a client gets its answers while forty others send a megabyte of numbers each", async () => {
+  await using hub = await HubProcess.start();
+  using quick = await RawWebSocket.connect(hub.port);
+  const payload = Array(250_000).fill(1);
+  const frame = encodeFrame({ opcode: OPCODE.text, payload: JSON.stringify({ type: "n", payload, ref: 1 }) });
+  const others = await Promise.all(Array.from({ length: 40 }, () => RawWebSocket.connect(hub.port)));
+  let done = 0;
+  const working = others.map(async (other) => {
+    await writeAll(other.connection, frame);
+    await other.hear();
+    done++;
+  });
+  await Promise.any(working);
+  const before = done;
+  for (let i = 0; i < 3; i++) await quick.settled();
+  assert(done - before < 20, `${done - before} of the others were done first`);
+  await Promise.all(working);
+  for (const other of others) other[Symbol.dispose]();
+});
+
+Deno.test("a hub continues to work while it opens a hundred groups for one client", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("a", "x");
+  const hub = new Hub(bus);
+  await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  using _clock = steppedClock(0.5);
+  for (let i = 0; i < 100; i++) {
+    hub.receive(socket, JSON.stringify({ type: "__work", payload: { group: `${i}` }, ref: i }));
+  }
+  const groups = `${directory.path}/work`;
+  assert(!existsSync(groups) || readdirSync(groups).length < 100, "all groups were opened at once");
+  const answers = () =>
+    socket.frames.flatMap((frame) => frame.split("\n")).filter((line) => line.includes("__working"));
+  await until("the groups", () => {
+    socket.release(socket.bufferedAmount);
+    return answers().length === 100;
+  });
+  await hub.close();
+});
+
+/** A bus that cannot report whether a subscription has returned all events, as one in another process. */
+class RemoteBus extends MemoryBus {
+  override subscribe(...args: Parameters<MemoryBus["subscribe"]>): Subscription {
+    return Object.defineProperty(super.subscribe(...args), "caughtUp", { value: undefined });
+  }
+}
+
+Deno.test("a hub on a remote bus publishes an event while a large one waits for its turn", async () => {
+  await using bus = new RemoteBus();
+  const hub = new Hub(bus);
+  await hub.ready;
+  for (let i = 0; i < 6; i++) {
+    while (!isTurnOver());
+    await within(hub.publish("n", new Uint8Array(1_000_000)), "the event");
+  }
+  await hub.close();
+});
+
+Deno.test("if the messages that wait take too much memory, the client that has sent the most is closed", async () => {
+  await using scene = await Scene.start();
+  const [much, most] = [scene.connect(), scene.connect()];
+  const message = JSON.stringify({ type: "n", payload: "x".repeat(1_000_000) });
+  for (const [socket, count] of [[much, 100], [most, 170]] as const) {
+    scene.say(socket, { type: "__subscribe", payload: { topic: Array.from({ length: 10_000 }, (_, i) => `${i}.*`) } });
+    for (let i = 0; i < count; i++) scene.hub.receive(socket, message);
+  }
+  assert.deepEqual(scene.hub.connections.map(({ id }) => id), ["1"]);
+});
+
+Deno.test("if a client with a hundred bounded subscriptions does not read, live events wait on the bus", async () => {
+  await using scene = await Scene.start();
+  const socket = scene.connect();
+  const topics = Array.from({ length: 100 }, (_, i) => `n.${i}`);
+  scene.say(socket, ...topics.map((topic) => ({ type: "__subscribe", payload: { topic, until: "2099-01-01" } })));
+  for (const topic of topics) await scene.hub.publish(topic, "x".repeat(100_000));
+  await socket.handed(1);
+  assert(scene.hub.stats.maxQueuedBytes < 200_000, `${scene.hub.stats.maxQueuedBytes} bytes are queued`);
+  const received = () => socket.frames.map((frame) => JSON.parse(frame).type).filter((type) => !type.startsWith("__"));
+  await until("the events", () => {
+    socket.release(socket.bufferedAmount);
+    return received().length === topics.length;
+  });
+  assert.deepEqual(received().toSorted(), topics.toSorted());
+});
+
+Deno.test("the hub delivers many events at once, also while another client has a bounded subscription", async () => {
+  await using scene = await Scene.start();
+  const access = new CountedAccess({});
+  scene.say(scene.connect(access), { type: "__subscribe", payload: { topic: "n" } });
+  scene.say(scene.connect(), { type: "__subscribe", payload: { topic: "other", until: "2099-01-01" } });
+  access.looks = 0;
+  await Promise.all(Array.from({ length: 50 }, () => scene.hub.publish("n", "x")));
+  await until("the events", () => scene.hub.stats.delivered === 50);
+  assert(access.looks < 10, `the hub delivered them in ${access.looks} parts`);
+});
+
+Deno.test("an event costs nothing for a thousand clients that may not read it", async () => {
+  await using bus = new MemoryBus();
+  const positions = new ReadablePositions(bus, () => Promise.resolve());
+  const clients = Array.from({ length: 1000 }, (_, i) => new CountedAccess({ name: `${i}`, subscribe: [`user.${i}`] }));
+  await Promise.all(clients.map((access) => positions.of(access)));
+  const time = "2026-12-01T08:00:00.000000000Z";
+  for (let i = 0; i < 4000; i++) positions.note({ id: `${i}`, time, topic: `other.${i}` });
+  positions.note({ id: "last", time, topic: "user.7" });
+  assert.equal(clients.reduce((sum, { looks }) => sum + looks, 0), 0);
+  assert.deepEqual(await positions.of(clients[7]), { id: "last", time });
+  assert.equal(await positions.of(clients[8]), undefined);
+});
+
+Deno.test("clients with the same rights share the search for their position", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const { id, time } = await bus.publish("user.1", "");
+  const direct = await bus.publish("direct:7", "");
+  const searches: string[] = [];
+  const { subscribe } = bus;
+  bus.subscribe = (filters, options) => {
+    searches.push(...filters);
+    return subscribe.call(bus, filters, options);
+  };
+  const positions = new ReadablePositions(bus, () => Promise.resolve());
+  const clients = Array.from({ length: 100 }, (_, i) => new Access({ name: `${i}`, subscribe: ["user.>"] }));
+  const found = await Promise.all(clients.map((access) => positions.of(access)));
+  assert.deepEqual(found, clients.map(({ name }) => name === "7" ? direct : { id, time }));
+  assert.equal(searches.filter((filter) => filter === "user.>").length, 1);
+});
+
+Deno.test("a client with few rights gets its position while others publish without a pause", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const hub = new Hub(bus);
+  await hub.ready;
+  let isDone = false;
+  const publishing = Array.from({ length: 500 }, async () => {
+    while (!isDone) await hub.publish("n", "x".repeat(10_000));
+  });
+  assert.equal(await within(Promise.resolve(hub.positionFor(new Access({ subscribe: ["m"] }))), "the position"), null);
+  isDone = true;
+  await Promise.all(publishing);
+  await hub.close();
+  await yieldToEventLoop();
+});
+
+Deno.test("changed permissions hold at once, although thousands of filters are checked in slices", async () => {
+  await using scene = await Scene.start();
+  const socket = scene.connect(new Access({}));
+  const topic = Array.from({ length: 9000 }, (_, i) => `color.${i}`);
+  scene.say(socket, { type: "__subscribe", payload: { topic: [...topic, "secret"] } }, { type: "__ping", payload: 1 });
+  await socket.handed(1);
+  const access = new CountedAccess({ subscribe: ["color.*"] });
+  const changed = scene.hub.changeAccess(socket, access);
+  assert(access.looks < 100, `the hub looked at ${access.looks} filters at once`);
+  await scene.hub.publish("secret", "x");
+  await scene.hub.publish("color.1", "x");
+  await changed;
+  assert.equal(scene.hub.stats.connections, 0);
+  assert(socket.frames.every((frame) => !frame.includes("secret")));
+});
+
+Deno.test("a subscriber of __presence stays connected when 20 clients with long filters leave at once", async () => {
+  await using scene = await Scene.start();
+  const watcher = scene.connect();
+  scene.say(watcher, { type: "__subscribe", payload: { topic: "__presence" } });
+  const topic = Array.from({ length: 100 }, (_, i) => `${i}.${"x".repeat(900)}`);
+  const clients = Array.from({ length: 20 }, () => scene.connect());
+  for (const client of clients) {
+    for (const filter of topic) scene.say(client, { type: "__subscribe", payload: { topic: filter } });
+  }
+  await until("the filters", () => scene.hub.stats.subscriptions === 20 * topic.length + 1);
+  for (const client of clients) scene.hub.removeConnection(client);
+  assert.equal(scene.hub.stats.connections, 1);
+  const left = () => watcher.frames.filter((frame) => frame.includes('"left"'));
+  await until("the reports", () => {
+    watcher.release(watcher.bufferedAmount);
+    return left().length === clients.length;
+  });
+});
+
+Deno.test("a replay remembers ten thousand live events at most", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", "x");
+  const parsing = parseSubscribe({ topic: ["n", "other"], replay: "all" }, undefined);
+  let parsed = parsing.next();
+  while (!parsed.done) parsed = parsing.next();
+  const replay = new Replay(bus, parsed.value, () => {}, () => {});
+  replay.ownsLive = true;
+  for (let i = 0; i < 10_000; i++) assert(replay.takes({ id: `${i}`, time: "", topic: "n" }));
+  replay.cancel("n");
+  assert(replay.isFor({ id: "7", time: "", topic: "n" }));
+  assert(!replay.isFor({ id: "7", time: "", topic: "n" }));
+  assert(replay.takes({ id: "a", time: "", topic: "n" }) && replay.takes({ id: "b", time: "", topic: "n" }));
+  assert(replay.isFor({ id: "b", time: "", topic: "n" }));
+  replay.end();
+  await yieldToEventLoop();
+});

@@ -1,0 +1,311 @@
+/** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
+import assert from "node:assert/strict";
+import { ClientAccess } from "../../../lib/auth/client_access.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../lib/bus/event/event.ts";
+import { Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { WorkPaths } from "../../../lib/hub/routes/work.ts";
+import { MemoryBudget } from "../../../lib/internal/memory.ts";
+import { ActiveResponses } from "../../../lib/serving/active_responses.ts";
+import { type Job, type Jobs, MemoryBus } from "../../../mod.ts";
+import { until, within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { Served } from "./http_jobs_fixtures.ts";
+
+async function next(jobs: Jobs): Promise<Job> {
+  const { value } = await within(jobs.next(), "a job");
+  assert(value !== undefined);
+  return value;
+}
+
+Deno.test("POST waits for a job and returns its payload and headers", async () => {
+  await using hub = await Served.start();
+  const waiting = hub.ask("POST", "/g?filter=image.*&retries=1");
+  await until("the group", async () => (await hub.bus.groups.list())[0]?.workers === 1);
+  await hub.bus.publish("image.né", "red", { headers: { "x-size": "5", "content-type": "text/color" } });
+  const { status, headers, text } = await waiting;
+  assert.deepEqual([status, text], [200, "red"]);
+  assert.deepEqual(
+    ["content-type", "ollie-header-x-size", "ollie-attempt", "etag"].map((name) => headers.get(name)),
+    ["text/color", "5", "1", '"1"'],
+  );
+  assert.equal(decodeURIComponent(escape(headers.get("ollie-topic") ?? "")), "image.né");
+  const job = headers.get("ollie-job");
+  assert.equal((await hub.ask("DELETE", `/g/${job}`)).status, 204);
+  assert.equal((await hub.bus.groups.list())[0].done, 1);
+  assert.deepEqual(await hub.ask("DELETE", `/g/${job}`).then(({ status }) => status), 404);
+});
+
+Deno.test("POST returns a job as a line of JSON on request", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", '{"n":1.0}');
+  const { headers, text } = await hub.ask("POST", "/g?format=ndjson");
+  assert.equal(headers.get("content-type"), "application/x-ndjson");
+  const { job, time, ...line } = JSON.parse(text);
+  assert.match(job, /^[0-9a-f]{32}$/);
+  assert.match(time, /Z$/);
+  assert.deepEqual(line, {
+    id: "1",
+    topic: "image.new",
+    payload: { n: 1 },
+    headers: { "x-size": "5" },
+    attempt: 1,
+  });
+  assert.match(text, /"n":1\.0/);
+});
+
+Deno.test("POST returns an event whose topic has an encoded newline", async () => {
+  using directory = temporaryDirectory();
+  Deno.mkdirSync(`${directory.path}/events`);
+  Deno.writeTextFileSync(`${directory.path}/events/2026-12-01T08:00:00,000000000+00:00_a%0Ab`, "x");
+  await using bus = new DirectoryBus(directory.path);
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  const response = await fetch(`${hub.url}/work/g`, { method: "POST" });
+  assert.deepEqual([await response.text(), response.headers.get("ollie-topic")], ["x", "a%0Ab"]);
+});
+
+Deno.test("POST answers 204 if no job comes in time", async () => {
+  await using hub = await Served.start();
+  assert.equal((await hub.ask("POST", "/g?wait=1")).status, 204);
+});
+
+Deno.test("an HTTP client retries, fails, releases and extends a job", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "x");
+  const released = await hub.take();
+  assert.equal((await hub.ask("POST", `/g/${released}/release`)).status, 204);
+  const retried = await hub.take();
+  assert.equal((await hub.ask("POST", `/g/${retried}/extend?lease=10m`)).status, 204);
+  assert.equal((await hub.ask("POST", `/g/${retried}/retry?delay=1ms`, { body: "no disk\n" })).status, 204);
+  const failed = await hub.ask("POST", "/g");
+  assert.equal(failed.headers.get("ollie-attempt"), "2");
+  await hub.ask("POST", `/g/${failed.headers.get("ollie-job")}/fail`, { body: "never" });
+  const { status, text } = await hub.ask("GET", "/g?state=dead");
+  const [{ state, failures, reason }] = JSON.parse(text);
+  assert.deepEqual([status, state, failures, reason], [200, "dead", 2, "never"]);
+});
+
+Deno.test("a job that an HTTP client does not answer in time counts as failed, and goes to another worker", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "x");
+  const job = await hub.take("/g?lease=1ms");
+  await until("the end of the lease", async () => (await hub.bus.groups.jobs("g"))[0].state === "retrying");
+  const [{ failures, reason }] = await hub.bus.groups.jobs("g");
+  assert.deepEqual([failures, reason], [1, "the HTTP client did not answer within 0.001 s"]);
+  const { status, text } = await hub.ask("DELETE", `/g/${job}`);
+  assert.deepEqual([status, text], [
+    404,
+    "there is no such job: it has been answered, or its time was up and another worker has it\n",
+  ]);
+  await using jobs = hub.bus.work("g");
+  assert.equal((await next(jobs)).attempt, 2);
+});
+
+Deno.test("a hub that closes returns the jobs of HTTP clients without counting the attempt", async () => {
+  const bus = new MemoryBus();
+  await using _ = bus;
+  const hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using jobs = bus.work("g");
+  await jobs.ready;
+  await bus.publish("a", "x");
+  assert.equal(await (await fetch(`${hub.url}/work/g`, { method: "POST" })).text(), "x");
+  await hub.close();
+  const job = await next(jobs);
+  assert.deepEqual([job.text(), job.attempt], ["x", 1]);
+});
+
+Deno.test("a client that stops waiting takes no job", async () => {
+  await using hub = await Served.start();
+  const leaving = new AbortController();
+  const waiting = fetch(`${hub.url}/work/g`, { method: "POST", signal: leaving.signal });
+  await until("the worker", async () => (await hub.bus.groups.list())[0]?.workers === 1);
+  leaving.abort();
+  await assert.rejects(waiting);
+  await until("its end", async () => (await hub.ask("GET", "/g")).text === "[]\n");
+  await using jobs = hub.bus.work("g");
+  await jobs.ready;
+  await hub.bus.publish("a", "x");
+  assert.equal((await next(jobs)).text(), "x");
+});
+
+Deno.test("if many clients wait for large jobs, some get them until the hub may keep no more, and the others get an error", async () => {
+  await using hub = await Served.start(
+    { maxMessageBytes: MAX_PAYLOAD_BYTES },
+    new MemoryBus({ maxQueueBytes: 4 * MAX_PAYLOAD_BYTES }),
+  );
+  const statuses: number[] = [];
+  const answers = Array.from({ length: 30 }, async () => {
+    const response = await fetch(`${hub.url}/work/g`, { method: "POST" });
+    await response.body?.cancel();
+    statuses.push(response.status);
+  });
+  await until("the workers", async () => (await hub.bus.groups.list())[0]?.workers === answers.length);
+  const payload = new Uint8Array(MAX_PAYLOAD_BYTES);
+  while (statuses.length < answers.length) {
+    const { length } = statuses;
+    await hub.bus.publish("a", payload);
+    await until("an answer", () => statuses.length > length);
+  }
+  // The hub keeps 256 MiB, and the last job may exceed that.
+  assert.deepEqual([200, 503].map((status) => statuses.filter((one) => one === status).length), [26, 4]);
+});
+
+Deno.test("requests for the same list share it", async () => {
+  await using bus = new MemoryBus();
+  await using jobs = bus.work("g", "a");
+  await jobs.ready;
+  await bus.publish("a", "x");
+  const hub = new Hub(bus);
+  const active = new ActiveResponses(new ClientAccess(undefined, false), () => {}, () => {});
+  const accessNow = () => Promise.resolve(undefined);
+  const never = () => () => {};
+  const context = {
+    bus,
+    hub,
+    responses: active,
+    access: undefined,
+    accessNow,
+    address: undefined,
+    whenGone: never,
+    keep: never,
+  };
+  const paths = new WorkPaths({ maxBytes: 1, memory: new MemoryBudget(1) }, () => {});
+  let lists = 0;
+  const { groups } = bus;
+  const [list, jobsOf] = [groups.list.bind(groups), groups.jobs.bind(groups)];
+  groups.list = () => (lists++, list());
+  groups.jobs = (...request) => (lists++, jobsOf(...request));
+  const ask = (path: string) => paths.respond(new Request(`http://localhost/work/${path}`), path, context);
+  const responses = await Promise.all(["", "", "", "g", "g", "g"].map(ask));
+  assert.equal(lists, 2);
+  const lengths = await Promise.all(responses.map(async (response) => (await response.json()).length));
+  assert.deepEqual(lengths, [1, 1, 1, 1, 1, 1]);
+  await hub.close();
+});
+
+Deno.test("listing the groups of a server that is not a hub fails, and the error names the address", async () => {
+  await using server = Deno.serve({ port: 0, hostname: "127.0.0.1", onListen() {} }, () => new Response("<html>"));
+  await using bus = new HubBus(`ws://127.0.0.1:${server.addr.port}`);
+  await assert.rejects(bus.groups.list(), /127\.0\.0\.1:\d+\/? has answered with a text that is not JSON/);
+});
+
+Deno.test("an operator retries and drops jobs by their ids", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "1", "2", "3");
+  for (let count = 0; count < 3; count++) await hub.ask("POST", `/g/${await hub.take()}/fail`);
+  const jobs: { id: string }[] = JSON.parse((await hub.ask("GET", "/g?limit=2")).text);
+  assert.equal(jobs.length, 2);
+  assert.equal((await hub.ask("POST", "/g/retry", { body: `${jobs[0].id}\n${jobs[1].id}\n` })).text, '{"jobs":2}\n');
+  const empty = await hub.ask("POST", "/g/drop");
+  assert.equal(empty.status, 400);
+  assert.match(empty.text, /^no job to drop: send the ids/);
+  assert.equal((await hub.ask("POST", "/g/drop", { body: "*" })).text, '{"jobs":1}\n');
+  const [{ name, jobs: counts }] = JSON.parse((await hub.ask("GET", "")).text);
+  assert.deepEqual([name, counts], ["g", { waiting: 2, running: 0, retrying: 0, dead: 0 }]);
+  assert.equal((await hub.ask("DELETE", "/g")).status, 204);
+  assert.equal((await hub.ask("GET", "")).text, "[]\n");
+});
+
+Deno.test("a wrong request for a group is answered with the reason", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g");
+  for (
+    const [method, path, status, reason] of [
+      ["GET", "/a%20b", 400, /is not the name of a work group/],
+      ["GET", "/none", 409, /there is no work group "none" on this bus/],
+      ["POST", "/g?filter=b", 409, /the group has image/],
+      ["POST", "/g?lease=2d", 400, /lease= takes a time such as 60s, at most 24h, not "2d"/],
+      ["POST", "/g?wait=0", 400, /wait= takes a number of seconds from 1 to 300/],
+      ["POST", "/g?topic=a", 400, /unknown parameter "topic"; use filter=/],
+      ["GET", "/g?state=old", 400, /state= takes waiting, running, retrying, dead/],
+      ["PUT", "/g", 405, /this path takes GET or POST or DELETE, not PUT/],
+      ["POST", "/g/x/ack", 404, /ack is not an answer; use retry, fail, release, extend/],
+      ["GET", "/g/x/y/z", 404, /a job is \/work\/GROUP\/JOB/],
+    ] as const
+  ) {
+    const answer = await hub.ask(method, path);
+    assert.equal(answer.status, status, `${method} ${path}: ${answer.text}`);
+    assert.match(answer.text, reason);
+  }
+});
+
+Deno.test("a token without a grant cannot list, join or answer by HTTP", async () => {
+  const tokens = await Tokens.parse("s3cret alice\nl1mited bob sub=image.> work=g\nr3ad carol sub=>\n");
+  await using hub = await Served.start({ tokens });
+  await hub.publishTo("g", "x");
+  await hub.publishTo("other");
+  const names = async (token: string) => {
+    const groups: { name: string }[] = JSON.parse((await hub.ask("GET", "", { token })).text);
+    return groups.map(({ name }) => name);
+  };
+  assert.deepEqual(await names("s3cret"), ["g", "other"]);
+  assert.deepEqual(await names("l1mited"), ["g"]);
+  assert.deepEqual(await names("r3ad"), []);
+  const { headers } = await hub.ask("POST", "/g", { token: "s3cret" });
+  const job = headers.get("ollie-job");
+  for (const [method, path] of [["GET", "/g"], ["POST", "/g"], ["DELETE", `/g/${job}`], ["POST", "/g/drop"]]) {
+    const { status, text } = await hub.ask(method, path, { token: "r3ad" });
+    assert.deepEqual([status, text], [403, 'carol may not work in the group "g"\n']);
+  }
+  assert.equal((await hub.ask("POST", "/g", { token: "l1mited" })).status, 403);
+  assert.equal((await hub.ask("GET", "/g", { token: "l1mited" })).text.includes("image.new"), true);
+  const metrics = async (token: string) =>
+    await (await fetch(`${hub.url}/metrics`, { headers: { authorization: `Bearer ${token}` } })).text();
+  assert.match(await metrics("s3cret"), /^ollie_group_running\{group="g"\} 1$/m);
+  assert.doesNotMatch(await metrics("r3ad"), /ollie_group/);
+});
+
+Deno.test("a client over HTTP loses its job at once when its token no longer allows it", async () => {
+  await using bus = new MemoryBus();
+  const tokensWith = (line: string) => Tokens.parse(`s3cret alice\n${line}\n`);
+  await using hub = await serveHub(bus, {
+    port: 0,
+    dashboard: false,
+    tokens: await tokensWith("l1mited bob sub=a work=g"),
+  });
+  const ask = async (method: string, path: string, token: string) => {
+    const response = await fetch(`${hub.url}/work/g${path}`, { method, headers: { authorization: `Bearer ${token}` } });
+    await response.text();
+    return response;
+  };
+  {
+    await using jobs = bus.work("g", "a");
+    await jobs.ready;
+  }
+  await bus.publish("a", "x");
+  for (const changed of ["", "l1mited bob sub=a", "l1mited bob sub=b work=g"]) {
+    const taken = await ask("POST", "?filter=a&lease=1h", "l1mited");
+    await hub.changeTokens(await tokensWith("l1mited bob sub=a sub=b work=g"));
+    assert.equal((await ask("POST", `/${taken.headers.get("ollie-job")}/extend`, "l1mited")).status, 204);
+    await hub.changeTokens(await tokensWith(changed));
+    const other = await ask("POST", "?filter=a", "s3cret");
+    assert.deepEqual([other.status, other.headers.get("ollie-attempt")], [200, "1"], changed);
+    await hub.changeTokens(await tokensWith("l1mited bob sub=a work=g"));
+    assert.equal((await ask("POST", `/${other.headers.get("ollie-job")}/release`, "s3cret")).status, 204);
+  }
+});
+
+Deno.test("a request names a hundred thousand jobs at most", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "x");
+  assert.equal((await hub.ask("POST", "/g/drop", { body: "x\n".repeat(100_000) })).status, 200);
+  assert.equal((await hub.ask("POST", "/g/drop", { body: "x\n".repeat(100_001) })).status, 413);
+});
+
+Deno.test("the metrics count the jobs of each group", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "1", "2", "3", "4", "5");
+  await hub.ask("DELETE", `/g/${await hub.take()}`);
+  await hub.ask("POST", `/g/${await hub.take()}/fail`);
+  await hub.ask("POST", `/g/${await hub.take()}/retry?delay=1h`);
+  await hub.take();
+  const text = await (await fetch(`${hub.url}/metrics`)).text();
+  const found = Array.from(
+    text.matchAll(/^ollie_group_(\w+)\{group="g"\} (\S+)$/gm),
+    ([, name, value]) => [name, value],
+  );
+  const { oldest_seconds: age, workers: _, ...counts } = Object.fromEntries(found);
+  assert.deepEqual(counts, { waiting: "1", running: "1", retrying: "1", dead: "1", done_total: "1" });
+  assert(Number(age) > 0 && Number(age) < 300, `the oldest is ${age} s old`);
+  assert.match(text, /^# TYPE ollie_group_done_total counter$/m);
+});

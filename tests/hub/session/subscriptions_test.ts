@@ -1,0 +1,170 @@
+/** The subscriptions of a client on the bus, when the client leaves during a replay. */
+import assert from "node:assert/strict";
+import type { SubscribeOptions, Subscription } from "../../../mod.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { Hub } from "../../../lib/hub/mod.ts";
+import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
+import { until, within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { ManualSocket } from "../manual_socket.ts";
+
+/** A directory bus that records which subscriptions have not been cancelled. */
+class WatchedBus extends DirectoryBus {
+  readonly open = new Set<Subscription>();
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    const cancel = subscription.return.bind(subscription);
+    this.open.add(subscription);
+    subscription.return = () => {
+      this.open.delete(subscription);
+      return cancel();
+    };
+    return subscription;
+  }
+}
+
+Deno.test("a client that leaves during a replay leaves no subscription behind", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new WatchedBus(directory.path);
+  for (let i = 0; i < 500; i++) await bus.publish("n", "x".repeat(1000));
+  const { open } = bus;
+  const hub = new Hub(bus);
+  await hub.ready;
+  assert.equal(open.size, 1);
+
+  // The socket holds all its frames.
+  let taken = 0;
+  let hears: (event: { data: unknown }) => void = () => {};
+  const socket = {
+    get bufferedAmount() {
+      return taken;
+    },
+    send: (text: string) => void (taken += text.length),
+    close() {},
+    addEventListener(type: string, listener: (event: { data: unknown }) => void) {
+      if (type === "message") hears = listener;
+    },
+  };
+  hub.addConnection(socket);
+  hears({ data: '{"type":"__subscribe","payload":{"topic":["n","m"],"replay":"all"}}' });
+  await until("the first stored events", () => taken > 0);
+  assert.equal(open.size, 2);
+  // The hub sends this event as part of the replay.
+  await hub.publish("m", "");
+  await until("the event at the hub", () => hub.position?.id.endsWith("_m") === true);
+
+  hub.removeConnection(socket);
+  assert.equal(open.size, 1);
+  assert.deepEqual([hub.stats.connections, hub.stats.subscriptions], [0, 0]);
+  await hub.close();
+  assert.equal(open.size, 0);
+  await yieldToEventLoop();
+});
+
+/** A directory bus that returns events to the hub only when the test lets it. */
+class LateBus extends DirectoryBus {
+  held = Promise.resolve();
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    const next = subscription.next.bind(subscription);
+    if (filters[0] === ">") subscription.next = () => next().finally(() => this.held);
+    return subscription;
+  }
+}
+
+Deno.test("a hub that is behind does not send the events of a finished subscription again", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new LateBus(directory.path);
+  const hub = new Hub(bus);
+  await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  const ask = (payload: object) => hub.receive(socket, JSON.stringify({ type: "__subscribe", payload }));
+  ask({ topic: "n" });
+  const { promise, resolve } = Promise.withResolvers<void>();
+  bus.held = promise;
+  await bus.publish("n", "1");
+  for (const count of [3, 6]) {
+    ask({ topic: "n", replay: "all", until: "now" });
+    await socket.handed(count);
+  }
+  resolve();
+  await bus.publish("n", "2");
+  await socket.handed(7);
+  const heard = socket.frames.map((frame) => JSON.parse(frame)).map(({ type, payload }) =>
+    type === "n" ? payload : type
+  );
+  assert.deepEqual(heard, [1, "__subscribed", "__ended", 1, "__subscribed", "__ended", 2]);
+  await hub.close();
+  await yieldToEventLoop();
+});
+
+/** A directory bus whose subscriptions to `m` catch up only when the test lets them. */
+class BusyBus extends DirectoryBus {
+  isBusy = true;
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    return filters[0] === "m"
+      ? Object.defineProperty(subscription, "caughtUp", { get: () => !this.isBusy })
+      : subscription;
+  }
+}
+
+Deno.test("a replay that catches up late is answered, even if no event follows", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new BusyBus(directory.path);
+  const hub = new Hub(bus);
+  await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  for (const until of ["2100-01-01", undefined]) {
+    bus.isBusy = true;
+    const { length } = socket.frames;
+    hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: "m", replay: "all", until } }));
+    await using other = bus.subscribe("m", { from: "start" });
+    await other.ready;
+    bus.isBusy = false;
+    await within(socket.handed(length + 1), "the answer");
+    assert.equal(JSON.parse(socket.frames[length]).type, "__subscribed");
+  }
+  await hub.close();
+  await yieldToEventLoop();
+});
+
+Deno.test("replays that are behind cost the hub no work at each live event", async () => {
+  let looks = 0;
+  /** A directory bus whose replays are always behind. */
+  class SlowBus extends DirectoryBus {
+    protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+      const subscription = super.subscribeTo(filters, options);
+      if (options.from === undefined) return subscription;
+      return Object.defineProperty(subscription, "caughtUp", {
+        get: () => {
+          looks++;
+          return false;
+        },
+      });
+    }
+  }
+  using directory = temporaryDirectory();
+  await using bus = new SlowBus(directory.path);
+  const hub = new Hub(bus);
+  await hub.ready;
+  const began = performance.now();
+  for (let i = 0; i < 50; i++) {
+    const socket = new ManualSocket();
+    hub.addConnection(socket);
+    hub.receive(socket, '{"type":"__subscribe","payload":{"topic":"m","replay":"all"}}');
+  }
+  for (let i = 0; i < 1000; i++) {
+    const { id } = await hub.publish("n", "");
+    while (hub.position?.id !== id) await yieldToEventLoop();
+  }
+  // The hub looks at each of them ten times a second, and a few times more when it begins.
+  const most = 50 * (10 + (performance.now() - began) / 100);
+  assert(looks <= most, `the hub looked ${looks} times at 50 replays, and ${most} times are enough`);
+  await hub.close();
+});

@@ -1,0 +1,77 @@
+/// <reference lib="dom" />
+/** The last event of each topic, as programs and pages follow it. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { Spoke, type SpokeState } from "../../../lib/hub/spoke/mod.ts";
+import { BusError, FilterError } from "../../../mod.ts";
+import { until, within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { RestartedHub, startHub } from "../running_hub.ts";
+
+/** Returns the topics and payloads of a state. */
+function contentOf(state: SpokeState): Record<string, unknown> {
+  return Object.fromEntries(Array.from(state, ([topic, { detail }]) => [topic, detail]));
+}
+
+Deno.test("a state holds the last event of each topic that matches, and follows them", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const [topic, color] of [["light.a", "red"], ["door", "open"], ["light.b", "red"], ["light.a", "green"]]) {
+    await bus.publish(topic, color);
+  }
+  await using hub = await startHub(directory.path);
+  await using spoke = new Spoke(hub.url);
+  const state = spoke.state<string>("light.*");
+  const changes: string[] = [];
+  state.addEventListener("change", ({ topic, detail }) => changes.push(`${topic} ${detail}`));
+  await within(state.ready, "the state");
+  assert.deepEqual(contentOf(state), { "light.a": "green", "light.b": "red" });
+  assert.deepEqual([state.size, state.has("light.b"), state.has("door")], [2, true, false]);
+  const { id, time } = await bus.publish("light.c", "blue");
+  await until("the change", () => changes.length === 3);
+  assert.deepEqual(changes, ["light.b red", "light.a green", "light.c blue"]);
+  const last = state.get("light.c");
+  assert.deepEqual([last?.detail, last?.id, last?.time], ["blue", id, time]);
+});
+
+Deno.test("a state reports once each topic that changed while the hub was away", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const topic of ["a", "b", "c"]) await bus.publish(topic, "0");
+  await using hub = await RestartedHub.start(directory.path);
+  await using spoke = new Spoke(hub.url);
+  const state = spoke.state(">");
+  await within(state.ready, "the state");
+  const changes: string[] = [];
+  state.addEventListener("change", ({ topic, detail }) => changes.push(`${topic} ${detail}`));
+  await hub.kill();
+  for (let i = 1; i <= 5; i++) await bus.publish("a", `${i}`);
+  await bus.publish("d", "6");
+  await hub.restart();
+  await until("the last change", () => state.has("d"));
+  await bus.publish("b", "7");
+  await until("a later change", () => state.get("b")?.detail === 7);
+  assert.deepEqual(changes, ["a 5", "d 6", "b 7"]);
+});
+
+Deno.test("a state reports that a hub stores no events, and closes with its Spoke", async () => {
+  await using hub = await startHub("mem:");
+  const spoke = new Spoke(hub.url);
+  const refused = spoke.state("a");
+  const reason = new Promise<string>((resolve) => {
+    refused.addEventListener("error", ({ detail }) => resolve(detail.reason));
+  });
+  await assert.rejects(refused.ready, /a mem: bus keeps no events/);
+  assert.match(await reason, /keeps no events/);
+  assert.throws(() => spoke.state("a..b"), FilterError);
+  await spoke.close();
+  await assert.rejects(refused.ready, BusError);
+  await assert.rejects(spoke.state("a").ready, /was closed/);
+  const { port1, port2 } = new MessageChannel();
+  await using overPort = new Spoke(port1);
+  assert.throws(
+    () => overPort.state("a"),
+    /^BusError: cannot follow "a" over the given MessagePort: .* URL of the hub$/,
+  );
+  port2.close();
+});

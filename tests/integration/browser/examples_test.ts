@@ -1,0 +1,75 @@
+/** The examples of the documentation that run in a browser. */
+import assert from "node:assert/strict";
+import type { Page } from "playwright-core";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { bundle } from "../../../tools/release/browser_bundle.ts";
+import { examplesIn } from "../docs/examples.ts";
+import { examplesOf } from "../docs/page.ts";
+import { startHub } from "../../hub/running_hub.ts";
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { startBrowser } from "./browser.ts";
+
+/** Opens a page from a site of its own, which also has `spoke.js`, beside a hub with the events of a sensor. */
+async function openPage(
+  html: string,
+  test: (tab: Page, bus: DirectoryBus) => Promise<void>,
+  spoke = "",
+): Promise<void> {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const degrees of [20, 21.5]) await bus.publish("sensor.1", `${degrees}`);
+  let port = 0;
+  await using site = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    ({ url }) =>
+      url.endsWith("/spoke.js")
+        ? new Response(spoke, { headers: { "content-type": "text/javascript" } })
+        : new Response(html.replace("8080", `${port}`), { headers: { "content-type": "text/html" } }),
+  );
+  const origin = `http://localhost:${site.addr.port}`;
+  await using hub = await startHub(directory.path, { args: ["--allow-origin", origin] });
+  port = hub.port;
+  const browser = await startBrowser();
+  try {
+    const tab = await browser.newPage();
+    await tab.goto(origin);
+    await test(tab, bus);
+  } finally {
+    await browser.close();
+  }
+}
+
+Deno.test("the page in the README shows the last event of each topic and follows them", async () => {
+  const [page] = examplesIn("README.md", "\n## Browser\n", "html");
+  await openPage(page, async (tab, bus) => {
+    await tab.getByText("sensor.1: 21.5").waitFor();
+    await bus.publish("sensor.2", "19");
+    await tab.getByText("sensor.2: 19").waitFor();
+    assert.deepEqual(await tab.locator("li").allTextContents(), ["sensor.1: 21.5", "sensor.2: 19"]);
+  });
+});
+
+Deno.test("the page in docs/guides/browser.md publishes what it then shows", async () => {
+  const [page] = examplesIn("docs/guides/browser.md", "\n## Show events in a page\n", "html");
+  await openPage(page, async (tab) => {
+    await tab.getByText("sensor.1: 21.5").waitFor();
+    await tab.getByText("Reset").click();
+    await tab.getByText("sensor.1: 0", { exact: true }).waitFor();
+  });
+});
+
+Deno.test("the Spoke in docs/guides/browser.md publishes, and logs what others publish", async () => {
+  const { code } = examplesOf("docs/guides/browser.md").find(({ language }) => language === "js") ??
+    assert.fail("no script");
+  const test = async (tab: Page, bus: DirectoryBus) => {
+    await using messages = bus.subscribe("message.*", { from: "start" });
+    const { value: published } = await within(messages.next(), "the event of the page");
+    assert.deepEqual([published?.topic, published?.json()], ["message.sent:conv-123", { text: "hello" }]);
+    // The page has subscribed before it published.
+    const logged = tab.waitForEvent("console", (message) => message.text().includes("welcome"));
+    await bus.publish("message.sent:conv-123", '{"text":"welcome"}');
+    await logged;
+  };
+  await openPage(`<script type="module">${code}</script>`, test, await bundle("lib/hub/spoke/mod.ts"));
+});

@@ -1,0 +1,60 @@
+/** The identity of a bus on NATS and on Redis. */
+import assert from "node:assert/strict";
+import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { checkVia } from "../../bus/identity_fixtures.ts";
+import { take } from "../../support/reading.ts";
+import { NatsServer } from "../nats/nats_server.ts";
+import { TestRedis } from "../redis/redis_server.ts";
+
+Deno.test("a NATS bus has another identity with another prefix, without a stream, and after its stream was created again", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  const options = { stream: "EVENTS", createStream: true };
+  const identityOf = async (prefix: string, how: typeof options | Record<never, never> = options) => {
+    await using bus = new NatsBus(server.url(prefix), how);
+    return await bus.identity();
+  };
+  const first = await identityOf("a");
+  assert.equal(await identityOf("a"), first);
+  const others = [await identityOf("a", {}), await identityOf("b", {}), await identityOf("a.b")];
+  assert.equal(new Set([first, ...others]).size, 4);
+  await using bus = new NatsBus(server.url("a"), options);
+  await checkVia(bus);
+  await using live = new NatsBus(server.url("c"));
+  await checkVia(live);
+  await server.administer(({ streams }) => streams.delete("EVENTS"));
+  assert.notEqual(await identityOf("a"), first);
+});
+
+Deno.test("a NATS stream recognizes a repeated event by its deduplication id, and sets the time of each event", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url(), { stream: "EVENTS", createStream: true });
+  const before = new Date().toISOString();
+  const first = await bus.publish("n", "1", { deduplicationId: "a/2026_\n\ud800é" });
+  const again = await bus.publish("n", "1", { deduplicationId: "a/2026_\n\ud800é" });
+  const other = await bus.publish("n", "2", { deduplicationId: "b" });
+  assert.equal(again.id, first.id);
+  await using events = bus.subscribe(">", { from: "start" });
+  const told = await take(events, 2);
+  assert.deepEqual(told.map(({ id }) => id), [first.id, other.id]);
+  assert(told.every(({ time }) => time >= before && time <= new Date(Date.now() + 1000).toISOString()));
+  // A server without a stream keeps nothing by which it could recognize an event.
+  await using live = new NatsBus(server.url("live"));
+  const ids = [1, 2].map(() => live.publish("n", "1", { deduplicationId: "a" }));
+  assert.equal(new Set((await Promise.all(ids)).map(({ id }) => id)).size, 2);
+});
+
+Deno.test("a Redis stream has the same identity for all clients, and after a restart", async () => {
+  await using server = await TestRedis.start(["--appendfsync", "always"]);
+  const identityOf = async (key: string) => {
+    await using bus = new RedisBus(server.url(key));
+    return await bus.identity();
+  };
+  const first = await identityOf("a");
+  await server.kill();
+  await server.restart();
+  assert.equal(await identityOf("a"), first);
+  assert.equal(new Set([first, await identityOf("b"), await identityOf("")]).size, 3);
+  await using bus = new RedisBus(server.url("a"));
+  await checkVia(bus);
+});

@@ -1,0 +1,111 @@
+/** The text of other publishers cannot control a terminal. The tests use a pseudo-terminal of script(1). */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { ScriptedHub } from "../../hub/scripted_hub.ts";
+import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** Characters that control a terminal. */
+const HOSTILE = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202eabc\u2066\x7f\b\r";
+const SHOWN = "\\x1b]0;owned\\x07\\x1b[2J\\x9b31m\\u202eabc\\u2066\\x7f\\x08\\x0d";
+const OBEYED = /[^\t\n\P{Cc}]|[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/u;
+
+/** Returns what a command prints on a terminal, on standard output and standard error. */
+async function onTerminal(command: string, env: Record<string, string>): Promise<string> {
+  const { stdout } = await shell(`script -qec '${OLLIE_IN_SHELL.replaceAll("'", "")} ${command}' /dev/null`, { env });
+  // The terminal itself adds a carriage return to each newline.
+  return stdout.replaceAll("\r\n", "\n");
+}
+
+Deno.test("ollie sub shows control characters escaped on a terminal, in every format but -f raw", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", `${HOSTILE}\n`);
+  const env = { BUS: directory.path };
+  assert.equal(await onTerminal('sub "$BUS"', env), `${SHOWN}\n`);
+  assert.equal(await onTerminal('sub -f text "$BUS"', env), `n ${SHOWN}\n`);
+  assert.equal((await onTerminal('sub -0 "$BUS"', env)).replace("\0", ""), `${SHOWN}\n`);
+  const json = await onTerminal('sub -f json "$BUS"', env);
+  assert(!OBEYED.test(json), json);
+  assert.equal(JSON.parse(json).payload, `${HOSTILE}\n`);
+  assert.equal(await onTerminal('sub -f raw "$BUS"', env), `${HOSTILE}\n`);
+  assert.equal((await ollie(["sub", directory.path])).stdout, `${HOSTILE}\n`);
+});
+
+Deno.test("ollie sub ends each payload with a newline on a terminal, in every format but -f raw", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const payload of ["one", "two\n", ""]) await bus.publish("n", payload);
+  const env = { BUS: directory.path };
+  assert.equal(await onTerminal('sub --all "$BUS"', env), "one\ntwo\n\n");
+  assert.equal(await onTerminal('sub --all -f raw "$BUS"', env), "onetwo\n");
+  assert.equal((await ollie(["sub", "--all", directory.path])).stdout, "onetwo\n");
+});
+
+Deno.test("ollie sub escapes the fields of a template on a terminal", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("n", HOSTILE);
+  assert.equal(await onTerminal('events -f "{topic} {payload}" "$BUS"', { BUS: directory.path }), `n ${SHOWN}\n`);
+});
+
+Deno.test("ollie topics --watch updates its table when events are published", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using terminal = new Running(["script", "-qec", `${OLLIE.join(" ")} topics -w ${directory.path}`, "/dev/null"]);
+  const lineOf = async (begin: RegExp) => {
+    for (let line; (line = await terminal.stdout.next()) !== undefined;) if (begin.test(line)) return line.split(/\s+/);
+  };
+  assert.equal((await lineOf(/^color /))?.[1], "1");
+  await bus.publish("color", "green");
+  const [, events, , bytes] = await lineOf(/^color /) ?? [];
+  assert.deepEqual([events, bytes], ["2", "8"]);
+});
+
+Deno.test("ollie sub shows topics, ids and errors escaped on a terminal", async () => {
+  using directory = temporaryDirectory();
+  Deno.mkdirSync(`${directory.path}/events`);
+  const at = "2026-05-03T03:09:37,123456789+00:00";
+  const topic = HOSTILE.replaceAll("\r", "");
+  Deno.writeTextFileSync(`${directory.path}/events/${at}_${topic}`, "x");
+  using huge = Deno.createSync(`${directory.path}/events/${at}_${topic}z`);
+  huge.truncateSync(20 * 1024 * 1024);
+  await ollie(["pub", "-d", "end", directory.path]);
+  for (const format of ["", "-f text", "-f json"]) {
+    const shown = await onTerminal(`sub -v -c 2 ${format} "$BUS"`, { BUS: directory.path });
+    assert(!OBEYED.test(shown), JSON.stringify(shown.slice(0, 2000)));
+    assert(shown.includes(`${at}_\\x1b]0;owned\\x07`), shown);
+    assert.match(shown, /cannot read the event .*\\u001b.* its payload has 20971520 bytes/);
+  }
+});
+
+Deno.test("ollie 9p shows files escaped on a terminal", async () => {
+  using directory = temporaryDirectory();
+  const { running, address } = await startServer("--listen", `unix:${directory.path}/s`, `${directory.path}/bus`);
+  await using _running = running;
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
+  for (const file of ["event", "event.json"]) {
+    await using terminal = new Running([
+      "script",
+      "-qec",
+      `${OLLIE.join(" ")} 9p -a ${address} rdwrs ${file}`,
+      "/dev/null",
+    ]);
+    // A line and the end of the input, as a user types them.
+    await terminal.write("> replay=all\n\x04");
+    await bus.publish("n", `${HOSTILE}\n`);
+    let line;
+    do line = await terminal.stdout.next(); while (line !== undefined && !line.includes("owned"));
+    const shown = (line ?? "").replace(/\r$/, "");
+    assert(!OBEYED.test(shown), JSON.stringify(shown));
+    if (file === "event") assert(shown.endsWith(`n ${SHOWN}`), shown);
+  }
+});
+
+Deno.test("ollie pub escapes an id from a hub on a terminal", async () => {
+  await using hub = new ScriptedHub();
+  const printed = onTerminal(`pub -v -d red ${hub.url} color`, {});
+  assert.equal(await (await hub.next()).publish(HOSTILE), "red");
+  assert.equal(await printed, `${SHOWN}\n`);
+});

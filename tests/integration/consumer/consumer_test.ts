@@ -1,0 +1,185 @@
+/**
+ * The package in other projects: programs in a directory of their own, which load it from a server or as a copy, and
+ * cannot reach this checkout. They run with only the permissions that they need.
+ */
+import assert from "node:assert/strict";
+import { linkedFrom } from "../../../tools/release/contents.ts";
+import { type RunningHub, startHub } from "../../hub/running_hub.ts";
+import { Running } from "../../support/ollie.ts";
+import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
+import { startBrowser } from "../browser/browser.ts";
+import { bun, node } from "../runtimes.ts";
+import { copyTo, exports, PackageServer, programFor, publishedFiles, version } from "./published.ts";
+
+/** The result of a program. */
+interface Outcome {
+  readonly code: number;
+  readonly lines: (string | undefined)[];
+  readonly errors: string[];
+}
+
+/** Runs a program in the directory of another project, and waits until it exits. */
+async function run(command: readonly string[], directory: string): Promise<Outcome> {
+  await using running = new Running(["env", "-C", directory, `DENO_DIR=${directory}/cache`, ...command]);
+  const [lines, errors, { code }] = await Promise.all([running.stdout.rest(), running.stderr.rest(), running.status]);
+  return { code, lines, errors };
+}
+
+/** Runs a program and checks its output. */
+async function says(command: readonly string[], directory: string, expected: readonly string[]): Promise<void> {
+  const { code, lines, errors } = await run(command, directory);
+  assert.deepEqual(lines, expected, errors.join("\n"));
+  assert.equal(code, 0, errors.join("\n"));
+}
+
+/** `deno` with the permission to import the package, and further arguments. */
+function deno(subcommand: string, { host }: PackageServer, ...args: readonly string[]): string[] {
+  return [Deno.execPath(), subcommand, "--quiet", `--allow-import=${host}`, ...args];
+}
+
+function write(directory: TemporaryDirectory, program: string, base: string): string {
+  const path = `${directory.path}/${program}`;
+  Deno.writeTextFileSync(path, programFor(program, base));
+  return path;
+}
+
+const HEARD_ANYWHERE = [
+  'hub {"type":"color","id":"","payload":"red"}',
+  'spoke message.sent:conv-123 {"text":"hello"}',
+  "bus one",
+] as const;
+const IN_DENO = [...HEARD_ANYWHERE, "directory DirectoryBus", "end"];
+const ELSEWHERE = [
+  ...HEARD_ANYWHERE,
+  'directory cannot open "somewhere": such a bus needs Deno; other runtimes have mem:, ws://, wss://',
+  "end",
+];
+
+function hostOf({ url }: RunningHub): string {
+  return new URL(url).host;
+}
+
+Deno.test("the package has the files that a program needs and those that its README links to, and no others", () => {
+  const files = publishedFiles();
+  const entries = Object.values(exports).map((file) => file.slice(2));
+  for (const path of ["deno.json", "LICENSE", "README.md", ...entries]) assert(files.includes(path), path);
+  const linked = [...linkedFrom("README.md")];
+  assert.deepEqual(linked.filter((path) => !files.includes(path)), []);
+  const isElsewhere = (path: string) => path.includes("/") && !path.startsWith("lib/");
+  assert.deepEqual(files.filter(isElsewhere).sort(), linked.filter(isElsewhere).sort());
+});
+
+Deno.test("a program in Deno imports the module by URL with permissions for its directory alone", async () => {
+  using directory = temporaryDirectory();
+  const bus = `${directory.path}/bus`;
+  const heard = [
+    "true true color session.abc123.state Uint8Array(2) [ 0, 255 ]",
+    "TopicError",
+    "BusError",
+    "MemoryBus NinepBus HubBus",
+  ];
+  const permissions = ["--no-prompt", `--allow-read=${bus}`, `--allow-write=${bus}`];
+  {
+    await using server = new PackageServer();
+    const program = write(directory, "directory.ts", server.url);
+    await says(deno("run", server, ...permissions, program, bus), directory.path, heard);
+    assert.deepEqual(server.missing, []);
+  }
+  // The second run needs no network, since Deno has cached the modules.
+  Deno.removeSync(bus, { recursive: true });
+  const command = [Deno.execPath(), "run", "--quiet", "--cached-only", ...permissions, "directory.ts", bus];
+  await says(command, directory.path, heard);
+});
+
+Deno.test("a program in Deno serves, links and prunes a bus with only the permissions for that", async () => {
+  using directory = temporaryDirectory();
+  const bus = `${directory.path}/bus`;
+  await using server = new PackageServer();
+  const permissions = ["--no-prompt", `--allow-read=${bus}`, `--allow-write=${bus}`, "--allow-net=127.0.0.1"];
+  const program = write(directory, "servers.ts", server.url);
+  await says(deno("run", server, ...permissions, program, bus), directory.path, [
+    "red",
+    "session.abc123.state { up: true } true",
+    "{ events: 2, bytes: 8, orphans: 0, ahead: 0, unfinished: 0 }",
+    "text/html; charset=utf-8 401",
+  ]);
+  assert.deepEqual(server.missing, []);
+});
+
+Deno.test("a program in Deno uses hub and spoke by URL and bundled", async () => {
+  using directory = temporaryDirectory();
+  await using server = new PackageServer();
+  await using hub = await startHub();
+  const permissions = ["--no-prompt", `--allow-net=${hostOf(hub)}`];
+  const program = write(directory, "anywhere.js", server.url);
+  await says(deno("run", server, ...permissions, program, hub.url), directory.path, IN_DENO);
+
+  const bundle = `${directory.path}/bundle.js`;
+  await says(deno("bundle", server, "--output", bundle, program), directory.path, []);
+  using elsewhere = temporaryDirectory();
+  Deno.renameSync(bundle, `${elsewhere.path}/bundle.js`);
+  await says([Deno.execPath(), "run", ...permissions, "bundle.js", hub.url], elsewhere.path, IN_DENO);
+});
+
+Deno.test("ollie runs from a URL, with its dashboard and its workers", async () => {
+  using directory = temporaryDirectory();
+  await using server = new PackageServer();
+  const permissions = ["--no-prompt", "--allow-read", "--allow-write", "--allow-net", "--unstable-worker-options"];
+  const ollie = deno("run", server, ...permissions, `${server.url}cli.ts`);
+  await says([...ollie, "pub", "--data", "red\n", "bus", "color"], directory.path, []);
+  await says([...ollie, "sub", "bus"], directory.path, ["red"]);
+  await says([...ollie, "--version"], directory.path, [`ollie ${version}`]);
+
+  await using hub = new Running(["env", "-C", directory.path, ...ollie, "hub", "--listen", "127.0.0.1:0", "bus"]);
+  const [, url] = /^ollie hub: listening on (\S+)$/.exec(await hub.stderr.next() ?? "") ?? [];
+  const page = await (await fetch(`${url}/`)).text();
+  for (const [, path] of page.matchAll(/(?:src|href)="(\/page\/[^"]+)"/g)) {
+    const response = await fetch(`${url}${path}`);
+    assert.equal(response.status, 200, path);
+    await response.body?.cancel();
+  }
+  await says([...ollie, "pub", "--data", "green\n", `${url?.replace("http", "ws")}`, "color"], directory.path, []);
+  await says([...ollie, "sub", "--count", "2", "bus"], directory.path, ["red", "green"]);
+  assert.deepEqual(server.missing, []);
+});
+
+for (
+  const [name, executable] of [["Node", node], ["Bun", bun]] as const
+) {
+  Deno.test(`a program in ${name} imports the module without a build`, async () => {
+    using directory = temporaryDirectory();
+    copyTo(`${directory.path}/ollie`);
+    Deno.writeTextFileSync(`${directory.path}/package.json`, '{"type":"module"}');
+    await using hub = await startHub();
+    const program = write(directory, "anywhere.js", "./ollie/");
+    await says([executable, program, hub.url], directory.path, ELSEWHERE);
+  });
+}
+
+Deno.test("a web page uses the bundled module", async () => {
+  using directory = temporaryDirectory();
+  await using server = new PackageServer();
+  const bundle = `${directory.path}/bundle.js`;
+  const program = write(directory, "anywhere.js", server.url);
+  await says(deno("bundle", server, "--platform", "browser", "--output", bundle, program), directory.path, []);
+  server.add(
+    "page",
+    '<!doctype html><link rel="icon" href="data:,"><script type="module" src="/bundle.js"></script>',
+  );
+  server.add("bundle.js", Deno.readTextFileSync(bundle));
+  await using hub = await startHub("mem:", { args: ["--allow-origin", new URL(server.url).origin] });
+
+  const browser = await startBrowser();
+  try {
+    const page = await browser.newPage();
+    const said: string[] = [];
+    page.on("console", (message) => said.push(message.text()));
+    page.on("pageerror", (error) => said.push(String(error)));
+    const end = page.waitForEvent("console", { predicate: (message) => message.text() === "end", timeout: 60_000 });
+    await page.goto(`${server.url}page#${hub.url}`);
+    await end.catch(() => {});
+    assert.deepEqual(said, ELSEWHERE);
+  } finally {
+    await browser.close();
+  }
+});

@@ -1,0 +1,31 @@
+/**
+ * Runs the examples of the README and of docs/guides/mount.md that need a mount, on a Linux kernel. They must print what the
+ * pages say.
+ */
+import assert from "node:assert/strict";
+import { startServer } from "../../support/ollie.ts";
+import { runInGuest, sectionsOf } from "../interop/guest.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { examplesOf } from "./page.ts";
+
+Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages say", async () => {
+  using directory = temporaryDirectory();
+  await using servers = new AsyncDisposableStack();
+  const expected: Record<string, string> = {};
+  let script = "";
+  for (const [page, bus] of [["README.md", "a"], ["docs/guides/mount.md", "b"]]) {
+    const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0", `${directory.path}/${bus}`);
+    servers.use(running);
+    const port = address.replace("tcp:127.0.0.1:", "");
+    const examples = examplesOf(page).filter(({ mark }) => mark === "mount");
+    assert(examples.length > 0);
+    for (const [i, { prints = "" }] of examples.entries()) expected[`${page} ${i}`] = prints;
+    const commands = examples.map(({ code }, i) => `echo "== ${page} ${i}"\n${code}`).join("").replaceAll("sudo ", "")
+      .replace("trans=unix", `trans=tcp,port=${port}`).replace("/tmp/a.9p", "10.0.2.2");
+    // In a shell of its own, since the examples leave files open.
+    script += `(\n${commands})\n`;
+  }
+  // To boot a kernel takes long, so both pages use the same one.
+  const { end: _, ...printed } = sectionsOf(await runInGuest(`${script}echo "== end"\n`));
+  assert.deepEqual(printed, expected);
+});

@@ -1,0 +1,122 @@
+/**
+ * Runs the shell examples of a page as a reader would: from top to bottom, in one directory, with a terminal for each
+ * program that goes on.
+ *
+ * A block is `sh`, or `sh background` for programs that run until the end of the page, or `cron` for lines of a
+ * crontab. A `text` block has the output of the block before it. If that block prints nothing, it has the output of the
+ * last program in the background. A block marked `ignore` needs another machine. One marked `mount` needs a kernel that
+ * mounts, so `mount_test.ts` runs it.
+ */
+import assert from "node:assert/strict";
+import { OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+const ROOT = new URL("../../../", import.meta.url);
+
+/** An example of a page. */
+export interface Example {
+  /** The language, such as `sh`. */
+  readonly language: string;
+  /** The word after the language, such as `background`; empty if there is none. */
+  readonly mark: string;
+  readonly code: string;
+  /** The text that the page shows after it. */
+  readonly prints?: string;
+}
+
+/** Returns the examples of a page. */
+export function examplesOf(page: string): Example[] {
+  const text = Deno.readTextFileSync(new URL(page, ROOT));
+  const examples: Example[] = [];
+  for (const [, language, mark, code] of text.matchAll(/^```(\w+) ?(\w*)\n(.*?)^```/gms)) {
+    if (language === "text") {
+      examples.push({ ...examples.pop() ?? assert.fail(`${page} begins with text`), prints: code });
+    } else examples.push({ language, mark, code });
+  }
+  return examples;
+}
+
+/** Returns whether {@linkcode runPage} runs an example. */
+export function runsHere({ language, mark, code }: Example): boolean {
+  // `.ci/run` and `tests/cli/demo_test.ts` run the set-up of the README.
+  return ["sh", "cron"].includes(language) && ["", "background"].includes(mark) && !code.includes("npx ");
+}
+
+/** Programs that report when they are ready. */
+const STARTS = /\b(ollie (hub|serve9p|link|work)|nats-server|inotifywait) /g;
+
+/** What they report. */
+const READY =
+  /^ollie \w+: (listening on|copying from|there is no bus|working on|.* is missing)|Server is ready|Watches established/;
+
+/** Ports that pages name. The tests use free ones in their place. */
+const PORTS = /\b(808\d|3000|4222|1883|6379)\b/g;
+
+/**
+ * Runs the examples of a page. Throws if one fails, or prints something else than the page shows.
+ *
+ * @param page its path from the root of the project
+ * @param ports the ports of running servers that the examples use, by the ports in the page
+ */
+export async function runPage(page: string, ports: Readonly<Record<string, number>> = {}): Promise<void> {
+  using directory = temporaryDirectory();
+  const home = directory.path;
+  // Examples use this bus, and read these files.
+  Deno.mkdirSync(`${home}/tmp/a/events`, { recursive: true });
+  Deno.writeTextFileSync(`${home}/access.log`, "GET /\n");
+  Deno.writeTextFileSync(`${home}/photo.png`, "a picture");
+  const free = new Map(Object.entries(ports));
+  const portFor = (port: string) => {
+    const number = free.get(port) ?? freePort();
+    free.set(port, number);
+    return `${number}`;
+  };
+  const adapted = (code: string) =>
+    code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
+      // Another $HOME would be without Deno's cache.
+      .replaceAll("/tmp/", `${home}/tmp/`).replaceAll("~/", `${home}/`).replace(PORTS, portFor);
+
+  await using running = new AsyncDisposableStack();
+  let background: Running | undefined;
+  for (const { language, mark, code, prints } of examplesOf(page).filter(runsHere)) {
+    let printed = "";
+    if (mark === "background") {
+      background = running.use(new Background(adapted(code), home));
+      for (let left = code.match(STARTS)?.length ?? 0; left > 0;) {
+        const line = await background.stderr.next();
+        assert(line !== undefined, `${page}: this ended before it was ready:\n${code}`);
+        if (READY.test(line)) left--;
+      }
+    } else {
+      // A line of a crontab has five words before the command.
+      const script = language === "cron" ? code.replace(/^PATH=.*\n/gm, "").replace(/^(\S+ ){5}/gm, "") : code;
+      const { code: status, stdout, stderr } = await shell(`set -e\n${adapted(script)}`, { cwd: home });
+      assert.equal(status, 0, `${page}: this failed:\n${code}${stderr}`);
+      printed = stdout;
+    }
+    if (prints === undefined) continue;
+    const lines = prints.trimEnd().split("\n");
+    const actual = printed === "" ? await background?.stdout.take(lines.length) : printed.trimEnd().split("\n");
+    assert.deepEqual(actual, lines, `${page}: this printed something else:\n${code}`);
+  }
+}
+
+/** A script that runs until the end of the page. */
+class Background extends Running {
+  constructor(script: string, home: string) {
+    // `timeout` passes a signal on to all programs that the script has started.
+    const words = ["timeout", "600", "bash", "-c", `ollie() { ${OLLIE_IN_SHELL} "$@"; }\n${script}`];
+    super(["env", "-C", home, ...words]);
+  }
+
+  override async [Symbol.asyncDispose](): Promise<void> {
+    this.signal("SIGTERM");
+    await this.status;
+    await super[Symbol.asyncDispose]();
+  }
+}
+
+function freePort(): number {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  return listener.addr.port;
+}

@@ -1,0 +1,23 @@
+/** The shell examples of the README and of the guides run, and print what the pages say. */
+import { globSync } from "node:fs";
+import { TestRedis } from "../redis/redis_server.ts";
+import { startMosquitto } from "./mosquitto.ts";
+import { examplesOf, runPage, runsHere } from "./page.ts";
+
+/** Pages with tests of their own: they need events, servers or handlers that they do not make. */
+const TESTED_ELSEWHERE =
+  /\/(9p|files|history|hub|install|iroh|mqtt|ntfy|redis|scale|work|\w+-protocol|systemd\/README)\.md$/;
+
+const pages = globSync("docs/**/*.md").filter((path) => !TESTED_ELSEWHERE.test(path)).sort();
+
+for (const page of ["README.md", ...pages]) {
+  const code = examplesOf(page).filter(runsHere).map(({ code }) => code).join("");
+  if (code === "") continue;
+  Deno.test(`the shell examples of ${page} run, and print what it says`, async () => {
+    if (page !== "docs/guides/migrating.md") return await runPage(page);
+    // This page is for readers who have such servers.
+    await using redis = await TestRedis.start();
+    await using mosquitto = await startMosquitto();
+    await runPage(page, { 6379: redis.port, 1883: mosquitto.port });
+  });
+}

@@ -1,0 +1,139 @@
+/** The table in docs/reference/permissions.md: its flags suffice, and each of their values is needed. */
+import assert from "node:assert/strict";
+import { openBus } from "../../../mod.ts";
+import { flagsOf, permissionTable, type Use, USES } from "../../../tools/docs/permissions.ts";
+import { HubProcess } from "../../hub/hub_process.ts";
+import { startIrohHub } from "../../iroh/iroh_hub.ts";
+import { ollie, Running, startServer } from "../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { NatsServer } from "../nats/nats_server.ts";
+import { TestRedis } from "../redis/redis_server.ts";
+
+const ROOT = new URL("../../../", import.meta.url).pathname;
+
+/** Files and servers that a command line needs, and the values of the table's placeholders. */
+interface Stage extends AsyncDisposable {
+  /** Replaces the placeholders of the table. */
+  set(text: string): string;
+}
+
+async function stage(use: string): Promise<Stage> {
+  const all = new AsyncDisposableStack();
+  const { path } = all.use(temporaryDirectory());
+  for (const name of ["tmp", "run", "home"]) Deno.mkdirSync(`${path}/${name}`);
+  Deno.writeTextFileSync(`${path}/home/tokens`, "s3cret ann\n");
+  const bus = `${path}/tmp/a`;
+  await publishRed(bus);
+  const there: Record<string, string> = {
+    "/tmp/a": bus,
+    "/tmp/b": `${path}/tmp/b`,
+    "/tmp": `${path}/tmp`,
+    "/run/ollie": `${path}/run/ollie`,
+    "/run": `${path}/run`,
+    "/home/me": `${path}/home`,
+    "lib": `${ROOT}lib`,
+    "5640": freePort(),
+    "8080": freePort(),
+    "1883": freePort(),
+    "2586": freePort(),
+  };
+  if (!isServer(use.split(" ")[0])) {
+    const { running } = await startServer("--listen", `unix:${there["/run/ollie"]}`, "--listen", "tcp:0", bus);
+    all.use(running);
+    const tcp = await running.stderr.next();
+    there["HOST:5640"] = /127\.0\.0\.1:\d+/.exec(tcp ?? "")?.[0] ?? "";
+    there["HOST:8080"] = `127.0.0.1:${all.use(await HubProcess.start(bus)).port}`;
+  }
+  if (use.includes("iroh:")) {
+    there["iroh://SECRET@ENDPOINT"] = all.use(await startIrohHub([bus])).address;
+  }
+  if (use.includes("nats:")) {
+    const { port } = all.use(await NatsServer.start({ jetStream: true }));
+    there["HOST:4222"] = `127.0.0.1:${port}`;
+    await ollie(["pub", "-d", "red", "--stream", "EVENTS", "--create-stream", `nats://127.0.0.1:${port}/app`]);
+  }
+  if (use.includes("redis:")) {
+    const server = all.use(await TestRedis.start());
+    there["HOST:6379"] = `127.0.0.1:${server.port}`;
+    await ollie(["pub", "-d", "red", server.url("app"), "color"]);
+  }
+  const words = new RegExp(Object.keys(there).sort((a, b) => b.length - a.length).join("|"), "g");
+  return {
+    set: (text) => text.replace(words, (word) => there[word]),
+    [Symbol.asyncDispose]: () => all.disposeAsync(),
+  };
+}
+
+function freePort(): string {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  return String(listener.addr.port);
+}
+
+/** Runs ollie from its source with some flags. Returns whether it succeeded, and its error if not. */
+async function attempt(flags: Use["flags"], args: readonly string[], address: string): Promise<true | string> {
+  const words = ["run", "--quiet", "--no-prompt", ...flagsOf(flags), `${ROOT}cli.ts`, ...args];
+  if (isServer(args[0]) || args[0] === "link" || args[0] === "work") {
+    // A link creates the identity of its source only the first time.
+    if (args[0] === "link") {
+      if (exists(args[1])) Deno.removeSync(args[1], { recursive: true });
+      await publishRed(args[1]);
+    }
+    await using running = new Running([Deno.execPath(), ...words]);
+    const line = await running.stderr.next();
+    return / (listening on|copying from|working on) /.test(line ?? "") || `${line}\n`;
+  }
+  // An attempt that resumes after another one must find an event.
+  await publishRed(address);
+  const { success, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: words,
+    env: { NO_COLOR: "1", OLLIE_9P: address },
+    stdin: "null",
+    stdout: "null",
+    stderr: "piped",
+  }).output();
+  return success || new TextDecoder().decode(stderr);
+}
+
+async function publishRed(address: string): Promise<void> {
+  await using bus = await openBus(address);
+  await bus.publish("color", "red");
+}
+
+function isServer(subcommand: string): boolean {
+  return ["hub", "serve9p", "mqtt", "ntfy"].includes(subcommand);
+}
+
+/** Returns the same flags with one value removed, for each value. */
+function* less(flags: Use["flags"]): Generator<Use["flags"]> {
+  for (const [name, list] of Object.entries(flags)) {
+    const { [name]: _, ...others } = flags;
+    const values = list.split(",");
+    if (values.length === 1) yield others;
+    else for (const value of values) yield { ...flags, [name]: values.filter((other) => other !== value).join(",") };
+  }
+}
+
+Deno.test("docs/reference/permissions.md has the generated table", () => {
+  // The formatter has aligned the columns of the table in the document.
+  const plain = (text: string) => text.replace(/-+/g, "-").replace(/ +/g, " ");
+  const document = Deno.readTextFileSync(`${ROOT}docs/reference/permissions.md`);
+  assert(plain(document).includes(plain(permissionTable())), "deno task permissions prints the right table");
+});
+
+for (const use of USES) {
+  Deno.test(`ollie ${use.args} needs the permissions that the table gives it, and no fewer`, async () => {
+    const words = use.args.split(" ");
+    await using there = await stage(use.args);
+    const args = words.map(there.set);
+    const flags = Object.fromEntries(
+      Object.entries(use.flags)
+        .map(([name, value]) => [name, there.set(value)]),
+    );
+    const address = there.set("unix:/run/ollie");
+    assert.equal(await attempt(flags, args, address), true);
+    for (const fewer of less(flags)) {
+      const said = await attempt(fewer, args, address);
+      assert.match(String(said), /^ollie[^\n]* --allow-\w+[^\n]*\n$/, flagsOf(fewer).join(" "));
+    }
+  });
+}

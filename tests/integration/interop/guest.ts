@@ -1,0 +1,32 @@
+/**
+ * Runs a shell script as root on a Linux kernel of its own, whose 9P client can mount a server of this machine at
+ * 10.0.2.2.
+ */
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+const GUEST = new URL("./linux_guest", import.meta.url).pathname;
+
+/** Runs a script. Returns what it prints. */
+export async function runInGuest(script: string): Promise<string> {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/script`;
+  Deno.writeTextFileSync(file, script);
+  const { stdout } = await within(
+    new Deno.Command(GUEST, { args: [file, "300"], stdout: "piped" }).output(),
+    "the end of the guest",
+    310_000,
+  );
+  // The kernel writes to the same console.
+  return new TextDecoder().decode(stdout).split("\n").filter((line) => !/^\[ *\d+\.\d+\]/.test(line)).join("\n");
+}
+
+/** Returns the parts of a text by the names in its lines `== NAME`. */
+export function sectionsOf(text: string): Record<string, string> {
+  return Object.fromEntries(
+    text.split(/^== /m).slice(1).map((section) => {
+      const end = section.indexOf("\n");
+      return [section.slice(0, end), section.slice(end + 1)];
+    }),
+  );
+}

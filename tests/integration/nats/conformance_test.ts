@@ -1,0 +1,28 @@
+/** The conformance suite on NATS, which does not keep the order of jobs. */
+import { NatsBus } from "../../../lib/backends/nats/mod.ts";
+import { storing } from "../../conformance/backend.ts";
+import { testDelayedEvents } from "../../conformance/delayed.ts";
+import { testEvents } from "../../conformance/events.ts";
+import { testGaps } from "../../conformance/gaps.ts";
+import { testPeriods } from "../../conformance/periods.ts";
+import { testWork } from "../../conformance/work.ts";
+import { NatsServer } from "./nats_server.ts";
+
+const jetStream = storing("a NATS stream", async (stack) => {
+  const server = stack.use(await NatsServer.start({ jetStream: true }));
+  let buses = 0;
+  return () => {
+    const stream = `bus${++buses}`;
+    return {
+      open: () => new NatsBus(server.url(stream), { stream, createStream: true }),
+      remove: (_, count) => server.administer(({ streams }) => streams.purge(stream, { seq: count + 1 })),
+    };
+  };
+});
+
+testEvents({ name: "NATS", open: async (stack) => stack.use(new NatsBus(stack.use(await NatsServer.start()).url())) });
+testEvents(jetStream);
+testPeriods(jetStream);
+testGaps(jetStream);
+testDelayedEvents(jetStream);
+testWork(jetStream);

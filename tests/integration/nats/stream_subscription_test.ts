@@ -1,0 +1,53 @@
+/** A subscription that replays a stream, and continues with live events. */
+import assert from "node:assert/strict";
+import { headers, NatsConnectionImpl } from "../../../lib/backends/nats/library.ts";
+import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
+import { REJECT, take, textsOf } from "../../support/reading.ts";
+import { testOnNats } from "./test_on_nats.ts";
+
+const STREAM = { stream: "EVENTS", createStream: true } as const;
+
+testOnNats(
+  "a live event is not missed if the server counts it only after the end of the replay",
+  STREAM,
+  async (bus) => {
+    await bus.publish("a", "1");
+    const live = bus.subscribe("a", REJECT);
+    await live.ready;
+    const { read } = StreamReplay.prototype;
+    StreamReplay.prototype.read = async function (until) {
+      const batch = await read.call(this, until);
+      StreamReplay.prototype.read = () => {
+        StreamReplay.prototype.read = read;
+        return Promise.resolve({ arrivals: [], last: batch.last, isLast: true });
+      };
+      await bus.publish("a", "2");
+      await take(live, 1);
+      return { ...batch, isLast: false };
+    };
+    const events = bus.subscribe("a", { ...REJECT, from: "start" });
+    const [first] = await take(events, 1);
+    await bus.publish("a", "3");
+    assert.deepEqual([first.text(), ...await textsOf(events, 1)], ["1", "2"]);
+  },
+);
+
+for (const from of ["start", "latest"] as const) {
+  testOnNats(
+    `a subscription from ${from} misses no event if the server reports the end of the stream too early`,
+    STREAM,
+    async (bus) => {
+      await bus.publish("a", "1");
+      const { publish } = NatsConnectionImpl.prototype;
+      NatsConnectionImpl.prototype.publish = function (subject, data, options) {
+        if (!subject.includes(".CONSUMER.MSG.NEXT.")) return publish.call(this, subject, data, options);
+        NatsConnectionImpl.prototype.publish = publish;
+        publish.call(this, options?.reply ?? "", "", { headers: headers(404, "No Messages") });
+      };
+      const events = bus.subscribe(">", { ...REJECT, from });
+      await events.ready;
+      await bus.publish("b", "2");
+      assert.deepEqual(await textsOf(events, 2), ["1", "2"]);
+    },
+  );
+}

@@ -1,0 +1,47 @@
+/** The container image in Podman: with a read-only root, without privileges, and with the hub as process 1. */
+import assert from "node:assert/strict";
+import { ABOUT } from "../../../tools/release/about.ts";
+import { writeImage } from "../../../tools/release/image.ts";
+import { until } from "../../support/deadline.ts";
+import { OPTIONS as COMMON, Podman } from "./podman.ts";
+import { executable } from "./unpacked.ts";
+
+const IMAGE = `localhost/ollie:${ABOUT.version}`;
+
+const OPTIONS = ["--read-only", "--cap-drop=all", ...COMMON];
+
+Deno.test("the image serves a healthy hub, and stops it on SIGTERM", async () => {
+  await using podman = new Podman();
+  await writeImage(executable, `${podman.path}/image.tar`);
+  assert.equal((await podman.run("load", "--quiet", "--input", `${podman.path}/image.tar`)).code, 0);
+
+  const help = await podman.run("run", "--rm", ...OPTIONS, IMAGE, "--version");
+  assert.deepEqual(help, { code: 0, stdout: `ollie ${ABOUT.version}`, stderr: "" });
+
+  const secrets = `${podman.path}/secrets`;
+  Deno.mkdirSync(secrets);
+  Deno.writeTextFileSync(`${secrets}/tokens`, "secret ann\n");
+  const volume = `${secrets}:/run/secrets:ro`;
+  const started = await podman.run("run", "--detach", "--name", "hub", ...OPTIONS, "--volume", volume, IMAGE);
+  assert.equal(started.code, 0, started.stderr);
+  await until("a healthy hub", async () => (await podman.run("healthcheck", "run", "hub")).code === 0);
+
+  const ollie = ["exec", "hub", "/usr/bin/ollie"];
+  const hub = "ws://:secret@127.0.0.1:8080";
+  assert.equal((await podman.run(...ollie, "pub", "--data", "red", hub, "color")).code, 0);
+  assert.equal((await podman.run(...ollie, "sub", "--format", "text", "/bus")).stdout, "color red");
+
+  // Replace the file, as `ollie token` does.
+  Deno.writeTextFileSync(`${secrets}/new`, "other ann\n");
+  Deno.renameSync(`${secrets}/new`, `${secrets}/tokens`);
+  await until("the end of the old token", async () => {
+    return (await podman.run(...ollie, "pub", "--data", "blue", hub, "color")).stderr.includes("token");
+  });
+  assert.equal(
+    (await podman.run(...ollie, "pub", "--data", "blue", hub.replace("secret", "other"), "color")).code,
+    0,
+  );
+
+  await podman.run("kill", "--signal", "TERM", "hub");
+  assert.equal((await podman.run("wait", "hub")).stdout, "0");
+});

@@ -1,0 +1,56 @@
+/** The command line on Redis: TLS, contradictory options, and servers that have dropped permissions. */
+import assert from "node:assert/strict";
+import { startHub } from "../../hub/running_hub.ts";
+import { ollie, shell, startServer } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { TestRedis } from "./redis_server.ts";
+
+Deno.test("a hub and a 9P server share the events of Redis", async () => {
+  using directory = temporaryDirectory();
+  await using server = await TestRedis.start();
+  const bus = server.url("app");
+  await using hub = await startHub(bus);
+  const { running, address } = await startServer("--listen", `unix:${directory.path}/socket`, bus);
+  await using _running = running;
+  for (const [number, to] of [hub.url, address, bus].entries()) {
+    assert.deepEqual((await ollie(["pub", "-d", `${number}`, to, "n"])).stderr, "");
+  }
+  for (const from of [hub.url, address, bus]) {
+    const { stdout, stderr } = await ollie(["events", "-f", "text", from]);
+    assert.deepEqual([stdout, stderr], ["n 0\nn 1\nn 2\n", ""], from);
+  }
+});
+
+Deno.test("ollie rejects a Redis server whose certificate it does not trust", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const made = await shell(
+    `cd ${path} && openssl req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -days 2 -subj /CN=ca &&
+    openssl req -newkey rsa:2048 -nodes -keyout key.pem -out csr.pem -subj /CN=localhost &&
+    openssl x509 -req -in csr.pem -CA ca.pem -CAkey ca.key -CAcreateserial -days 2 -out cert.pem \\
+      -extfile <(echo "subjectAltName=DNS:localhost")`,
+  );
+  assert.equal(made.code, 0, made.stderr);
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const { port } = listener.addr;
+  listener.close();
+  const files = ["--tls-cert-file", `${path}/cert.pem`, "--tls-key-file", `${path}/key.pem`];
+  await using _server = await TestRedis.start([
+    ...["--tls-port", `${port}`, "--tls-auth-clients", "no", "--tls-ca-cert-file", `${path}/ca.pem`],
+    ...files,
+  ]);
+  const publish = ["pub", "-d", "red", `rediss://localhost:${port}/app`, "color"];
+  const { code, stderr } = await ollie(publish, { env: { DENO_CERT: `${path}/ca.pem` } });
+  assert.deepEqual([code, stderr], [0, ""]);
+  assert.match(
+    (await ollie(publish)).stderr,
+    /cannot connect to rediss:\/\/localhost.*its certificate is not trusted/,
+  );
+});
+
+Deno.test("options of Redis are refused where they do not apply", async () => {
+  const { stderr } = await ollie(["pub", "-d", "red", "--keep-events", "7d", "/tmp/a", "color"]);
+  assert.match(stderr, /--keep-events needs redis:\/\/HOST:PORT\/KEY, not \/tmp\/a/);
+  const wrong = await ollie(["pub", "-d", "red", "--keep-events", "7", "redis://127.0.0.1:1/a/b", "color"]);
+  assert.match(wrong.stderr, /"a\/b" is not the key of a stream/);
+});

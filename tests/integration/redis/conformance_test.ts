@@ -1,0 +1,29 @@
+/** The conformance suite on Redis. */
+import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { hubOn, storing } from "../../conformance/backend.ts";
+import { testDelayedEvents } from "../../conformance/delayed.ts";
+import { testEvents } from "../../conformance/events.ts";
+import { testGaps } from "../../conformance/gaps.ts";
+import { testPeriods } from "../../conformance/periods.ts";
+import { testOrderedWork, testWork } from "../../conformance/work.ts";
+import { TestRedis } from "./redis_server.ts";
+
+const redis = storing("a Redis stream", async (stack) => {
+  const server = stack.use(await TestRedis.start());
+  let buses = 0;
+  return () => {
+    const key = `bus${++buses}`;
+    return {
+      open: () => new RedisBus(server.url(key)),
+      remove: (ids, count) => server.run("XDEL", key, ...ids.slice(0, count)),
+    };
+  };
+});
+
+testEvents(redis);
+testPeriods(redis);
+testPeriods(hubOn(redis));
+testGaps(redis);
+testDelayedEvents(redis);
+testWork(redis);
+testOrderedWork(redis);

@@ -1,0 +1,166 @@
+/** A replica replaces a killed primary server at the same address, as docs/reference/redis.md describes. */
+import assert from "node:assert/strict";
+import type { Bus, Published } from "../../../mod.ts";
+import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { storedTexts, textsOf } from "../../support/reading.ts";
+import { until, within } from "../../support/deadline.ts";
+import { Switchboard } from "../../hub/switchboard.ts";
+import { TestRedis } from "./redis_server.ts";
+
+/** A primary server, its replica, and an address that leads to one of them. */
+class ReplicatedRedis implements AsyncDisposable {
+  readonly primary: TestRedis;
+  readonly replica: TestRedis;
+  readonly line: Switchboard;
+
+  private constructor(primary: TestRedis, replica: TestRedis) {
+    [this.primary, this.replica] = [primary, replica];
+    this.line = new Switchboard(primary.port);
+  }
+
+  static async start(): Promise<ReplicatedRedis> {
+    const primary = await TestRedis.start();
+    const replica = await TestRedis.start(["--replicaof", "127.0.0.1", `${primary.port}`]);
+    await until("the replica", async () => /master_link_status:up/.test(await replica.run("INFO", "replication")));
+    return new ReplicatedRedis(primary, replica);
+  }
+
+  get url(): string {
+    return `redis://127.0.0.1:${this.line.port}/ollie`;
+  }
+
+  /** Waits until the replica has all events that the primary server has acknowledged. */
+  async replicated(): Promise<void> {
+    const offsetOf = async (server: TestRedis) => {
+      return Number(/master_repl_offset:(\d+)/.exec(await server.run("INFO", "replication"))?.[1]);
+    };
+    const written = await offsetOf(this.primary);
+    await until("the replica", async () => await offsetOf(this.replica) >= written);
+  }
+
+  /** Makes the replica the primary server. */
+  async takeOver(): Promise<void> {
+    await this.replica.run("REPLICAOF", "NO", "ONE");
+    this.line.target = this.replica.port;
+    this.line.disconnect();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.line[Symbol.asyncDispose]();
+    await this.replica[Symbol.asyncDispose]();
+    await this.primary[Symbol.asyncDispose]();
+  }
+}
+
+function publish(bus: Bus, from: number, to: number): Promise<Published[]> {
+  return Promise.all(Array.from({ length: to - from }, (_, at) => bus.publish("n", `${from + at}`)));
+}
+
+Deno.test("publishers, subscribers and workers continue when a replica that has all events takes over", async () => {
+  await using redis = await ReplicatedRedis.start();
+  await using bus = new RedisBus(redis.url);
+  const gaps: string[] = [];
+  await using events = bus.subscribe("n", { onGap: ({ message }) => gaps.push(message) });
+  await using jobs = bus.work("g", "n");
+  await Promise.all([events.ready, jobs.ready]);
+  const first = await publish(bus, 0, 200);
+  const done = async (count: number) => {
+    const texts = [];
+    for (let i = 0; i < count; i++) {
+      const { value: job } = await within(jobs.next(), "a job");
+      await job?.ack();
+      texts.push(job?.text());
+    }
+    return texts;
+  };
+  const numbers = Array.from({ length: 400 }, (_, number) => `${number}`);
+  assert.deepEqual(await done(100), numbers.slice(0, 100));
+  await redis.replicated();
+  await redis.primary.kill();
+  // These calls wait until the replica has taken over.
+  const second = publish(bus, 200, 400);
+  await redis.takeOver();
+  const ids = [...first, ...await within(second, "the acknowledgements")].map(({ id }) => id);
+  assert.deepEqual(await textsOf(events, 400), numbers);
+  assert.deepEqual((await done(300)).sort(), numbers.slice(100).sort());
+  assert.deepEqual(gaps, []);
+  const stored = [];
+  for await (const { id } of bus.subscribe("n", { from: "start", until: "now" })) stored.push(id);
+  assert.deepEqual(stored, ids);
+  assert.equal((await bus.groups?.list())?.[0].done, 400);
+});
+
+Deno.test("a subscriber gets a gap, and a group continues, when the replica has lost events", async () => {
+  await using redis = await ReplicatedRedis.start();
+  await using bus = new RedisBus(redis.url);
+  await using other = new RedisBus(redis.url);
+  let gaps = 0;
+  await using events = bus.subscribe("n", { onGap: () => gaps++ });
+  await using jobs = bus.work("g", "n");
+  await using others = other.work("g", "n");
+  await Promise.all([events.ready, jobs.ready, others.ready]);
+  const done = new Set<string>();
+  const working = [jobs, others].map(async (jobs) => {
+    for await (const job of jobs) {
+      await job.ack();
+      done.add(job.text());
+    }
+  });
+  await publish(bus, 0, 10);
+  await until("the first jobs", () => done.size === 10);
+  await redis.replicated();
+  await redis.replica.run("REPLICAOF", "NO", "ONE");
+  const lost = await publish(bus, 10, 20);
+  assert.equal((await textsOf(events, 20)).length, 20);
+  await until("the lost jobs", () => done.size === 20);
+  await redis.primary.kill();
+  await redis.takeOver();
+  const published = await publish(bus, 20, 30);
+  assert(published[0].id > lost[9].id);
+  assert.deepEqual(await textsOf(events, 10), Array.from({ length: 10 }, (_, at) => `${20 + at}`));
+  assert.equal(gaps, 1);
+  await until("the next jobs", () => done.size === 30);
+  assert.equal((await storedTexts(bus)).length, 20);
+  await using operator = new RedisBus(redis.url);
+  assert.deepEqual((await operator.groups?.list())?.map(({ done, workers }) => [done, workers]), [[20, 2]]);
+  await Promise.all([jobs.return(), others.return()]);
+  await Promise.all(working);
+});
+
+Deno.test("a publisher waits while its server is a replica, until the address leads to the primary server", async () => {
+  await using redis = await ReplicatedRedis.start();
+  await using bus = new RedisBus(redis.url);
+  await bus.publish("n", "1");
+  await redis.replicated();
+  await redis.replica.run("REPLICAOF", "NO", "ONE");
+  await redis.primary.run("REPLICAOF", "127.0.0.1", `${redis.replica.port}`);
+  const published = bus.publish("n", "2");
+  await until("the refusal", async () => /READONLY:count=/.test(await redis.primary.run("INFO", "errorstats")));
+  redis.line.target = redis.replica.port;
+  redis.line.disconnect();
+  await within(published, "the acknowledgement");
+  assert.deepEqual(await storedTexts(bus), ["1", "2"]);
+});
+
+Deno.test("a subscriber receives the first events of a replica whose clock is behind", async () => {
+  await using redis = await ReplicatedRedis.start();
+  await using bus = new RedisBus(redis.url);
+  let gaps = 0;
+  await using events = bus.subscribe("n", { onGap: () => gaps++ });
+  await events.ready;
+  const replicated = await publish(bus, 0, 10);
+  await redis.replicated();
+  await redis.replica.run("REPLICAOF", "NO", "ONE");
+  await publish(bus, 10, 20);
+  assert.equal((await textsOf(events, 20)).length, 20);
+  await redis.primary.kill();
+  // Until its clock has reached the last event, the replica only counts up the second part of the id.
+  const [milliseconds, number] = replicated[9].id.split("-").map(Number);
+  for (const next of [1, 2]) {
+    const id = `${milliseconds}-${number + next}`;
+    await redis.replica.run("XADD", "ollie", id, "topic", "n", "payload", `new ${next}`);
+  }
+  await redis.takeOver();
+  assert.deepEqual(await textsOf(events, 2), ["new 1", "new 2"]);
+  assert.equal(gaps, 1);
+});

@@ -1,0 +1,117 @@
+/** `deno task release`, from the command to an archive that is unpacked and run. */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { ROOT } from "../../../tools/release/program.ts";
+import { archiveName, directoryName, TARGETS } from "../../../tools/release/targets.ts";
+import { within } from "../../support/deadline.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import project from "../../../deno.json" with { type: "json" };
+
+/** The exit status and the output of a command. */
+interface Ended {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+async function run(program: string, args: readonly string[], options: Deno.CommandOptions = {}): Promise<Ended> {
+  const command = new Deno.Command(program, { args: [...args], stdin: "null", ...options });
+  // Deno may have to download a compiler.
+  const { code, stdout, stderr } = await within(command.output(), `the end of ${program} ${args.join(" ")}`, 600_000);
+  const text = new TextDecoder();
+  return { code, stdout: text.decode(stdout), stderr: text.decode(stderr) };
+}
+
+function release(args: readonly string[], env: Record<string, string> = {}): Promise<Ended> {
+  return run(Deno.execPath(), ["task", "--quiet", "release", ...args], { cwd: ROOT, env: { NO_COLOR: "1", ...env } });
+}
+
+const target = TARGETS.find(({ triple }) => triple === Deno.build.target);
+
+Deno.test("a release for this machine is an archive with a correct checksum, which contains a working ollie", async () => {
+  assert(target !== undefined);
+  using directory = temporaryDirectory();
+  const output = `${directory.path}/release`;
+  Deno.mkdirSync(output);
+  const stale = `${output}/ollie-x86_64-pc-windows-msvc.zip`;
+  Deno.writeTextFileSync(stale, "from an earlier release");
+  Deno.writeTextFileSync(`${output}/notes.txt`, "mine");
+
+  const args = ["--target", target.triple, "--target", target.triple, "--tag", `v${project.version}`];
+  const { code, stdout, stderr } = await release([...args, "--output", output]);
+  assert.deepEqual([code, stderr], [0, ""]);
+  const name = archiveName(target);
+  assert.match(stdout, new RegExp(`^${output}/${name}: \\d+\\.\\d MB\\n$`));
+  assert.deepEqual([...Deno.readDirSync(output)].map(({ name }) => name).sort(), ["SHA256SUMS", "notes.txt", name]);
+
+  const archive = Deno.readFileSync(`${output}/${name}`);
+  const sums = Deno.readTextFileSync(`${output}/SHA256SUMS`);
+  assert.equal(sums, `${createHash("sha256").update(archive).digest("hex")}  ${name}\n`);
+  assert.equal((await run("sha256sum", ["-c", "SHA256SUMS"], { cwd: output })).stdout, `${name}: OK\n`);
+
+  assert.equal((await run("tar", ["-xzf", name], { cwd: output })).code, 0);
+  const unpacked = `${output}/${directoryName(target)}`;
+  for (const file of ["LICENSE", "README.md"]) {
+    assert.equal(Deno.readTextFileSync(`${unpacked}/${file}`), Deno.readTextFileSync(new URL(file, ROOT)));
+  }
+  const executable = `${unpacked}/${target.executable}`;
+  const printed = {
+    "ollie.1": ["manual"],
+    "completions/ollie.bash": ["completions", "bash"],
+    "completions/_ollie": ["completions", "zsh"],
+    "completions/ollie.fish": ["completions", "fish"],
+  };
+  for (const [file, args] of Object.entries(printed)) {
+    assert.equal(Deno.readTextFileSync(`${unpacked}/${file}`), (await run(executable, args)).stdout, file);
+  }
+  const { Spoke } = await import(`file://${unpacked}/spoke.js`);
+  assert.equal(typeof Spoke.prototype.state, "function");
+  const smoke = new URL("tools/release/smoke.ts", ROOT).pathname;
+  assert.deepEqual(await run(Deno.execPath(), ["run", "--quiet", "--allow-all", smoke, executable]), {
+    code: 0,
+    stdout: "",
+    stderr: "",
+  });
+});
+
+Deno.test("a wrong command line is refused in one line that names the remedy", async () => {
+  using directory = temporaryDirectory();
+  const output = `${directory.path}/release`;
+  const triples = TARGETS.map(({ triple }) => triple).join(", ");
+  const { version } = project;
+  const refusals: [args: string[], message: string][] = [
+    [
+      ["--tag", "v9.9.9"],
+      `cannot release tag "v9.9.9": deno.json has version ${version}; use v${version}`,
+    ],
+    [
+      ["--tag", version],
+      `cannot release tag "${version}": deno.json has version ${version}; use v${version}`,
+    ],
+    [["--tag", ""], `cannot release tag "": deno.json has version ${version}; use v${version}`],
+    [["--target", "linux"], `cannot release for "linux": the targets are ${triples}`],
+    [["--tarball"], "Unknown option '--tarball'"],
+    [["v1"], "Unexpected argument 'v1'. This command does not take positional arguments"],
+  ];
+  for (const [args, message] of refusals) {
+    const { code, stdout, stderr } = await release([...args, "--output", output]);
+    assert.deepEqual([code, stdout, stderr], [1, "", `release: ${message}\n`]);
+  }
+  assert(!exists(output));
+});
+
+Deno.test("the base for this machine is not used in an executable for another", async () => {
+  using directory = temporaryDirectory();
+  const other = TARGETS.find(({ triple }) => triple !== Deno.build.target);
+  assert(other !== undefined);
+  const output = `${directory.path}/release`;
+  const env = { DENORT_BIN: `${directory.path}/denort` };
+  const { code, stderr } = await release(["--target", other.triple, "--output", output], env);
+  assert.equal(code, 1);
+  assert.equal(
+    stderr,
+    `release: cannot release for ${other.triple}: DENORT_BIN names a base for this machine; ` +
+      `unset it, or use --target ${Deno.build.target} alone\n`,
+  );
+  assert(!exists(output));
+});

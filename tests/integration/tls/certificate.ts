@@ -1,0 +1,32 @@
+/** Certificates for tests of TLS. */
+import assert from "node:assert/strict";
+
+/**
+ * Creates a self-signed certificate for `localhost` and 127.0.0.1.
+ *
+ * @param directory the directory for the files
+ * @param name the beginning of their names
+ * @returns the paths of the certificate and of its key
+ */
+export async function certificate(directory: string, name: string): Promise<[cert: string, key: string]> {
+  const [cert, key] = ["cert", "key"].map((kind) => `${directory}/${name}-${kind}.pem`);
+  const made = await new Deno.Command("openssl", {
+    args: [
+      ..."req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost".split(" "),
+      ..."-addext subjectAltName=DNS:localhost,IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE".split(" "),
+      "-keyout",
+      key,
+      "-out",
+      cert,
+    ],
+    stderr: "piped",
+  }).output();
+  assert(made.success, new TextDecoder().decode(made.stderr));
+  return [cert, key];
+}
+
+/** Requests `/healthz` from a hub over a new connection, and trusts one certificate. */
+export async function getOverTls(port: number, caCert: string): Promise<string> {
+  using client = Deno.createHttpClient({ caCerts: [caCert] });
+  return await (await fetch(`https://localhost:${port}/healthz`, { client })).text();
+}

@@ -1,0 +1,29 @@
+/** Workers of several users. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** Runs a command as a user who may read and write all files, but owns only some. */
+const AS_GUEST = ["--bounding-set", "-fowner"];
+
+Deno.test("a worker shares a group whose files belong to another user", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  await using bus = new DirectoryBus(path);
+  {
+    await using jobs = bus.work("g", "job.*");
+    await jobs.ready;
+  }
+  for (const name of ["jobs", "lock", "wake"]) Deno.chownSync(`${path}/work/g/${name}`, 65_533, 65_533);
+  await bus.publish("job.x", "1");
+  const handler = new URL("../../work/handler.ts", import.meta.url).pathname;
+  const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", handler, path, "g", directory.path, "0"];
+  const child = new Deno.Command("setpriv", { args: [...AS_GUEST, Deno.execPath(), ...args], stdout: "piped" })
+    .spawn();
+  const output = child.stdout.getReader();
+  const { value } = await within(output.read(), "the handled job");
+  assert.equal(new TextDecoder().decode(value), "1\n");
+  child.kill("SIGKILL");
+  await Promise.all([output.cancel(), child.status]);
+});

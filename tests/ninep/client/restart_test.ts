@@ -1,0 +1,552 @@
+/**
+ * A bus at a 9P server that stops and restarts: which errors subscribers and publishers receive, and which they do not.
+ */
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription/subscription.ts";
+import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
+import { NinepBus, type ServedNinep, serveNinep } from "../../../lib/ninep/mod.ts";
+import { NinepError } from "../../../lib/ninep/protocol/error.ts";
+import { listenAt } from "../../../lib/ninep/server/listen.ts";
+import { NinepServer } from "../../../lib/ninep/server/server.ts";
+import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
+import type { File } from "../../../lib/ninep/tree/file.ts";
+import {
+  type Bus,
+  BusError,
+  type BusEvent,
+  GapError,
+  MemoryBus,
+  type SubscribeOptions,
+  type Subscription,
+} from "../../../mod.ts";
+import { payloadsOf, take, textsOf } from "../../support/reading.ts";
+import { until, within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { event } from "../scripted.ts";
+import assert from "node:assert/strict";
+
+/** A directory, and a socket at which the test serves it or not. */
+class Place implements AsyncDisposable {
+  readonly #directory = temporaryDirectory();
+  readonly path = `${this.#directory.path}/s`;
+  readonly address = `unix:${this.path}`;
+  readonly directory = `${this.#directory.path}/bus`;
+  readonly bus = new DirectoryBus(this.directory);
+  #serving: ServedNinep | undefined;
+  #served: DirectoryBus | undefined;
+
+  async start(bus?: Bus): Promise<this> {
+    bus ??= this.#served = new DirectoryBus(this.directory);
+    this.#serving = await serveNinep(bus, { listen: this.address });
+    return this;
+  }
+
+  async stop(): Promise<void> {
+    await this.#serving?.close();
+    await this.#served?.close();
+    this.#serving = this.#served = undefined;
+  }
+
+  /** Accepts a number of connections and closes them at once, while the server is down. */
+  async turnAway(count: number): Promise<void> {
+    using listening = await listenAt({ transport: "unix", path: this.path }, 0o600);
+    for (let i = 0; i < count; i++) (await within(listening.accept(), "another attempt"))?.close();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+    await this.bus.close();
+    this.#directory[Symbol.dispose]();
+  }
+}
+
+const START_PARAMETERS: [string, SubscribeOptions["from"], string[]][] = [
+  ["now", "now", []],
+  ["at the start", "start", ["0", "1"]],
+  ["at a position", { after: undefined, seen: [] }, ["0", "1"]],
+  ["with the last one", { last: 1 }, ["1"]],
+  ["with the last two", { last: 2 }, ["0", "1"]],
+  ["with the latest ones", "latest", ["1"]],
+  ["at a time", { since: "2001-01-01" }, ["0", "1"]],
+];
+
+for (const [where, from, past] of START_PARAMETERS) {
+  Deno.test(`a subscription to a 9P server that begins ${where} resumes when the server is back`, async () => {
+    await using place = await new Place().start();
+    for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
+    await using bus = new NinepBus(place.address);
+    await using events = bus.subscribe("n", { ...REJECT, from });
+    await events.ready;
+    const got = await textsOf(events, past.length);
+    const published = ["0", "1"];
+    for (let round = 0; round < 5; round++) {
+      await place.stop();
+      // In the first round, no event is published meanwhile. Each further round has one more.
+      for (let i = 0; i < round; i++) await place.bus.publish("n", published[published.push(`away ${round}.${i}`) - 1]);
+      await place.turnAway(2);
+      await place.start();
+      await place.bus.publish("n", published[published.push(`back ${round}`) - 1]);
+      await place.bus.publish("other", "none of it");
+      got.push(...await textsOf(events, round + 1));
+    }
+    assert.deepEqual(got, [...past, ...published.slice(2)]);
+  });
+
+  Deno.test(`a subscription that begins ${where} receives an old event that came while its 9P server was down`, async () => {
+    await using place = await new Place().start();
+    for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
+    await using bus = new NinepBus(place.address);
+    await using events = bus.subscribe(">", { ...REJECT, from });
+    await events.ready;
+    await take(events, past.length);
+    await place.stop();
+    await place.bus.publish("copy", "old", { time: "2020-01-01T00:00:00Z" });
+    await place.bus.publish("n", "2");
+    await place.start();
+    await place.bus.publish("n", "3");
+    assert.deepEqual(await textsOf(events, 2), ["old", "2"]);
+  });
+}
+
+Deno.test("a subscription to the latest events does not go back to earlier ones when its 9P server restarts", async () => {
+  await using place = await new Place().start();
+  for (const [topic, payload] of [["a", "0"], ["b", "1"], ["b", "2"]]) await place.bus.publish(topic, payload);
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe(">", { ...REJECT, from: "latest" });
+  assert.deepEqual(await textsOf(events, 2), ["0", "2"]);
+  await place.stop();
+  for (const payload of ["3", "4"]) await place.bus.publish("b", payload);
+  await place.start();
+  assert.deepEqual(await textsOf(events, 2), ["3", "4"]);
+});
+
+Deno.test("a subscription from the latest events of an empty bus resumes", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", { ...REJECT, from: "latest" });
+  await events.ready;
+  await place.stop();
+  await place.bus.publish("n", "0");
+  await place.start();
+  assert.deepEqual(await textsOf(events, 1), ["0"]);
+});
+
+Deno.test("a subscription to stored events ends after the last one, also if its 9P server restarts", async () => {
+  await using place = await new Place().start();
+  const payloads = Array.from({ length: 5 }, (_, i) => `${i} ${"x".repeat(900_000)}`);
+  for (const payload of payloads) await place.bus.publish("n", payload);
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", { ...REJECT, from: "start", until: "now" });
+  const got = await textsOf(events, 1);
+  await place.stop();
+  await place.start();
+  for await (const event of events) got.push(event.text());
+  assert.deepEqual(got, payloads);
+});
+
+Deno.test("a slow subscriber receives each event once when events are published while its 9P server restarts", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", REJECT);
+  await events.ready;
+  const count = 3000;
+  const filling = "x".repeat(2000);
+  const got: number[] = [];
+  for (let i = 0; i < count; i++) {
+    await place.bus.publish("n", `${i} ${filling}`);
+    if (i % 500 !== 499) continue;
+    await place.stop();
+    await place.start();
+    got.push(...(await textsOf(events, 100)).map((payload) => parseInt(payload ?? "")));
+  }
+  got.push(...(await textsOf(events, count - got.length)).map((payload) => parseInt(payload ?? "")));
+  assert.deepEqual(got, Array.from({ length: count }, (_, i) => i));
+});
+
+Deno.test("a late event that is published while a 9P server is down arrives once, as do those around it", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", { ...REJECT, from: "start" });
+  for (const payload of ["0", "1", "2"]) await place.bus.publish("n", payload);
+  const ids = (await take(events, 3)).map(({ id }) => id);
+  await place.stop();
+  // Its publisher was slow: the name is between two names that the subscriber has read.
+  Deno.writeTextFileSync(`${place.directory}/tmp/late`, "late");
+  const name = ids[1].replace(/\d{9}/, (nanoseconds) => `${Number(nanoseconds) + 1}`.padStart(9, "0"));
+  Deno.renameSync(`${place.directory}/tmp/late`, `${place.directory}/events/${name}`);
+  await place.start();
+  assert.deepEqual(await textsOf(events, 1), ["late"]);
+  await place.bus.publish("n", "3");
+  assert.deepEqual(await textsOf(events, 1), ["3"]);
+});
+
+/** A bus that reports `settled` with each event, and records the start position of each subscription. */
+class MomentBus extends MemoryBus {
+  readonly asked: SubscribeOptions["from"][] = [];
+  /** A time long after all events. */
+  readonly moment = new Date(Date.now() + 60_000).toISOString();
+
+  protected override subscribeTo(_filters: readonly string[], options: SubscribeOptions): Subscription {
+    if (options.windowMs === undefined) this.asked.push(options.from);
+    return new MomentSubscription(this.asked.length === 1 ? ["1", "2", "3"] : [], this.moment, options);
+  }
+}
+
+class MomentSubscription extends PulledSubscription {
+  readonly #ids: string[];
+  readonly #moment: string;
+  #settled: string | undefined;
+
+  constructor(ids: readonly string[], moment: string, options: ReaderOptions) {
+    super(options);
+    this.#moment = moment;
+    this.#ids = [...ids];
+    this.begun();
+  }
+
+  override get settled(): string | undefined {
+    return this.#settled;
+  }
+
+  protected take(): BusEvent | undefined {
+    const id = this.#ids.shift();
+    // The bus has completed a listing between the first event and the second.
+    if (id === "2") this.#settled = this.#moment;
+    return id === undefined ? undefined : event(id);
+  }
+
+  protected release(): void {}
+}
+
+Deno.test("a subscription to a 9P server resumes after its last event, and names the last moment that the server reported", async () => {
+  const served = new MomentBus();
+  const { moment } = served;
+  await using place = await new Place().start(served);
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", { from: "start" });
+  const settled = [];
+  for (let i = 0; i < 3; i++) {
+    await take(events, 1);
+    settled.push(events.settled);
+  }
+  assert.deepEqual(settled, [undefined, moment, moment]);
+  await place.stop();
+  await place.start(served);
+  await until("another subscription", () => served.asked.length === 2);
+  const position = { after: { id: "3", time: "" }, seen: [], settled: { time: moment, last: "3" } };
+  assert.deepEqual(served.asked, ["start", position]);
+});
+
+/** Returns the events 3 and 4 as a replay. The event 1 arrived meanwhile and was removed. Then comes the event 5. */
+class ReplaySubscription extends PulledSubscription {
+  readonly #ids = ["3", "4", "1", "5"];
+  override get listed(): string {
+    return "2026-05-08T12:35:00.000000000Z";
+  }
+
+  constructor(options: ReaderOptions) {
+    super(options);
+    this.begun();
+  }
+
+  protected take(): BusEvent | undefined {
+    const id = this.#ids.shift();
+    if (id === "1") throw new GapError("the bus", { after: undefined, until: event(id) });
+    return id === undefined ? undefined : event(id);
+  }
+
+  protected release(): void {}
+}
+
+class ReplayBus extends MemoryBus {
+  protected override subscribeTo(_filters: readonly string[], options: SubscribeOptions): Subscription {
+    return new ReplaySubscription(options);
+  }
+}
+
+for (const seen of [[], ["3", "4"]]) {
+  Deno.test(`a 9P cursor that has ${seen.length} events of a replay learns of an old event that came and went`, async () => {
+    await using place = await new Place().start(new ReplayBus());
+    await using bus = new NinepBus(place.address);
+    const from = { after: undefined, seen: seen.map((id) => event(id)), gone: event("2") };
+    const gaps: string[] = [];
+    await using events = bus.subscribe("n", { from, onGap: ({ until }) => gaps.push(until.id) });
+    const ids = (await take(events, 3 - seen.length)).map(({ id }) => id);
+    assert.deepEqual([ids, gaps], [["3", "4", "5"].slice(seen.length), ["1"]]);
+    await yieldToEventLoop();
+  });
+}
+
+Deno.test("a subscription to a 9P server reports a gap when events were removed while the server was down", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", REJECT);
+  await events.ready;
+  await place.stop();
+  const ids = [];
+  for (const payload of ["0", "1", "2"]) ids.push((await place.bus.publish("n", payload)).id);
+  await prune(place.directory, { keep: 1 });
+  await place.start();
+  const gap = await within(events.next(), "the gap").catch((error) => error);
+  assert(gap instanceof GapError, String(gap));
+  assert.equal(gap.until.id, ids[1]);
+  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  // The gap is reported once.
+  await place.stop();
+  await place.bus.publish("n", "3");
+  await place.start();
+  assert.deepEqual(await textsOf(events, 1), ["3"]);
+});
+
+Deno.test("a thousand subscriptions to a 9P server resume", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  const subscriptions = Array.from({ length: 1000 }, (_, i) => bus.subscribe(`n.${i}`, REJECT));
+  await Promise.all(subscriptions.map(({ ready }) => ready));
+  await place.stop();
+  for (let i = 0; i < subscriptions.length; i++) await place.bus.publish(`n.${i}`, `${i}`);
+  await place.start();
+  for (const [i, subscription] of subscriptions.entries()) assert.deepEqual(await textsOf(subscription, 1), [`${i}`]);
+});
+
+Deno.test("a subscription to a 9P server without stored events returns the received events, then fails when the server stops", async () => {
+  await using place = await new Place().start(new MemoryBus());
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", REJECT);
+  await events.ready;
+  await bus.publish("n", "0");
+  await place.stop();
+  await place.start(new MemoryBus());
+  assert.deepEqual(await textsOf(events, 1), ["0"]);
+  await assert.rejects(
+    within(events.next(), "word of it"),
+    (error) =>
+      error instanceof BusError &&
+      /^cannot resume at unix:\S+: .*, and its bus keeps no events; events may have been missed$/.test(error.message),
+  );
+  assert.deepEqual(await events.next(), { done: true, value: undefined });
+  // The bus still works.
+  await using again = bus.subscribe("n", REJECT);
+  await again.ready;
+  await bus.publish("n", "1");
+  assert.deepEqual(await textsOf(again, 1), ["1"]);
+});
+
+Deno.test("a subscription without a position fails when its 9P server stops", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", { ...REJECT, from: { last: 3 } });
+  await events.ready;
+  await place.stop();
+  await assert.rejects(
+    within(events.next(), "word of it"),
+    /it has received no event after which it could resume; events may/,
+  );
+});
+
+/** Serves the bus as an older server does, which does not know some words of a request. */
+async function serveOlder(place: Place, unknown: RegExp): Promise<AsyncDisposable> {
+  const older = (file: File): File => ({
+    ...file,
+    async open(how) {
+      const opened = await file.open(how);
+      const write = opened.write.bind(opened);
+      opened.write = (request) => {
+        if (!unknown.test(new TextDecoder().decode(request.data))) return write(request);
+        request.fail(new NinepError("filters come first", 22));
+      };
+      return opened;
+    },
+  });
+  const { root } = new EventTree(new DirectoryBus(place.directory));
+  const server = new NinepServer({
+    ...root,
+    entries: new Map(Array.from(root.entries, ([name, node]) => [name, "entries" in node ? node : older(node)])),
+  });
+  const listening = await listenAt({ transport: "unix", path: place.path }, 0o600);
+  (async () => {
+    for (let connection; (connection = await listening.accept()) !== undefined;) server.serve(connection);
+  })();
+  return {
+    async [Symbol.asyncDispose]() {
+      listening[Symbol.dispose]();
+      await server.close();
+    },
+  };
+}
+
+Deno.test("a subscription resumes at an older 9P server that does not know settled=", async () => {
+  await using place = new Place();
+  const published = [];
+  for (const payload of ["0", "1", "2"]) published.push(await place.bus.publish("n", payload));
+  await using _serving = await serveOlder(place, / settled=/);
+  await using bus = new NinepBus(place.address);
+  const [first, last] = published;
+  const settled = { time: last.time, last: last.id };
+  await using events = bus.subscribe("n", { ...REJECT, from: { after: last, seen: [first], settled } });
+  assert.deepEqual(await textsOf(events, 1), ["2"]);
+});
+
+Deno.test("a subscription fails and names the words that its 9P server does not know", async () => {
+  await using place = new Place();
+  await using _serving = await serveOlder(place, / payload=base64.* (since|until|tell)=/);
+  await using bus = new NinepBus(place.address);
+  await assert.rejects(
+    bus.subscribe("n", { ...REJECT, from: { since: "2026-01-01T00:00Z" } }).next(),
+    /cannot subscribe at unix:\S+ with since=2026-01-01T00:00:00.0{9}Z: filters come first; a server of an older/,
+  );
+  await assert.rejects(bus.subscribe("n", { ...REJECT, until: "now" }).ready, / with until=now: .* does not know/);
+});
+
+Deno.test("a subscription resumes after its first event at a 9P server that does not report its start position", async () => {
+  await using place = new Place();
+  const start = () => serveOlder(place, / tell=/);
+  await using bus = new NinepBus(place.address);
+  const first = await start();
+  await using idle = bus.subscribe("none", REJECT);
+  await using events = bus.subscribe("n", REJECT);
+  await Promise.all([idle.ready, events.ready]);
+  await place.bus.publish("n", "0");
+  assert.deepEqual(await textsOf(events, 1), ["0"]);
+  await first[Symbol.asyncDispose]();
+  await place.bus.publish("n", "1");
+  await using _second = await start();
+  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  await assert.rejects(within(idle.next(), "word of it"), /it has received no event after which it could resume/);
+});
+
+Deno.test("a bus fails at once if its 9P server has never answered, or closes the first connection", async () => {
+  await using place = new Place();
+  await using bus = new NinepBus(place.address);
+  await assert.rejects(bus.publish("n", "x"), /cannot connect to unix:\S+: no such file or directory/);
+  await assert.rejects(bus.identity(), /cannot connect/);
+  await using events = bus.subscribe("n", REJECT);
+  await assert.rejects(events.ready, /cannot connect/);
+  await assert.rejects(events.next(), /cannot connect/);
+  using listening = await listenAt({ transport: "unix", path: place.path }, 0o600);
+  const hangingUp = listening.accept().then((connection) => connection?.close());
+  await assert.rejects(bus.publish("n", "x"), /the connection to unix:\S+ ended/);
+  await hangingUp;
+});
+
+Deno.test("a subscription fails when another program answers at the address of its 9P server", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", REJECT);
+  await events.ready;
+  await place.stop();
+  using http = Deno.listen({ transport: "unix", path: place.path });
+  const next = events.next();
+  next.catch(() => {});
+  using connection = await within(http.accept(), "another attempt");
+  await connection.write(new TextEncoder().encode("HTTP/1.1 400 Bad Request\r\n\r\n"));
+  await assert.rejects(
+    within(next, "word of it"),
+    /cannot resume at .*the peer speaks HTTP, not 9P; events may have been missed/,
+  );
+});
+
+Deno.test("a subscription fails when its 9P server restarts without the file event", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await using events = bus.subscribe("n", REJECT);
+  await events.ready;
+  await place.stop();
+  const { root } = new EventTree(place.bus);
+  const server = new NinepServer({ ...root, entries: new Map() });
+  using listening = await listenAt({ transport: "unix", path: place.path }, 0o600);
+  const next = events.next();
+  next.catch(() => {});
+  const connection = await within(listening.accept(), "another attempt");
+  assert(connection);
+  server.serve(connection);
+  await assert.rejects(within(next, "word of it"), /cannot resume at .*No such file or directory; events may/);
+  await server.close();
+});
+
+Deno.test("events published while a 9P server is down are on its bus, in order, when it is back", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await bus.publish("n", "first");
+  await place.stop();
+  const publishing = Array.from({ length: 50 }, (_, i) => bus.publish("n", `${i}`));
+  const identity = bus.identity();
+  await place.turnAway(3);
+  await place.start();
+  const published = await within(Promise.all(publishing), "the answers");
+  assert.equal(await identity, await place.bus.identity());
+  await using events = place.bus.subscribe("n", { ...REJECT, from: "start" });
+  const there = await take(events, 51);
+  assert.deepEqual(payloadsOf(there), ["first", ...Array.from({ length: 50 }, (_, i) => `${i}`)]);
+  assert.deepEqual(there.slice(1).map(({ id, time }) => ({ id, time })), published);
+});
+
+Deno.test("the publish queue for a 9P server that is down is bounded", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  await bus.publish("n", "first");
+  await place.stop();
+  const payload = new Uint8Array(1_000_000);
+  const waiting = [];
+  // A publisher cannot know when the bus notices that the server is down.
+  await until("an end of it", async () => {
+    const outcome = await Promise.race([bus.publish("n", payload), new Promise((resolve) => setTimeout(resolve))])
+      .catch((error) => error);
+    if (outcome instanceof BusError) {
+      assert.match(
+        outcome.message,
+        /^cannot publish to unix:\S+: the server is away and \d+ bytes wait for it; publish later$/,
+      );
+      return true;
+    }
+    waiting.push(outcome);
+    return false;
+  });
+  // Base64 makes each payload a third longer.
+  assert(waiting.length >= 12 && waiting.length < 20, `${waiting.length} wait`);
+  await place.start();
+  // An event that was refused because the queue was full can be published later.
+  await until("room", () => bus.publish("n", payload).then(() => true, () => false));
+});
+
+Deno.test("a bus can be closed, and a subscription cancelled, while their 9P server is down", async () => {
+  await using place = await new Place().start();
+  const bus = new NinepBus(place.address);
+  const stop = new AbortController();
+  const [ended, aborted, kept] = [
+    bus.subscribe("n", REJECT),
+    bus.subscribe("n", { ...REJECT, signal: stop.signal }),
+    bus.subscribe("n", REJECT),
+  ];
+  await Promise.all([ended.ready, aborted.ready, kept.ready]);
+  await place.stop();
+  const nexts = [ended.next(), aborted.next(), kept.next()];
+  const publishing = bus.publish("n", "x").catch((error) => error);
+  await place.turnAway(1);
+  await ended.return();
+  stop.abort();
+  await within(bus[Symbol.asyncDispose](), "the end of the bus");
+  for (const next of nexts) assert.deepEqual(await within(next, "the end"), { done: true, value: undefined });
+  assert.match((await within(publishing, "word of it")).message, /was closed/);
+  await assert.rejects(bus.publish("n", "x"), /was closed/);
+});
+
+Deno.test("a cursor at a 9P server receives events that arrived with old names between its runs", async () => {
+  await using place = await new Place().start();
+  await using bus = new NinepBus(place.address);
+  const run = async (count: number) => {
+    const events = bus.subscribe("n", { ...REJECT, cursor: `${place.directory}.cursor` });
+    const read = await take(events, count);
+    for (const event of read) await event.ack();
+    await events.return();
+    return read.map((event) => event.text());
+  };
+  const publish = (payload: string, age: number) => {
+    return place.bus.publish("n", payload, { time: new Date(Date.now() - age).toISOString() });
+  };
+  for (const [payload, age] of [["0", 90_000], ["1", 60_000], ["2", 0]] as const) await publish(payload, age);
+  assert.deepEqual(await run(3), ["0", "1", "2"]);
+  await publish("old", 75_000);
+  await publish("3", 0);
+  assert.deepEqual(await run(2), ["old", "3"]);
+});

@@ -1,0 +1,118 @@
+/** Event streams: when events are formatted and sent, and the heartbeats between them. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { isTurnOver, yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
+import type { Bus } from "../../lib/bus/bus.ts";
+import { ResponseCounters } from "../../lib/serving/active_responses.ts";
+import { EventStream, type EventStreamOptions } from "../../lib/serving/event_stream.ts";
+import { JsonLines, SERVER_SENT_EVENTS } from "../../lib/hub/routes/stream_format.ts";
+import { BusEvent, MemoryBus } from "../../mod.ts";
+import { until, within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+
+/** Replaces the timer of heartbeats by a function that the test calls. */
+function manualHeartbeats(): Disposable & { beat(): void } {
+  const original = globalThis.setInterval;
+  let beat = () => {};
+  globalThis.setInterval = Object.assign((callback: () => void) => {
+    beat = callback;
+    return original(() => {}, 1_000_000);
+  }, original);
+  return { beat: () => beat(), [Symbol.dispose]: () => void (globalThis.setInterval = original) };
+}
+
+/** Opens a stream of all events on the topic `n`. */
+function open(bus: Bus, options: Partial<EventStreamOptions> = {}): EventStream {
+  return new EventStream({
+    bus,
+    filters: ["n"],
+    from: "now",
+    until: undefined,
+    limit: Infinity,
+    waitMs: undefined,
+    format: SERVER_SENT_EVENTS,
+    mayReceive: () => true,
+    isPrivate: false,
+    position: undefined,
+    warning: undefined,
+    counters: new ResponseCounters(),
+    onEnd: () => {},
+    ...options,
+  });
+}
+
+Deno.test("a heartbeat moves the position of a client that has received all events", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await using all = bus.subscribe(">");
+  await all.ready;
+  using heartbeats = manualHeartbeats();
+  const stream = open(bus, { from: "start" });
+  const reader = stream.body.getReader();
+  const read = async () => new TextDecoder().decode((await within(reader.read(), "the next text")).value);
+  assert.equal(await read(), "retry: 1000\n\n");
+  const { id } = await bus.publish("n", "");
+  const [, first] = /^id: (.*)\n/.exec(await read()) ?? [];
+  // After the next event, which is not for the client, the bus lists its directory again, and `settled` moves on.
+  const { settled } = all;
+  await bus.publish("other", "");
+  for (let count = 0; count < 2; count++) await within(all.next(), "an event");
+  await until("a later moment", async () => {
+    await bus.publish("other", "");
+    await all.next();
+    return all.settled !== settled && all.settled !== undefined && !first.endsWith(all.settled);
+  });
+  heartbeats.beat();
+  const [, second, moment] = /^id: (.*) settled=(.*)\n\n$/.exec(await read()) ?? [];
+  assert.equal(second, id);
+  assert(moment > first.slice(first.indexOf("=") + 1), `${moment} follows ${first}`);
+  stream.end();
+  await reader.cancel();
+  await yieldToEventLoop();
+});
+
+Deno.test("a stream has as many events as its limit says, also if each takes long to format", async () => {
+  await using bus = new MemoryBus();
+  const format = {
+    ...SERVER_SENT_EVENTS,
+    event: (event: BusEvent) => {
+      for (const end = performance.now() + 10; performance.now() < end;);
+      return event.payload;
+    },
+  };
+  const stream = open(bus, { format, limit: 2 });
+  await stream.ready;
+  for (const payload of "12") await bus.publish("n", payload);
+  assert.equal(await within(new Response(stream.body).text(), "the end"), "retry: 1000\n\n12");
+});
+
+Deno.test("before a stream ends, it sends the event that waits for its turn", async () => {
+  await using bus = new MemoryBus();
+  const asked = Promise.withResolvers<void>();
+  const mayReceive = () => {
+    // This takes the rest of the turn.
+    while (!isTurnOver());
+    asked.resolve();
+    return true;
+  };
+  const stream = open(bus, { mayReceive });
+  await stream.ready;
+  const text = new Response(stream.body).text();
+  await bus.publish("n", "x".repeat(100_000));
+  await asked.promise;
+  stream.end();
+  assert.match(await within(text, "the end"), /x{100000}/);
+});
+
+Deno.test("an event is formatted once for all streams", () => {
+  for (const format of [SERVER_SENT_EVENTS, new JsonLines(), new JsonLines("ollie:0")]) {
+    const event = new BusEvent({ id: "1", time: "2026-12-01T08:00:00Z", topic: "n", payload: Uint8Array.of() });
+    let looks = 0;
+    Object.defineProperty(event, "payload", { get: () => Uint8Array.of(48 + ++looks % 10) });
+    format.event(event, "1");
+    const first = looks;
+    assert(first > 0);
+    format.event(event, "2");
+    assert.equal(looks, first);
+  }
+});
