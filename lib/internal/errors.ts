@@ -4,8 +4,6 @@
  * @module
  */
 
-// Thrown values as text. A program can throw any value.
-
 /**
  * Returns the message of a thrown value.
  *
@@ -41,7 +39,7 @@ export function reasonOf(error: unknown, directory?: string): string {
   if (CWD_REMOVED.test(error.message)) return "the working directory has been removed; change to another one";
   const reason = /^(.+?) \(os error \d+\)/.exec(error.message)?.[1];
   if (reason === undefined) return error.message;
-  if (error instanceof Deno.errors.NotADirectory) return "it is not a directory";
+  if (error.name === "NotADirectory") return "it is not a directory";
   return reason[0].toLowerCase() + reason.slice(1);
 }
 

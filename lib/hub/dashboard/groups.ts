@@ -10,6 +10,7 @@ import { messageOf } from "../../internal/errors.ts";
 import type { HubGroups } from "../client/hub_groups.ts";
 import { arrange, made, part, setName, setText, walkWithArrows } from "./elements.ts";
 import { Poll } from "./poll.ts";
+import { DoneRates } from "./rates.ts";
 import { agoText, clockText, countText, rateText, things } from "./words.ts";
 
 /** Time between two requests for the groups, in milliseconds: once there are some, and while there are none. */
@@ -28,13 +29,13 @@ export class GroupPanel {
   readonly poll = new Poll(() => this.#look());
   readonly #groupsOf: () => HubGroups;
   readonly #rates = new DoneRates();
-  readonly #dead: DeadJobsPanel;
+  readonly #dead: DeadLetterPanel;
   readonly #rows = new Map<string, HTMLTableRowElement>();
 
   /** @param groupsOf returns the groups of the hub, for the user's present token */
   constructor(groupsOf: () => HubGroups) {
     this.#groupsOf = groupsOf;
-    this.#dead = new DeadJobsPanel(groupsOf, () => this.poll.now());
+    this.#dead = new DeadLetterPanel(groupsOf, () => this.poll.now());
     body.addEventListener("click", ({ target }) => {
       const name = target instanceof Element ? target.closest("tr")?.querySelector("button")?.textContent : undefined;
       if (name) this.#choose(name === this.#dead.group ? undefined : name);
@@ -111,7 +112,7 @@ const retryAll = part("retry-all", HTMLButtonElement);
 const dropAll = part("drop-all", HTMLButtonElement);
 
 /** The list of dead jobs. */
-class DeadJobsPanel {
+class DeadLetterPanel {
   /** Name of the group; `undefined` while the list is hidden. */
   group: string | undefined;
   readonly #groupsOf: () => HubGroups;
@@ -206,41 +207,5 @@ class DeadJobsPanel {
       setText(note, messageOf(error));
     }
     this.#onChange();
-  }
-}
-
-/** Time over which the rate is the mean, in milliseconds. */
-const WINDOW_MS = 10_000;
-
-/** A count, and the time when it was made, in milliseconds. */
-interface Count {
-  readonly time: number;
-  readonly done: number;
-}
-
-/**
- * Computes how many jobs a second the workers of each group acknowledge. The hub only reports their total number.
- */
-export class DoneRates {
-  readonly #counts = new Map<string, Count[]>();
-
-  /**
-   * Records a count.
-   *
-   * @param group name of the group
-   * @param done number of jobs since the group was created
-   * @param time now, in milliseconds
-   * @returns jobs a second; 0 for the first count
-   */
-  add(group: string, done: number, time: number): number {
-    const counts = this.#counts.get(group) ?? [];
-    this.#counts.set(group, counts);
-    // A group of the same name may have been created again.
-    if (done < (counts.at(-1)?.done ?? 0)) counts.length = 0;
-    counts.push({ time, done });
-    // Keep one count from before the window, so that the rate covers all of it.
-    while (counts.length > 2 && counts[1].time <= time - WINDOW_MS) counts.shift();
-    const [first] = counts;
-    return time === first.time ? 0 : (done - first.done) * 1000 / (time - first.time);
   }
 }

@@ -6,7 +6,7 @@
  */
 import { millisecondsOf } from "../../bus/event/time.ts";
 import { messageOf } from "../../internal/errors.ts";
-import { drawChart, SECONDS, Seconds } from "./chart.ts";
+import { drawChart, SECONDS } from "./chart.ts";
 import { ClientPanel } from "./clients.ts";
 import { Connection } from "./connection.ts";
 import { beforeNextFrame, part, setText } from "./elements.ts";
@@ -14,6 +14,7 @@ import type { PageEvent } from "./events/ring.ts";
 import { EventView } from "./events/view.ts";
 import { GroupPanel } from "./groups.ts";
 import { enablePublisher, startPublisher } from "./publisher.ts";
+import { Seconds } from "./rates.ts";
 import { startShortcuts } from "./shortcuts.ts";
 import { showNotice, showState, startStatus } from "./status.ts";
 import { TopicTable } from "./topic_table.ts";

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import metadata from "../../../../deno.json" with { type: "json" };
 import { BACKENDS } from "../../../backends/registry.ts";
 import type { Backend } from "../../../bus/backend.ts";
+import { VERSION } from "../../../internal/version.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import {
   type Command,
@@ -49,7 +49,7 @@ export async function run(args: readonly string[], subcommands: Subcommands): Pr
   checkOperands(operands, 0);
   const commands = await describeAll(subcommands);
   keepPermissions();
-  await printAnswer(manualPage(commands, metadata.version));
+  await printAnswer(manualPage(commands, VERSION));
   return 0;
 }
 

@@ -19,7 +19,7 @@ se another directory"}return withoutPermission(kind,what,directory)}function wit
 const remedy=`${isCompiled()?"compile":"start"} it with --allow-${kind}`;if(what===void 0||use===void 0)return`Deno does\
  not let this program do that: ${remedy}`;const scope=kind==="read"||kind==="write"?directory??what:what;const isScope=!what.
 startsWith("unix:")&&/^[\w./:[\]~+-]+$/.test(scope);return`Deno does not let this program ${use} ${what}: ${remedy}${isScope?
-`=${scope}`:""}`}function isCompiled(){const{Deno:Deno2}=globalThis;return Deno2?.build.standalone===true}var DISTRUST=/invalid peer certificate: .*$/s;
+`=${scope}`:""}`}function isCompiled(){const{Deno}=globalThis;return Deno?.build.standalone===true}var DISTRUST=/invalid peer certificate: .*$/s;
 function distrustOf(message){const[said3]=DISTRUST.exec(message)??[];if(said3===void 0)return void 0;const remedy=said3.
 includes("UnknownIssuer")?"; if it should be, set DENO_CERT to a file with its issuer's certificate, or DENO_TLS_CA_STOR\
 E=system":"";return`its certificate is not trusted (${said3})${remedy}`}function part(id,type){const found=document.getElementById(id);if(!(found instanceof type))throw new Error(`the page has\
@@ -62,14 +62,7 @@ rateText(average));setText(peak,countText(highest));const label=`Events a second
 a-label")!==label)chart.setAttribute("aria-label",label)}function bar(at,count3,top){if(count3===0)return"";const height=Math.
 max(LOWEST,count3/top*HEIGHT);return`M${at+.1} ${HEIGHT}V${(HEIGHT-height).toFixed(1)}h0.8V${HEIGHT}Z`}function gap(at){
 return`M${at} ${HEIGHT}V0h1V${HEIGHT}Z`}function roundUp(highest){for(let power=1;;power*=10){for(const step of[1,2,4,6,
-8]){if(step*power>=Math.max(highest,4))return step*power}}}var Seconds=class{#counts;#heard;#now;#known=0;constructor(length,now2){
-this.#counts=new Uint32Array(length+1);this.#heard=new Uint8Array(length+1);this.#now=now2}advance(now2,heard){const passed=now2-
-this.#now;for(let i=Math.max(1,passed-this.#counts.length+1);i<=passed;i++){const at=this.#index(this.#now+i);this.#counts[at]=
-0;this.#heard[at]=Number(heard)}if(passed>0){this.#known=Math.min(this.#known+passed,this.#counts.length-1);this.#now=now2}
-if(heard)this.#heard[this.#index(this.#now)]=1}add(second){if(second>this.#now||second<=this.#now-this.#counts.length)return;
-this.#counts[this.#index(second)]++}list(){const length=this.#counts.length-1;return Array.from({length},(_,i)=>{const at=this.#index(
-this.#now-length+i);return i>=length-this.#known&&(this.#heard[at]===1||this.#counts[at]>0)?this.#counts[at]:void 0})}#index(second){
-return second%this.#counts.length}};async function ownAccess(){return await(await fetch("access")).json()}var REST=20;var HIDDEN_MS=2e3;var Poll=class{#ask;#timer;#isActive=false;constructor(ask2){this.#ask=ask2}begin(){if(this.#isActive)
+8]){if(step*power>=Math.max(highest,4))return step*power}}}async function ownAccess(){return await(await fetch("access")).json()}var REST=20;var HIDDEN_MS=2e3;var Poll=class{#ask;#timer;#isActive=false;constructor(ask2){this.#ask=ask2}begin(){if(this.#isActive)
 return;this.#isActive=true;this.now()}end(){this.#isActive=false;clearTimeout(this.#timer)}async now(){clearTimeout(this.#timer);
 const began=performance.now();const rest=document.hidden?HIDDEN_MS:await this.#ask();clearTimeout(this.#timer);if(!this.#isActive)
 return;this.#timer=setTimeout(()=>this.now(),Math.max(rest,REST*(performance.now()-began)))}};var LOOK_MS=2e3;var COUNT_MS=5e3;var ROWS=200;var SLOW_MS=1e3;var CELLS=["minor","filters","number minor","number"];var button=part(
@@ -763,10 +756,20 @@ value=time===void 0?"live":since===void 0?"until":"since";timeBox.hidden=time===
 `Time of the ${since===void 0?"last":"first"} event`);if(time!==void 0)timeBox.value=localTime(new Date(millisecondsOf(time)))}showNone(){
 choice.hidden=timeBox.hidden=true;none.hidden=false}};var LIVE={since:void 0,until:void 0};function untilNow(){return{since:void 0,
 until:new Date().toISOString()}}function localTime(time){return new Date(time.getTime()-time.getTimezoneOffset()*6e4).toISOString().
-slice(0,19)}var LOOK_MS2=2e3;var FIRST_LOOK_MS=5e3;var CELLS2=["number","number minor","number minor","number dead","number rate","n\
+slice(0,19)}var Seconds=class{#counts;#heard;#now;#known=0;constructor(length,now2){this.#counts=new Uint32Array(length+1);this.#heard=
+new Uint8Array(length+1);this.#now=now2}advance(now2,heard){const passed=now2-this.#now;for(let i=Math.max(1,passed-this.#counts.
+length+1);i<=passed;i++){const at=this.#index(this.#now+i);this.#counts[at]=0;this.#heard[at]=Number(heard)}if(passed>0){
+this.#known=Math.min(this.#known+passed,this.#counts.length-1);this.#now=now2}if(heard)this.#heard[this.#index(this.#now)]=
+1}add(second){if(second>this.#now||second<=this.#now-this.#counts.length)return;this.#counts[this.#index(second)]++}list(){
+const length=this.#counts.length-1;return Array.from({length},(_,i)=>{const at=this.#index(this.#now-length+i);return i>=
+length-this.#known&&(this.#heard[at]===1||this.#counts[at]>0)?this.#counts[at]:void 0})}#index(second){return second%this.#counts.
+length}};var WINDOW_MS2=1e4;var DoneRates=class{#counts=new Map;add(group,done,time){const counts=this.#counts.get(group)??
+[];this.#counts.set(group,counts);if(done<(counts.at(-1)?.done??0))counts.length=0;counts.push({time,done});while(counts.
+length>2&&counts[1].time<=time-WINDOW_MS2)counts.shift();const[first]=counts;return time===first.time?0:(done-first.done)*
+1e3/(time-first.time)}};var LOOK_MS2=2e3;var FIRST_LOOK_MS=5e3;var CELLS2=["number","number minor","number minor","number dead","number rate","n\
 umber"];var panel2=part("groups-panel",HTMLElement);var body2=part("groups",HTMLTableSectionElement);var GroupPanel=class{poll=new Poll(
 ()=>this.#look());#groupsOf;#rates=new DoneRates;#dead;#rows=new Map;constructor(groupsOf){this.#groupsOf=groupsOf;this.#dead=
-new DeadJobsPanel(groupsOf,()=>this.poll.now());body2.addEventListener("click",({target})=>{const name=target instanceof
+new DeadLetterPanel(groupsOf,()=>this.poll.now());body2.addEventListener("click",({target})=>{const name=target instanceof
 Element?target.closest("tr")?.querySelector("button")?.textContent:void 0;if(name)this.#choose(name===this.#dead.group?void 0:
 name)});walkWithArrows(part("groups-scroller",HTMLElement),"tbody button")}#choose(group){this.#dead.show(group);for(const[
 name,row]of this.#rows){row.querySelector("button")?.setAttribute("aria-pressed",String(name===group))}}async#look(){const groups=await this.#groupsOf().
@@ -783,7 +786,7 @@ jobs,oldest},rate){const age=oldest===void 0?"":agoText(Date.now()-millisecondsO
 running,jobs.retrying,jobs.dead].map(countText);[...texts,rateText(rate),age].forEach((text,at)=>setText(row.cells[at+1],
 text));row.classList.toggle("has-dead",jobs.dead>0)}var MAX_JOBS=100;var deadPanel=part("dead-panel",HTMLElement);var title=part(
 "dead-title",HTMLElement);var list3=part("dead",HTMLOListElement);var note2=part("groups-note",HTMLElement);var retryAll=part(
-"retry-all",HTMLButtonElement);var dropAll=part("drop-all",HTMLButtonElement);var DeadJobsPanel=class{group;#groupsOf;#onChange;#rows=new Map;constructor(groupsOf,onChange){
+"retry-all",HTMLButtonElement);var dropAll=part("drop-all",HTMLButtonElement);var DeadLetterPanel=class{group;#groupsOf;#onChange;#rows=new Map;constructor(groupsOf,onChange){
 this.#groupsOf=groupsOf;this.#onChange=onChange;retryAll.addEventListener("click",()=>this.#change("retry"));dropAll.addEventListener(
 "click",()=>this.#change("drop"))}show(group){this.group=group;deadPanel.hidden=true;this.#draw([]);setText(note2,"");if(group!==
 void 0)this.#onChange()}async update(count3){const{group}=this;if(group===void 0)return;const jobs=count3===0?[]:await this.#groupsOf().
@@ -799,10 +802,7 @@ time",clockText(millisecondsOf(time),Date.now())),name,made("span","note",things
 "button","",text);button4.type="button";button4.setAttribute("aria-label",`${text} ${topic}`);button4.addEventListener("\
 click",()=>this.#change(action,[id]));return button4}async#change(action,ids){const{group}=this;if(group===void 0)return;
 try{const count3=await this.#groupsOf()[action](group,ids);setText(note2,`${things(count3,"job")} ${action==="retry"?"to\
- be tried again":"dropped"}`)}catch(error){setText(note2,messageOf(error))}this.#onChange()}};var WINDOW_MS2=1e4;var DoneRates=class{#counts=new Map;add(group,done,time){
-const counts=this.#counts.get(group)??[];this.#counts.set(group,counts);if(done<(counts.at(-1)?.done??0))counts.length=0;
-counts.push({time,done});while(counts.length>2&&counts[1].time<=time-WINDOW_MS2)counts.shift();const[first]=counts;return time===
-first.time?0:(done-first.done)*1e3/(time-first.time)}};var form=part("publish",HTMLFormElement);var topicBox=part("publish-topic",HTMLInputElement);var payloadBox=part("publis\
+ be tried again":"dropped"}`)}catch(error){setText(note2,messageOf(error))}this.#onChange()}};var form=part("publish",HTMLFormElement);var topicBox=part("publish-topic",HTMLInputElement);var payloadBox=part("publis\
 h-payload",HTMLTextAreaElement);var button3=part("publish-button",HTMLButtonElement);var outcome=part("publish-outcome",
 HTMLOutputElement);function startPublisher(connection3){form.addEventListener("submit",event=>{event.preventDefault();publish(
 connection3)});payloadBox.addEventListener("keydown",event=>{if(event.key==="Enter"&&(event.ctrlKey||event.metaKey))form.
