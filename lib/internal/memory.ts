@@ -1,12 +1,17 @@
 /**
- * Accounts for the memory that the clients of a server take together. Each budget has its own rule for the client that
- * gives way.
+ * Accounts for the memory that the clients of a server take together. Without a common limit, a few hundred clients could
+ * end the server. The budgets differ in the client that gives way:
+ *
+ * | budget             | counts                                     | when it is full                   |
+ * | ------------------ | ------------------------------------------ | --------------------------------- |
+ * | `MemoryBudget`     | messages that are still arriving           | drops the oldest                  |
+ * | `SendBufferBudget` | long frames and bodies that are being sent | drops the one that is read least  |
+ * | `Quota`            | filters, or messages that wait             | drops the client that holds most  |
+ * | `QueueBudget`      | events that several queues share           | evicts the longest queue          |
+ * | `WriteBudget`      | bytes that sockets have yet to send        | gives each socket a smaller share |
  *
  * @module
  */
-
-// Collects bytes until they are complete: a message in fragments, a body in chunks, or a line without its end. All clients of a server share
-// the memory for them. If it is full, the oldest bytes are dropped. So clients that never finish do not block the others.
 
 /** An owner of some of the memory. */
 export interface MemoryOwner {
@@ -14,7 +19,10 @@ export interface MemoryOwner {
   drop(): void;
 }
 
-/** The memory for the incomplete bytes of all clients. */
+/**
+ * The memory for the incomplete bytes of all clients: a message in fragments, a body in chunks, or a line without its end.
+ * If it is full, the oldest bytes are dropped. So clients that never finish do not block the others.
+ */
 export class MemoryBudget {
   readonly #maxBytes: number;
   #bytes = 0;
@@ -205,9 +213,6 @@ export class SendBufferBudget {
     this.#memory.give(piece);
   }
 }
-
-// Limits what all clients of a server hold together. Each filter takes about a kilobyte, and a message can have a
-// megabyte. So without a limit, a few hundred clients could end the server.
 
 /** Options of a {@linkcode Quota}. */
 export interface QuotaOptions<Client> {

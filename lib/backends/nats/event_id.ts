@@ -54,10 +54,8 @@ export function eventsIn(position: Position | undefined): EventKey[] {
   return [after, ...seen, gone].filter((event) => event !== undefined);
 }
 
-// Times as a NATS server writes them: with up to nine digits after the point, and in any time zone.
-
 /**
- * Converts a server's time to the format of events.
+ * Converts a server's time to the format of events. NATS writes up to nine digits after the point, in any time zone.
  *
  * @param text such as `2026-05-08T12:34:56.1234Z`
  * @returns such as `2026-05-08T12:34:56.123400000Z`

@@ -275,11 +275,11 @@ export class NatsBus extends AbstractBus {
   async #watchCluster(connection: ServerConnection): Promise<void> {
     const { servers } = this.#address;
     if (servers.length === 1) return;
-    const witnesses = this.#barrier ??= new SubscriptionBarrier(servers.map((server) => () => {
+    const barrier = this.#barrier ??= new SubscriptionBarrier(servers.map((server) => () => {
       return ServerConnection.open({ ...this.#address, servers: [server] }, this.#options.credentials, true);
     }));
-    await witnesses.ready;
-    connection.spread = () => witnesses.learn(connection);
+    await barrier.ready;
+    connection.spread = () => barrier.learn(connection);
   }
 
   #subscribeToStream(filters: readonly string[], options: SubscribeOptions): StreamSubscription {

@@ -184,8 +184,6 @@ export function overview(subcommands: Subcommands, stream: HelpStream): string {
   ].join("\n");
 }
 
-// Wraps text at a width. In the texts of the tables, a single line break counts as a space.
-
 /**
  * Breaks a text into lines.
  *

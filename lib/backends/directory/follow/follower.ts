@@ -9,7 +9,7 @@
  * If a watch event was dropped, the next one would overtake it. So the follower then holds events back until the recent names or a
  * listing have shown which events come before them. It holds them for two seconds at most, and for 30 ms in a large directory.
  *
- * What happens to an event in each state (`tests/backends/directory/follower_states_test.ts` walks this table):
+ * What happens to an event in each state (`tests/backends/directory/follow/follower_states_test.ts` walks this table):
  *
  * | state    | watch event | listing                               | own publish | timer                                       |
  * | -------- | ----------- | ------------------------------------- | ----------- | ------------------------------------------- |

@@ -26,13 +26,13 @@ const RESEND_MS = 50;
 /** Time until the next attempt to connect to a server that was away, in milliseconds. */
 const RETRY_MS = 5000;
 
-/** A connection to each server of a cluster. */
+/** A connection to each server of a cluster, called its witness. */
 export class SubscriptionBarrier {
   /** Resolves when it has connected to the servers that can be reached. */
   readonly ready: Promise<unknown>;
   readonly #subject = `_INBOX.${randomName()}`;
   /** The connections that have received the last message. */
-  readonly #barrier = new Set<ServerConnection>();
+  readonly #witnesses = new Set<ServerConnection>();
   readonly #connections = new Set<ServerConnection>();
   readonly #timers = new Set<Timer>();
   /** The witnesses that have yet to receive each message, and how to continue when all have. */
@@ -51,7 +51,7 @@ export class SubscriptionBarrier {
    * @param connection has sent the subscriptions to its server
    */
   async learn(connection: ServerConnection): Promise<void> {
-    const missing = new Set([...this.#barrier].filter(({ isUp }) => isUp));
+    const missing = new Set([...this.#witnesses].filter(({ isUp }) => isUp));
     const id = `${++this.#sent}`;
     const { promise, resolve } = Promise.withResolvers<void>();
     const send = () => connection.nats.isClosed() ? resolve() : connection.nats.publish(this.#subject, id);
@@ -65,7 +65,7 @@ export class SubscriptionBarrier {
     this.#expected.delete(id);
     // These servers are stuck, or do not allow the messages. Do not wait for them again until a message of theirs
     // arrives.
-    for (const witness of missing) this.#barrier.delete(witness);
+    for (const witness of missing) this.#witnesses.delete(witness);
   }
 
   /** Closes the connections. */
@@ -87,7 +87,7 @@ export class SubscriptionBarrier {
       });
       // If the connection is lost meanwhile, the client restores it, with the subscription.
       await witness.nats.flush().catch(() => {});
-      this.#barrier.add(witness);
+      this.#witnesses.add(witness);
     } catch {
       if (this.#closed) return;
       const timer = setTimeout(() => {
@@ -99,7 +99,7 @@ export class SubscriptionBarrier {
   }
 
   #heard(witness: ServerConnection, id: string): void {
-    this.#barrier.add(witness);
+    this.#witnesses.add(witness);
     const expected = this.#expected.get(id);
     expected?.missing.delete(witness);
     if (expected?.missing.size === 0) expected.resolve();
