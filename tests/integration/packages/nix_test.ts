@@ -11,7 +11,7 @@ const NIXPKGS = new URL("tests/integration/packages/nixpkgs", ROOT).pathname;
 
 /** Runs a subcommand of Nix with a store in a directory, and returns its output. */
 async function nix(directory: string, subcommand: string, ...args: readonly string[]): Promise<string> {
-  const options = ["--override-input", "nixpkgs", `path:${NIXPKGS}`, "--no-write-lock-file"];
+  const options = ["--override-input", "nixpkgs", `path:${NIXPKGS}`, "--no-write-lock-file", "--impure"];
   const command = new Deno.Command("nix", {
     args: [subcommand, ...options, ...args],
     env: {

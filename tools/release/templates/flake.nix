@@ -33,13 +33,8 @@
             installManPage ollie.1
             installShellCompletion completions/ollie.bash completions/ollie.fish --zsh completions/_ollie
           '' + pkgs.lib.optionalString isLinux ''
-            # Deno before 2.9 appends the program, and patchelf would lose it. The last 8 bytes are its length.
-            # Since 2.9, the program is in a note section of the file, which patchelf keeps. Then these bytes are 0.
-            length=$(tail -c 8 ollie | od -An -t u8 | tr -d ' ')
-            head -c -$length ollie > base
             patchelf --set-interpreter ${pkgs.stdenv.cc.bintools.dynamicLinker} \
-              --set-rpath ${pkgs.lib.makeLibraryPath [ pkgs.stdenv.cc.cc.lib ]} base
-            tail -c $length ollie | cat base - > $out/bin/ollie
+              --set-rpath ${pkgs.lib.makeLibraryPath [ pkgs.stdenv.cc.cc.lib ]} $out/bin/ollie
           '';
           doInstallCheck = true;
           installCheckPhase = "$out/bin/ollie --version";

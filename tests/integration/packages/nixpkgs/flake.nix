@@ -21,7 +21,7 @@
             inherit system src installPhase installCheckPhase;
             builder = "/bin/bash";
             args = [ "-euo" "pipefail" ./build.sh ];
-            PATH = "/usr/bin:/bin";
+            PATH = builtins.getEnv "PATH";
           } // { inherit meta; };
         };
       };
