@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
-import { hubWithTokens } from "./login_fixtures.ts";
+import { hubWithTokens } from "../hub/hub_process.ts";
 
 /** Logs in. Returns the cookie and its attributes. */
 async function login(url: string, headers: Record<string, string>, method = "POST"): Promise<string | null> {

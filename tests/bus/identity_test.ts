@@ -5,7 +5,7 @@ import { newIdentity } from "../../lib/bus/identity.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
 import { take } from "../support/reading.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";
-import { checkVia } from "./identity_fixtures.ts";
+import { checkVia } from "./via.ts";
 
 Deno.test("each mem: bus has an identity of its own, and a directory keeps its identity", async () => {
   using directory = temporaryDirectory();

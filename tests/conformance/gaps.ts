@@ -141,6 +141,18 @@ async function readWith(cursor: string, store: Store, access: Access, inFlight =
   return found.join(" ");
 }
 
+/** Starts a cursor at the stored events, and reads none. */
+async function begin(cursor: string, store: Store, access: Access): Promise<void> {
+  await using bus = store.open();
+  const server = await access.serve(bus, 0);
+  const client = access.connect(bus, server.port);
+  const events = client.subscribe("n", { cursor, from: "start" });
+  await events.ready;
+  await events.return();
+  await client.close();
+  await server.close();
+}
+
 /** Tests the gaps of a backend. */
 export function testGaps(backend: StoringBackend): void {
   const test = (name: string, run: (create: () => Store) => Promise<void>) =>
@@ -187,6 +199,21 @@ export function testGaps(backend: StoringBackend): void {
       await readWith(cursor, store, access, 1);
       await store.remove(ids, 3);
       assert.equal(await readWith(cursor, store, access), "n5", name);
+    }
+  });
+
+  test("a cursor that has read nothing gets a gap for events that were removed after it began", async (create) => {
+    using directory = temporaryDirectory();
+    for (const [name, access] of Object.entries({ direct, hub, ninep })) {
+      const store = create();
+      const [early, late] = ["early", "late"].map((time) => `${directory.path}/${name}-${time}`);
+      const ids = await publish(store, ["n1", "n2", "n3"]);
+      await begin(early, store, access);
+      await store.remove(ids, 2);
+      await begin(late, store, access);
+      assert.equal(await readWith(early, store, access), "GAP n3", name);
+      // At a server, a cursor that has acknowledged no event can get a false gap (docs/promises.md).
+      if (access === direct) assert.equal(await readWith(late, store, access), "n3", name);
     }
   });
 

@@ -1,4 +1,6 @@
 /** The conformance suite on `mem:`. */
+import { serveHub } from "../../lib/hub/mod.ts";
+import { serveIroh } from "../../lib/iroh/mod.ts";
 import { openBus } from "../../mod.ts";
 import { type Backend, hubOn, ninepOn } from "./backend.ts";
 import { testDelayedEvents } from "./delayed.ts";
@@ -7,7 +9,18 @@ import { testOrderedWork, testWork } from "./work.ts";
 
 const memory: Backend = { name: "memory", open: async (stack) => stack.use(await openBus("mem:")) };
 
-for (const backend of [memory, hubOn(memory), ninepOn(memory)]) testEvents(backend);
+const iroh: Backend = {
+  name: "a hub over Iroh on memory",
+  async open(stack) {
+    const hub = stack.use(await serveHub(await memory.open(stack), { port: 0, dashboard: false }));
+    const { address } = stack.use(await serveIroh(hub, { hostname: "127.0.0.1" }));
+    return stack.use(await openBus(address));
+  },
+};
+
+for (const backend of [memory, hubOn(memory), ninepOn(memory), iroh]) {
+  testEvents(backend);
+  testWork(backend);
+  testOrderedWork(backend);
+}
 testDelayedEvents(memory);
-testWork(memory);
-testOrderedWork(memory);

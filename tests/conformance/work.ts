@@ -27,7 +27,7 @@ export function testWork(backend: Backend): void {
       await bus.publish(topic, payload);
     }
     const jobs = await Promise.all([takeJob(first), takeJob(second)]);
-    assert.deepEqual(jobs.map((job) => [job.topic, job.text(), job.attempt, job.group]), [
+    assert.deepEqual(jobs.map((job) => [job.topic, job.text(), job.attempt, job.group]).sort(), [
       ["image.a", "1", 1, "resize"],
       ["image.b", "3", 1, "resize"],
     ]);
@@ -160,7 +160,7 @@ export function testOrderedWork(backend: Backend): void {
   });
 
   test(backend, "an operator retries more than a hundred dead jobs in order, or drops them", async (bus) => {
-    await using worker = bus.work("g", "a");
+    await using worker = bus.work("g", "a", { order: "topic" });
     await worker.ready;
     for (let index = 0; index < 120; index++) await bus.publish("a", `${index}`);
     for (let index = 0; index < 120; index++) await (await takeJob(worker)).fail("no disk");
@@ -175,7 +175,7 @@ export function testOrderedWork(backend: Backend): void {
   });
 
   test(backend, "two operators who retry all dead jobs at the same time retry each once", async (bus) => {
-    await using worker = bus.work("g", "a");
+    await using worker = bus.work("g", "a", { order: "topic" });
     await worker.ready;
     for (let index = 0; index < 120; index++) await bus.publish("a", `${index}`);
     for (let index = 0; index < 120; index++) await (await takeJob(worker)).fail("no disk");

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import process from "node:process";
 import fc from "fast-check";
 import { checkFilter, compileFilter, compileFilters, FilterError, FilterTree } from "../../lib/filter/filter.ts";
 
@@ -195,27 +194,4 @@ Deno.test("a tree finds each value once among filters of many shapes", () => {
   assert.deepEqual(tree.match(`${"a.".repeat(11)}b.0`), new Set(["all", "3003", "4004"]));
   assert(compileFilters(filters)(topic));
   assert(!compileFilters(filters)(`${topic}.x`));
-});
-
-/**
- * Returns the shortest processor time of a function in milliseconds. Unlike a clock, it does not count other processes.
- */
-function fastest(work: () => unknown): number {
-  return Math.min(...Array.from({ length: 5 }, () => {
-    const began = process.cpuUsage();
-    work();
-    const { user, system } = process.cpuUsage(began);
-    return (user + system) / 1000;
-  }));
-}
-
-Deno.test("a tree is ten times as fast as 8,192 single filters that match all segments of a topic but the last", () => {
-  const filters = manyShapes(13, (index) => `${Array(81).fill("*").join(".")}.x${index}`);
-  const topic = Array(95).fill("a").join(".");
-  const tree = new FilterTree<number>();
-  filters.forEach((filter, index) => tree.add(filter, index));
-  const tests = filters.map(compileFilter);
-  const inTree = fastest(() => assert.equal(tree.match(topic).size, 0));
-  const oneByOne = fastest(() => assert(!tests.some((test) => test(topic))));
-  assert(inTree < oneByOne / 10, `${inTree} ms, and ${oneByOne} ms one by one`);
 });

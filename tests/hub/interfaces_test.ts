@@ -188,9 +188,8 @@ Deno.test("an event from a shell or a WebSocket arrives at a WebSocket, a stream
   assert.deepEqual(await ninep.stdout.take(2), ["color blue", "number:5 [5]"]);
   assert.deepEqual(await sub.stdout.take(2), ["color blue", "number:5 [5]"]);
 
-  await shell(`echo 'color green' | ollie 9p write pub; curl -s -d yellow ${hub.url}/pub/color`, {
-    env: { OLLIE_9P: address },
-  });
+  await shell(`echo 'color green' | ollie 9p write pub`, { env: { OLLIE_9P: address } });
+  await (await fetch(`${hub.url}/pub/color`, { method: "POST", body: "yellow" })).text();
   assert.deepEqual((await browser.take(2)).map(({ payload }) => payload), ["green", "yellow"]);
   assert.deepEqual(await sub.stdout.take(2), ["color green", "color yellow"]);
   assert.deepEqual(await ninep.stdout.take(2), ["color green", "color yellow"]);

@@ -10,7 +10,7 @@ import { take, textsOf } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { TestClient } from "./mqtt_client.ts";
 import { CONNECT, ending, open, read } from "./raw_client.ts";
-import { serveDirectory } from "./serve_fixtures.ts";
+import { serveDirectory } from "./served_directory.ts";
 
 for (const protocolVersion of [4, 5] as const) {
   Deno.test(`a client of version ${protocolVersion} publishes events, and receives others`, async () => {
@@ -49,7 +49,7 @@ Deno.test("a client over WebSocket speaks to the same port, unless it is a page 
   assert.equal(String.fromCharCode(...await read(page, 12)), "HTTP/1.1 403");
   const response = await fetch(`http://127.0.0.1:${served.port}/`);
   assert.equal(response.status, 426);
-  assert.match(await response.text(), /server of MQTT/);
+  assert.match(await response.text(), /this is an MQTT server/);
 });
 
 Deno.test("a new subscriber first receives the last event of each topic as a retained message", async () => {

@@ -5,21 +5,27 @@ import assert from "node:assert/strict";
 import { serveNtfy, Tokens } from "../../lib/ntfy/mod.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
-import { Running } from "../support/ollie.ts";
+import { Lines } from "../support/ollie.ts";
 import { take } from "../support/reading.ts";
-import { messagesIn, output, serveDirectory } from "./serve_fixtures.ts";
+import { messagesIn, serveDirectory } from "./served_directory.ts";
+
+/** Publishes a message, and returns the response. */
+async function post(url: string, body: string, headers: Record<string, string> = {}): Promise<string> {
+  return await (await fetch(url, { method: "POST", body: new TextEncoder().encode(body), headers })).text();
+}
 
 Deno.test("a message of ntfy is an event whose headers have its title, priority and tags", async () => {
   await using served = serveDirectory();
   await using events = served.bus.subscribe(">");
   await events.ready;
   const backup = `${served.url}/backup`;
-  const headers = ["Title: Größe", "p: high", "ta: a, b"].flatMap((header) => ["-H", header]);
-  const answer = await output("curl", "-s", ...headers, "-d", "full", backup);
+  // Clients of ntfy send the bytes of UTF-8.
+  const title = String.fromCharCode(...new TextEncoder().encode("Größe"));
+  const answer = await post(backup, "full", { title, p: "high", ta: "a, b" });
   const message = { event: "message", topic: "backup", message: "full", title: "Größe", priority: 4, tags: ["a", "b"] };
   assert.deepEqual(messagesIn(answer), [message]);
-  await output("curl", "-s", "-d", "by POST", `${backup}?markdown=yes`);
-  await output("curl", "-s", "-d", '{"topic":"disk","message":"low","tags":["x"],"priority":5}', served.url);
+  await post(`${backup}?markdown=yes`, "by POST");
+  await post(served.url, '{"topic":"disk","message":"low","tags":["x"],"priority":5}');
   const published = await take(events, 3);
   assert.deepEqual(published.map((event) => [event.topic, event.text(), event.headers]), [
     ["backup", "full", { title: "Größe", priority: "4", tags: "a,b" }],
@@ -33,9 +39,8 @@ Deno.test("the trace of a publisher passes to the subscribers of the bus", async
   await using events = served.bus.subscribe(">");
   await events.ready;
   const trace = { traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", tracestate: "vendor=1" };
-  const headers = Object.entries(trace).flatMap(([name, value]) => ["-H", `${name}: ${value}`]);
-  await output("curl", "-s", ...headers, "-d", "full", `${served.url}/backup`);
-  await output("curl", "-s", ...headers, "-d", '{"topic":"disk","message":"low"}', served.url);
+  await post(`${served.url}/backup`, "full", trace);
+  await post(served.url, '{"topic":"disk","message":"low"}', trace);
   assert.deepEqual((await take(events, 2)).map((event) => event.headers), [trace, trace]);
 });
 
@@ -44,7 +49,7 @@ Deno.test("a poll returns the stored messages in each format", async () => {
   const { id } = await served.bus.publish("a", "1");
   await served.bus.publish("b", "2\nlines", { headers: { title: "T" } });
   await served.bus.publish("a", new Uint8Array([255]));
-  const get = (path: string) => output("curl", "-s", `${served.url}/${path}`);
+  const get = async (path: string) => await (await fetch(`${served.url}/${path}`)).text();
   const [one, two, three] = [
     { event: "message", topic: "a", message: "1" },
     { event: "message", topic: "b", message: "2\nlines", title: "T" },
@@ -62,8 +67,8 @@ Deno.test("a poll returns the stored messages in each format", async () => {
 
 Deno.test("a stream begins with an open message, then has what is published", async () => {
   await using served = serveDirectory();
-  await using curl = new Running(["curl", "-sN", `${served.url}/a/json`]);
-  const next = async () => messagesIn(await curl.stdout.next() ?? "")[0];
+  const lines = new Lines((await fetch(`${served.url}/a/json`)).body ?? assert.fail());
+  const next = async () => messagesIn(await lines.next() ?? "")[0];
   assert.deepEqual(await next(), { event: "open", topic: "a" });
   await served.bus.publish("a", "x".repeat(5000));
   assert.deepEqual(await next(), { event: "message", topic: "a", message: `${"x".repeat(4096)}…` });

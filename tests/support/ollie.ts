@@ -1,4 +1,5 @@
 /** Runs ollie as a process: the bundle of `deno task bundle`, with the permissions of the executable. */
+import assert from "node:assert/strict";
 import { Queue } from "../../lib/internal/async/queue.ts";
 import { BUNDLE, bundleArguments } from "../../tools/release/program.ts";
 import { within } from "./deadline.ts";
@@ -33,6 +34,13 @@ export interface Ended {
 /** Runs ollie and waits until it exits. */
 export function ollie(args: readonly string[], options: RunOptions = {}): Promise<Ended> {
   return run([...options.under ?? [], ...OLLIE, ...args], options);
+}
+
+/** Runs ollie, checks that it succeeds without a message, and returns its output. */
+export async function succeed(...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await ollie(args);
+  assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
+  return stdout;
 }
 
 /** Returns the names of the subcommands, as `ollie --help` lists them. */
@@ -149,6 +157,13 @@ export class Running implements AsyncDisposable {
     await this.#stdin.abort().catch(() => {});
     await Promise.all([this.stdout.rest(), this.stderr.rest(), this.status]);
   }
+}
+
+/** Stops a process with SIGTERM, and checks that it exits with 0. Returns the rest of its standard error. */
+export async function end(running: Running): Promise<string[]> {
+  running.signal("SIGTERM");
+  assert.equal((await within(running.status, "the end of the process")).code, 0);
+  return await running.stderr.rest();
 }
 
 /** Starts a server, such as `ollie hub`, and waits until it listens. Also returns its address. */

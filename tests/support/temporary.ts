@@ -1,4 +1,4 @@
-/** Directories for tests, which are removed when the test ends. */
+/** Directories and ports that a test uses for a while. */
 
 /** A new directory. It is removed with its content at the end of the block. */
 export interface TemporaryDirectory extends Disposable {
@@ -20,4 +20,10 @@ export function exists(path: string): boolean {
   } catch {
     return false;
   }
+}
+
+/** Returns a port of 127.0.0.1 that is free now, for a program that cannot choose one itself. */
+export function freePort(): number {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  return listener.addr.port;
 }

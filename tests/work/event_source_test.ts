@@ -4,7 +4,7 @@ import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { EventSource, readPosition } from "../../lib/backends/directory/work/event_source.ts";
 import type { SubscribeOptions } from "../../mod.ts";
 import { make, nameAt } from "../backends/directory/bus_files.ts";
-import { replace } from "../backends/directory/scripted_watch.ts";
+import { replace } from "../backends/directory/follow/scripted_watch.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 

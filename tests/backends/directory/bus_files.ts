@@ -1,11 +1,17 @@
 /** Creates, lists and reads the event files of a directory bus. */
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import type { SubscribeOptions } from "../../../mod.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 /** Returns the name of an event that is dated a number of milliseconds after a moment long ago. */
 export function nameAt(milliseconds: number, topic = "n"): string {
   const time = new Date(1_777_777_777_000 + milliseconds).toISOString();
   return `${time.replace(".", ",").replace("Z", "000000+00:00")}_${topic}`;
+}
+
+/** Returns the id and the time of an event of {@linkcode nameAt}. */
+export function keyOf(name: string): { id: string; time: string } {
+  return { id: name, time: name.replace(",", ".").replace(/\+00:00_.*/s, "Z") };
 }
 
 /** Creates event files. Each has its name as its payload, unless another is given. */
@@ -19,9 +25,22 @@ export function make(bus: string, names: readonly string[], payload?: string): v
   }
 }
 
-/** Returns the names of the events, in order. */
+/** Returns the names of the events, in order. A missing bus has none. */
 export function namesIn(bus: string): string[] {
-  return Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name).sort();
+  return exists(`${bus}/events`) ? Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name).sort() : [];
+}
+
+/** Returns the payloads of the events, in the order of their names. */
+export function payloadsIn(bus: string): string[] {
+  return namesIn(bus).map((name) => Deno.readTextFileSync(`${bus}/events/${name}`));
+}
+
+/** Returns the topics and payloads of the events, in the order of their names. */
+export function eventsIn(bus: string): { topic: string; payload: string }[] {
+  return namesIn(bus).map((name) => ({
+    topic: name.slice(name.indexOf("_") + 1),
+    payload: Deno.readTextFileSync(`${bus}/events/${name}`),
+  }));
 }
 
 /** Reads the stored events with a new bus. Returns their ids, and `gap ID` for each gap, with its last event. */
@@ -43,4 +62,18 @@ export async function cursorAtStart(path: string): Promise<SubscribeOptions["cur
   let saved: string | undefined;
   await bus.subscribe(">", { cursor: { load: () => saved, save: (text) => void (saved = text) } }).ready;
   return { load: () => saved, save: () => {} };
+}
+
+/** The moment of `nameAt(0)`, in nanoseconds. */
+export const MOMENT = 1_777_777_777_000_000_000n;
+
+/** Returns a clock that advances by a nanosecond with each call. */
+export function clockFrom(moment: bigint): () => bigint {
+  return () => moment++;
+}
+
+/** Subscribes to an empty bus with a cursor, which writes the cursor's file. */
+export async function useCursor(cursor: string): Promise<void> {
+  using bus = temporaryDirectory();
+  await readStored(bus.path, { cursor });
 }

@@ -5,8 +5,7 @@ import { BusError, UnreadableEventError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { make, nameAt, namesIn } from "./bus_files.ts";
-import { useCursor } from "./trust_fixtures.ts";
+import { make, nameAt, namesIn, useCursor } from "./bus_files.ts";
 import assert from "node:assert/strict";
 
 const names = Array.from({ length: 5 }, (_, i) => nameAt(i));

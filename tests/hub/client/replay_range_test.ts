@@ -7,7 +7,7 @@ import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../
 import { REJECT, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { RestartedHub, startHub } from "../running_hub.ts";
+import { startHub } from "../running_hub.ts";
 import { ScriptedHub, timeOf } from "../scripted_hub.ts";
 
 /** Reads a subscription to its end. */
@@ -129,24 +129,6 @@ Deno.test("a HubBus returns the selected events of a directory, also through a s
     assert.deepEqual(await allOf(bus, { from: "start", until: { before: times[2] } }), ["0", "1"]);
     assert.deepEqual(await allOf(bus, { from: "now", until: "now" }), []);
   }
-});
-
-Deno.test("a subscription until now returns each stored event once when the hub is killed and restarted", async () => {
-  using directory = temporaryDirectory();
-  await using stored = new DirectoryBus(directory.path);
-  const payloads = Array.from({ length: 3000 }, (_, i) => `${i}`.padEnd(4000));
-  for (const payload of payloads) await stored.publish("n.a", payload);
-  await using hub = await RestartedHub.start(directory.path);
-  await using bus = new HubBus(hub.url);
-  const received: string[] = [];
-  for await (const event of bus.subscribe("n.>", { ...REJECT, from: "start", until: "now" })) {
-    received.push(event.text());
-    if (received.length % 1100 === 0) {
-      await hub.kill();
-      await hub.restart();
-    }
-  }
-  assert.deepEqual(received, payloads);
 });
 
 /** A bus that records with which options events are published. */

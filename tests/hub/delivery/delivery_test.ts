@@ -277,28 +277,6 @@ Deno.test("a client that accepts batches receives the same events as one that do
   assert.match(last.payload.reason, /^this is not JSON/);
 });
 
-Deno.test("an event is delivered once during a replay of another filter", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const count = 12_000;
-  for (let i = 0; i < count; i++) await bus.publish("s", "");
-  await using hub = await HubProcess.start(directory.path);
-  using peer = await RawWebSocket.connect(hub.port);
-  await peer.subscribe("color");
-  await peer.say(
-    { type: "__subscribe", payload: { topic: ">", replay: "all" } },
-    { type: "color", payload: "red" },
-    { type: "color", payload: "blue" },
-  );
-  const heard: Heard[] = [];
-  do heard.push(await peer.hear()); while (heard.at(-1)?.type !== "__subscribed");
-  heard.push(...await peer.settled());
-  const events = heard.filter(({ at }) => at !== undefined);
-  assert.deepEqual(events.filter(({ type }) => type === "color").map(({ payload }) => payload), ["red", "blue"]);
-  assert.equal(events.length, count + 2);
-  assert.equal(new Set(events.map(({ at }) => at)).size, count + 2);
-});
-
 Deno.test("a client that reads receives all stored events, however large they are", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

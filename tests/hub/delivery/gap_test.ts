@@ -1,16 +1,14 @@
 /** The gaps that clients of a hub receive for events that were removed from its directory. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { keyOf } from "../../../lib/backends/directory/names/lists.ts";
 import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription/subscription.ts";
-import { Hub } from "../../../lib/hub/hub.ts";
-import { HubBus } from "../../../lib/hub/mod.ts";
+import { Hub, HubBus } from "../../../lib/hub/mod.ts";
 import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
 import { type BusEvent, GapError, MemoryBus, type SubscribeOptions, UnreadableEventError } from "../../../mod.ts";
 import { textsOf } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
-import { make, nameAt } from "../../backends/directory/bus_files.ts";
+import { keyOf, make, nameAt } from "../../backends/directory/bus_files.ts";
 import { event } from "../../ninep/scripted.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { EventStream } from "../event_stream.ts";
@@ -77,13 +75,10 @@ Deno.test("a HubBus reports the same gaps as the directory, and none for events 
   await using hub = await HubProcess.start(directory.path);
   const url = `ws://127.0.0.1:${hub.port}/`;
   await using bus = new HubBus(url);
-  const cases: [from: SubscribeOptions["from"], after: string | undefined | null][] = [
+  const cases: [from: SubscribeOptions["from"], after: string | null][] = [
     [{ after: names[1] }, names[1]],
-    [{ after: undefined, seen: [] }, undefined],
     [{ after: names[3] }, null],
     ["start", null],
-    [{ after: undefined, seen: names.slice(0, 4).map(keyOf) }, null],
-    [{ after: keyOf(names[1]), seen: [], gone: last }, null],
   ];
   for (const [from, after] of cases) {
     await using events = bus.subscribe("n", { ...REJECT, from });
@@ -284,31 +279,5 @@ Deno.test("a cursor whose first run found no event gets no gap for events that h
     assert.deepEqual(await textsOf(third, 1), ["third"]);
     assert.deepEqual(gaps, [id]);
     await bus.close();
-  }
-});
-
-Deno.test("a cursor whose first run read nothing gets a gap for the events that were removed since", async () => {
-  using directory = temporaryDirectory();
-  const path = `${directory.path}/bus`;
-  await using hub = await HubProcess.start(path);
-  await using server = await serveNinep(new DirectoryBus(path), { listen: `unix:${directory.path}/s` });
-  const names = Array.from({ length: 5 }, (_, i) => nameAt(i, "n"));
-  make(path, names);
-  const buses = { hub: new HubBus(hub.url.replace("http", "ws")), ninep: new NinepBus(server.addresses[0]) };
-  const gaps: string[] = [];
-  const run = async (name: keyof typeof buses) => {
-    const cursor = `${directory.path}/${name}`;
-    const events = buses[name].subscribe("n", { cursor, from: "start", onGap: ({ until }) => gaps.push(until.id) });
-    await events.ready;
-    return events;
-  };
-  for (const name of ["hub", "ninep"] as const) await (await run(name)).return();
-  await prune(path, { keep: 2 });
-  for (const name of ["hub", "ninep"] as const) {
-    const events = await run(name);
-    assert.deepEqual(await textsOf(events, 1), [names[3]]);
-    assert.deepEqual(gaps.splice(0), [names[2]], name);
-    await events.return();
-    await buses[name].close();
   }
 });

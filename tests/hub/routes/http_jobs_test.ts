@@ -10,7 +10,7 @@ import { ActiveResponses } from "../../../lib/serving/active_responses.ts";
 import { type Job, type Jobs, MemoryBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { Served } from "./http_jobs_fixtures.ts";
+import { Served } from "./served_jobs.ts";
 
 async function next(jobs: Jobs): Promise<Job> {
   const { value } = await within(jobs.next(), "a job");

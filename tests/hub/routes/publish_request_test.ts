@@ -11,7 +11,7 @@ import { MemoryBudget } from "../../../lib/internal/memory.ts";
 import { readBody } from "../../../lib/serving/http_event.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
-import { RecordingBus } from "./publish_request_fixtures.ts";
+import { RecordingBus } from "./recording_bus.ts";
 
 /** Publishes an event by HTTP, and returns the options that the bus received. */
 async function optionsFor(headers: Record<string, string>): Promise<PublishOptions | undefined> {

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { createPubSub } from "@graphql-yoga/subscription";
 import { Spoke, type SpokeEvent } from "../../../lib/hub/spoke/mod.ts";
-import { BusError, FilterError, openBus, TopicError } from "../../../mod.ts";
+import { BusError, FilterError, TopicError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { RestartedHub, startHub } from "../running_hub.ts";
+import { startHub } from "../running_hub.ts";
 import { type Peer, ScriptedHub, timeOf } from "../scripted_hub.ts";
-import { announced } from "./spoke_fixtures.ts";
+import { announced } from "./announced.ts";
 
 /** Waits until all events that a peer has sent before have been dispatched. */
 async function delivered(spoke: Spoke, peer: Peer): Promise<void> {
@@ -299,34 +299,6 @@ Deno.test("a Spoke receives its own events, in order, if it listens", async () =
   for (const [topic, detail] of sent) spoke.dispatchEvent(new CustomEvent(topic, { detail }));
   await within(all, "all published events");
   assert.deepEqual(heard, sent);
-});
-
-Deno.test("a Spoke loses no event that it publishes when the hub is killed and restarted", async () => {
-  using directory = temporaryDirectory();
-  await using hub = await RestartedHub.start(directory.path);
-  await using spoke = new Spoke(hub.url);
-  await within(spoke.ready, "readiness");
-  let published = 0;
-  const publish = (count: number) => {
-    for (let i = 0; i < count; i++) spoke.dispatchEvent(new CustomEvent("n", { detail: published++ }));
-  };
-  for (let kill = 0; kill < 5; kill++) {
-    publish(200);
-    await hub.kill();
-    publish(200);
-    await hub.restart();
-  }
-  publish(1);
-  await within(spoke.close(), "the end");
-  await using bus = await openBus(directory.path);
-  const got: number[] = [];
-  for await (const { payload } of bus.subscribe("n", { from: "start" })) {
-    got.push(Number(new TextDecoder().decode(payload)));
-    if (got.at(-1) === published - 1) break;
-  }
-  // An event may be repeated if the hub was killed between publishing and acknowledging it. Otherwise all are there, in
-  // order.
-  assert.deepEqual([...new Set(got)], Array.from({ length: published }, (_, i) => i));
 });
 
 Deno.test("a Spoke accepts an empty object, and an empty Map with toJSON", async () => {

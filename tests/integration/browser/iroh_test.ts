@@ -1,8 +1,7 @@
 /** A browser beside clients over Iroh. */
 import assert from "node:assert/strict";
 import { startIrohHub } from "../../iroh/iroh_hub.ts";
-import { succeed } from "../../iroh/iroh_hub_fixtures.ts";
-import { Running } from "../../support/ollie.ts";
+import { Running, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser, Tabs } from "./browser.ts";
 import { tailIs } from "./page_parts.ts";

@@ -1,6 +1,6 @@
 /** The demo in a terminal. */
 import assert from "node:assert/strict";
-import { startDemo, TASK } from "../../cli/demo_fixtures.ts";
+import { startDemo, TASK } from "../../tools/running_demo.ts";
 import type { Running } from "../../support/ollie.ts";
 
 for (

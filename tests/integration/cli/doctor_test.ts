@@ -1,6 +1,6 @@
 /** `ollie doctor` on a small disk. */
 import assert from "node:assert/strict";
-import { examine } from "../../cli/doctor_fixtures.ts";
+import { examine } from "../../cli/commands/examine.ts";
 import { fillRest, smallDisk } from "../../support/small_disk.ts";
 
 Deno.test("doctor finds a full disk", async () => {

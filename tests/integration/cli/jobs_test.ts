@@ -1,7 +1,7 @@
 /** `ollie jobs` in a terminal. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { threeJobs } from "../../cli/jobs_fixtures.ts";
+import { threeJobs } from "../../cli/commands/three_jobs.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

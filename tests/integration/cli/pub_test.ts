@@ -1,6 +1,6 @@
 /** `ollie pub` in a terminal. */
 import assert from "node:assert/strict";
-import { eventsIn } from "../../cli/pub_fixtures.ts";
+import { eventsIn } from "../../backends/directory/bus_files.ts";
 import { OLLIE_IN_SHELL, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

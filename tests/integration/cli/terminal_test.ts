@@ -1,9 +1,10 @@
-/** The text of other publishers cannot control a terminal. The tests use a pseudo-terminal of script(1). */
+/** Ollie on a pseudo-terminal of script(1): the text of publishers cannot control it, and servers end with it. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ScriptedHub } from "../../hub/scripted_hub.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { until } from "../../support/deadline.ts";
 
 /** Characters that control a terminal. */
 const HOSTILE = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202eabc\u2066\x7f\b\r";
@@ -109,3 +110,21 @@ Deno.test("ollie pub escapes an id from a hub on a terminal", async () => {
   assert.equal(await (await hub.next()).publish(HOSTILE), "red");
   assert.equal(await printed, `${SHOWN}\n`);
 });
+
+for (const subcommand of ["hub", "mqtt", "ntfy", "serve9p"]) {
+  const listen = subcommand === "serve9p" ? "tcp:127.0.0.1:0" : "127.0.0.1:0";
+  Deno.test(`ollie ${subcommand} ends when its terminal closes`, async () => {
+    // The shell of script(1) has a separate terminal, which closes with it.
+    const command = [...OLLIE, subcommand, "--listen", listen, "mem:"].map((word) => `'${word}'`).join(" ");
+    await using terminal = new Running(["script", "--quiet", "--command", `exec ${command}`, "/dev/null"]);
+    let line: string | undefined;
+    do line = await terminal.stdout.next() ?? assert.fail("the server has ended"); while (!line.includes("listening"));
+    const port = Number(/listening on \S+:(\d+)/.exec(line)?.[1] ?? assert.fail(line));
+    terminal.signal("SIGKILL");
+    await terminal.status;
+    await until(
+      "the end of the server",
+      () => Deno.connect({ port }).then((open) => (open.close(), false), () => true),
+    );
+  });
+}

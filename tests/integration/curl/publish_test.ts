@@ -1,7 +1,7 @@
 /** Events that `curl` publishes. */
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/hub/mod.ts";
-import { RecordingBus } from "../../hub/routes/publish_request_fixtures.ts";
+import { RecordingBus } from "../../hub/routes/recording_bus.ts";
 import { Running } from "../../support/ollie.ts";
 
 Deno.test("an event does not keep the content type that curl adds to -d", async () => {

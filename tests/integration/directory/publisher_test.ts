@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryPublisher } from "../../../lib/backends/directory/publish/publisher.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { namesIn } from "../../backends/directory/bus_files.ts";
-import { clockFrom, MOMENT } from "../../backends/directory/publisher_fixtures.ts";
+import { clockFrom, MOMENT, namesIn } from "../../backends/directory/bus_files.ts";
 
 /** Runs a program as a user with the right to use all files. The system call `access` ignores this right, and fails. */
 const AS_CAPABLE_USER = [

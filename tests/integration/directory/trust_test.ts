@@ -1,5 +1,5 @@
 /** Links that belong to another user. */
-import { useCursor } from "../../backends/directory/trust_fixtures.ts";
+import { useCursor } from "../../backends/directory/bus_files.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 

@@ -9,7 +9,7 @@
  */
 import assert from "node:assert/strict";
 import { OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { freePort, temporaryDirectory } from "../../support/temporary.ts";
 
 const ROOT = new URL("../../../", import.meta.url);
 
@@ -38,7 +38,7 @@ export function examplesOf(page: string): Example[] {
 
 /** Returns whether {@linkcode runPage} runs an example. */
 export function runsHere({ language, mark, code }: Example): boolean {
-  // `.ci/run` and `tests/cli/demo_test.ts` run the set-up of the README.
+  // `.ci/run` and `tests/tools/demo_test.ts` run the set-up of the README.
   return ["sh", "cron"].includes(language) && ["", "background"].includes(mark) && !code.includes("npx ");
 }
 
@@ -114,9 +114,4 @@ class Background extends Running {
     await this.status;
     await super[Symbol.asyncDispose]();
   }
-}
-
-function freePort(): number {
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  return listener.addr.port;
 }

@@ -5,7 +5,7 @@ import { flagsOf, permissionTable, type Use, USES } from "../../../tools/docs/pe
 import { HubProcess } from "../../hub/hub_process.ts";
 import { startIrohHub } from "../../iroh/iroh_hub.ts";
 import { ollie, Running, startServer } from "../../support/ollie.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { exists, freePort, temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../nats/nats_server.ts";
 import { TestRedis } from "../redis/redis_server.ts";
 
@@ -32,10 +32,10 @@ async function stage(use: string): Promise<Stage> {
     "/run": `${path}/run`,
     "/home/me": `${path}/home`,
     "lib": `${ROOT}lib`,
-    "5640": freePort(),
-    "8080": freePort(),
-    "1883": freePort(),
-    "2586": freePort(),
+    "5640": String(freePort()),
+    "8080": String(freePort()),
+    "1883": String(freePort()),
+    "2586": String(freePort()),
   };
   if (!isServer(use.split(" ")[0])) {
     const { running } = await startServer("--listen", `unix:${there["/run/ollie"]}`, "--listen", "tcp:0", bus);
@@ -62,11 +62,6 @@ async function stage(use: string): Promise<Stage> {
     set: (text) => text.replace(words, (word) => there[word]),
     [Symbol.asyncDispose]: () => all.disposeAsync(),
   };
-}
-
-function freePort(): string {
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  return String(listener.addr.port);
 }
 
 /** Runs ollie from its source with some flags. Returns whether it succeeded, and its error if not. */

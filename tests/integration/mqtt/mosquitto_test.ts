@@ -1,6 +1,6 @@
 /** `ollie mqtt` with the clients of Mosquitto. */
 import assert from "node:assert/strict";
-import { commandsIn } from "../../cli/network_server_fixtures.ts";
+import { commandsIn } from "../docs/client_commands.ts";
 import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

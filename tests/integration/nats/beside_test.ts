@@ -6,6 +6,7 @@ import { REJECT, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 import assert from "node:assert/strict";
+import { freePort } from "../../support/temporary.ts";
 
 /** A way to connect with nats.js. */
 interface Way {
@@ -28,11 +29,6 @@ const WAYS: readonly Way[] = [
     connect: (_, port) => wsconnect({ ...OPTIONS, servers: `ws://127.0.0.1:${port}` }),
   },
 ];
-
-function freePort(): number {
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  return listener.addr.port;
-}
 
 /** Subscribes on a new bus. */
 async function subscribed(bus: NatsBus): Promise<Subscription> {

@@ -7,6 +7,7 @@ import { until, within } from "../../support/deadline.ts";
 import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ollie, Running } from "../../support/ollie.ts";
+import { payloadsIn } from "../../backends/directory/bus_files.ts";
 
 function testOnNats(
   name: string,
@@ -21,12 +22,6 @@ function testOnNats(
       await run(server, directory.path);
     },
   });
-}
-
-/** Returns the payloads of a directory's events, in the order of their names. */
-function payloadsIn(bus: string): string[] {
-  const names = Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name).sort();
-  return names.map((name) => Deno.readTextFileSync(`${bus}/events/${name}`));
 }
 
 /** Returns the number of events in a stream. */

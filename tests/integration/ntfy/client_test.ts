@@ -1,7 +1,16 @@
 /** `ollie ntfy` with the client of ntfy. */
 import assert from "node:assert/strict";
-import { messagesIn, output, serveDirectory } from "../../ntfy/serve_fixtures.ts";
-import { Running } from "../../support/ollie.ts";
+import { messagesIn, serveDirectory } from "../../ntfy/served_directory.ts";
+import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { commandsIn } from "../docs/client_commands.ts";
+
+/** Runs a program to its end. Returns what it prints. */
+async function output(program: string, ...args: string[]): Promise<string> {
+  const { stdout } = await within(new Deno.Command(program, { args }).output(), `the end of ${program}`);
+  return new TextDecoder().decode(stdout);
+}
 
 Deno.test("the command of ntfy publishes and subscribes", async () => {
   await using served = serveDirectory();
@@ -16,4 +25,15 @@ Deno.test("the command of ntfy publishes and subscribes", async () => {
   await served.bus.publish("backup", "done");
   const next = { event: "message", topic: "backup", message: "done" };
   assert.deepEqual(messagesIn(await subscriber.stdout.next() ?? ""), [next]);
+});
+
+Deno.test("the commands in docs/reference/ntfy.md do what they say", async () => {
+  using directory = temporaryDirectory();
+  const bus = `${directory.path}/a`;
+  const { running, address } = await startListening("ntfy", ["-l", "127.0.0.1:0", bus]);
+  await using _ = running;
+  const { stderr } = await shell(commandsIn("ntfy.md", new URL(address).port).replaceAll("/tmp/a", bus));
+  assert.doesNotMatch(stderr, /ollie|bash/);
+  const { stdout } = await ollie(["events", "-f", "{payload} {headers.title}", bus]);
+  assert.equal(stdout, "disk full \nfailed Backup\ndone Backup\n");
 });

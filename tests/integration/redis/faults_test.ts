@@ -107,7 +107,12 @@ Deno.test("errors name the reason why the server refuses a command, and the reme
       /requires a login: write it before the host, as in redis:\/\/USER:PASSWORD@/,
     ],
     [":wrong@", "a", (bus) => bus.publish("n", "1"), /refuses this login: the user or the password is wrong/],
-    ["reader:pw@", "a", (bus) => bus.publish("n", "1"), /does not permit this user to do it \(.*docs\/redis.md/],
+    [
+      "reader:pw@",
+      "a",
+      (bus) => bus.publish("n", "1"),
+      /does not permit this user to do it \(.*docs\/reference\/redis.md/,
+    ],
     [":secret@", "text", (bus) => bus.publish("n", "1"), /has another value than a stream at the key "text"; choose/],
     [
       ":secret@",

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import mqtt from "mqtt-packet";
 import { CONNECT, read } from "../../mqtt/raw_client.ts";
-import { serveDirectory } from "../../mqtt/serve_fixtures.ts";
+import { serveDirectory } from "../../mqtt/served_directory.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "./certificate.ts";
 

@@ -1,10 +1,10 @@
 /** `ollie link` under load, while processes are killed and stopped. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { end, namesIn, payloadsIn } from "../../cli/link_fixtures.ts";
+import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
-import { ollie, Running, startServer } from "../../support/ollie.ts";
+import { end, ollie, Running, startServer } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a link that is killed again and again loses no event and repeats few", async () => {

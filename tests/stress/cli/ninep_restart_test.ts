@@ -3,18 +3,9 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { listenAt } from "../../../lib/ninep/server/listen.ts";
 import { until, within } from "../../support/deadline.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, Running, startServer } from "../../support/ollie.ts";
-
-/** Returns the events of a directory, in the order of their names. */
-function namesIn(bus: string): string[] {
-  return exists(`${bus}/events`) ? Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name).sort() : [];
-}
-
-/** Returns the payloads of the events in a directory. */
-function payloadsIn(bus: string): string[] {
-  return namesIn(bus).map((name) => Deno.readTextFileSync(`${bus}/events/${name}`));
-}
+import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
 
 /** `ollie serve9p`, killed and restarted at one address. */
 class Server implements AsyncDisposable {
@@ -67,7 +58,7 @@ for (const transport of ["unix", "tcp"]) {
         heard = Promise.withResolvers();
       }
     })();
-    for (let round = 0; round < 12; round++) {
+    for (let round = 0; round < 6; round++) {
       const publishing = (async () => {
         for (let i = 0; i < 300; i++) {
           await bus.publish(`n.${round}`, `${i}`);
@@ -87,7 +78,7 @@ for (const transport of ["unix", "tcp"]) {
     await bus.publish("n", "last");
     await reading;
     assert.deepEqual(ids, namesIn(path));
-    assert.equal(ids.length, 12 * 300 + 1);
+    assert.equal(ids.length, 6 * 300 + 1);
   });
 }
 

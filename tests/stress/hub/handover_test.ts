@@ -6,7 +6,8 @@ import assert from "node:assert/strict";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
-import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 
 /** The payload of the last event. */
 const LAST = -1;
@@ -118,4 +119,26 @@ Deno.test("a client that is disconnected again and again resumes after its last 
   }
   // One process publishes, so that the order of ids is that of arrival.
   assert.deepEqual(had, Array.from({ length: count }, (_, i) => i));
+});
+
+Deno.test("an event is delivered once during a replay of another filter", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const count = 12_000;
+  for (let i = 0; i < count; i++) await bus.publish("s", "");
+  await using hub = await HubProcess.start(directory.path);
+  using peer = await RawWebSocket.connect(hub.port);
+  await peer.subscribe("color");
+  await peer.say(
+    { type: "__subscribe", payload: { topic: ">", replay: "all" } },
+    { type: "color", payload: "red" },
+    { type: "color", payload: "blue" },
+  );
+  const heard: Heard[] = [];
+  do heard.push(await peer.hear()); while (heard.at(-1)?.type !== "__subscribed");
+  heard.push(...await peer.settled());
+  const events = heard.filter(({ at }) => at !== undefined);
+  assert.deepEqual(events.filter(({ type }) => type === "color").map(({ payload }) => payload), ["red", "blue"]);
+  assert.equal(events.length, count + 2);
+  assert.equal(new Set(events.map(({ at }) => at)).size, count + 2);
 });

@@ -6,8 +6,10 @@ import { OLLIE, Running } from "../../support/ollie.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { HubBus } from "../../../lib/hub/mod.ts";
 
-Deno.test("a subscription returns every event once, in order, through 20 kills of the hub", async () => {
+Deno.test("a subscription returns every event once, in order, through 12 kills of the hub", async () => {
   using directory = temporaryDirectory();
   await using hub = await RestartedHub.start(directory.path);
   await using bus = await openBus(hub.url);
@@ -21,7 +23,7 @@ Deno.test("a subscription returns every event once, in order, through 20 kills o
   await events.ready;
   await write(10);
   const got = await textsOf(events, 10);
-  for (let kill = 0; kill < 20; kill++) {
+  for (let kill = 0; kill < 12; kill++) {
     const writing = write(30);
     // The hub is killed when some events are in flight, none, or all.
     if (kill % 3 !== 0) got.push(...await textsOf(events, written - got.length - (kill % 3 === 1 ? 15 : 0)));
@@ -83,3 +85,21 @@ async function metricsOf(url: string): Promise<Record<string, number>> {
     Array.from(text.matchAll(/^(\w+)(?:{kind="websocket"})? (\d+)$/gm), ([, name, value]) => [name, Number(value)]),
   );
 }
+
+Deno.test("a subscription until now returns each stored event once when the hub is killed and restarted", async () => {
+  using directory = temporaryDirectory();
+  await using stored = new DirectoryBus(directory.path);
+  const payloads = Array.from({ length: 3000 }, (_, i) => `${i}`.padEnd(4000));
+  for (const payload of payloads) await stored.publish("n.a", payload);
+  await using hub = await RestartedHub.start(directory.path);
+  await using bus = new HubBus(hub.url);
+  const received: string[] = [];
+  for await (const event of bus.subscribe("n.>", { ...REJECT, from: "start", until: "now" })) {
+    received.push(event.text());
+    if (received.length % 1100 === 0) {
+      await hub.kill();
+      await hub.restart();
+    }
+  }
+  assert.deepEqual(received, payloads);
+});

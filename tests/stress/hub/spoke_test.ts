@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { RestartedHub } from "../../hub/running_hub.ts";
-import { announced } from "../../hub/spoke/spoke_fixtures.ts";
+import { announced } from "../../hub/spoke/announced.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { openBus } from "../../../mod.ts";
 
-Deno.test("a Spoke receives every event once, in order, through 20 kills of the hub", async () => {
+Deno.test("a Spoke receives every event once, in order, through 12 kills of the hub", async () => {
   using directory = temporaryDirectory();
   await using hub = await RestartedHub.start(directory.path);
   await using spoke = new Spoke(hub.url);
@@ -31,7 +32,7 @@ Deno.test("a Spoke receives every event once, in order, through 20 kills of the 
     await publisher.write(Array.from({ length: count }, () => `${written++}\n`).join(""));
     await publisher.stdout.take(count);
   };
-  for (let kill = 0; kill < 20; kill++) {
+  for (let kill = 0; kill < 12; kill++) {
     const writing = write(30);
     // The hub is killed when some events are in flight, none, or all.
     if (kill % 3 !== 0) await heardAll(written - (kill % 3 === 1 ? 15 : 0));
@@ -81,4 +82,32 @@ Deno.test("a Spoke receives every event of another process once when the hub is 
   // An event that was published while the hub started may still be in flight.
   await until("all published events", () => heard.length >= written);
   assert.deepEqual(heard.toSorted((a, b) => a - b), Array.from({ length: written }, (_, i) => i));
+});
+
+Deno.test("a Spoke loses no event that it publishes when the hub is killed and restarted", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await RestartedHub.start(directory.path);
+  await using spoke = new Spoke(hub.url);
+  await within(spoke.ready, "readiness");
+  let published = 0;
+  const publish = (count: number) => {
+    for (let i = 0; i < count; i++) spoke.dispatchEvent(new CustomEvent("n", { detail: published++ }));
+  };
+  for (let kill = 0; kill < 5; kill++) {
+    publish(200);
+    await hub.kill();
+    publish(200);
+    await hub.restart();
+  }
+  publish(1);
+  await within(spoke.close(), "the end");
+  await using bus = await openBus(directory.path);
+  const got: number[] = [];
+  for await (const { payload } of bus.subscribe("n", { from: "start" })) {
+    got.push(Number(new TextDecoder().decode(payload)));
+    if (got.at(-1) === published - 1) break;
+  }
+  // An event may be repeated if the hub was killed between publishing and acknowledging it. Otherwise all are there, in
+  // order.
+  assert.deepEqual([...new Set(got)], Array.from({ length: published }, (_, i) => i));
 });

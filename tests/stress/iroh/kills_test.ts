@@ -1,8 +1,7 @@
 /** A hub over Iroh whose peers are killed. */
 import assert from "node:assert/strict";
 import { freeUdpPort, startIrohHub } from "../../iroh/iroh_hub.ts";
-import { succeed } from "../../iroh/iroh_hub_fixtures.ts";
-import { Running } from "../../support/ollie.ts";
+import { Running, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a subscriber resumes when the hub was killed and started again with the same key", async () => {

@@ -1,0 +1,225 @@
+import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { formatName } from "../../../../lib/backends/directory/names/name.ts";
+import { BusError } from "../../../../mod.ts";
+import { textsOf } from "../../../support/reading.ts";
+import { within } from "../../../support/deadline.ts";
+import { exists, temporaryDirectory } from "../../../support/temporary.ts";
+import { make, nameAt, namesIn } from "../bus_files.ts";
+
+const HOUR_MS = 3_600_000;
+
+/** Returns the name of an event that is dated a number of milliseconds ago. */
+function nameAgo(milliseconds: number): string {
+  return formatName(BigInt(Math.floor(Date.now() - milliseconds)) * 1_000_000n, "n");
+}
+
+Deno.test("prune removes the oldest events beyond each limit, and beyond several limits", async () => {
+  const old = [nameAgo(3 * HOUR_MS), nameAgo(2 * HOUR_MS)];
+  const recent = [nameAgo(4000), nameAgo(3000), nameAgo(2000)];
+  const all = [...old, ...recent];
+  const ten = "0123456789";
+  for (
+    const [limits, stay] of [
+      [{}, 5],
+      [{ olderThanMs: HOUR_MS }, 3],
+      [{ olderThanMs: 10 * HOUR_MS }, 5],
+      [{ olderThanMs: 0 }, 0],
+      [{ keep: 4 }, 4],
+      [{ keep: 5 }, 5],
+      [{ keep: 1 }, 1],
+      [{ maxBytes: 50 }, 5],
+      [{ maxBytes: 49 }, 4],
+      [{ maxBytes: 10 }, 1],
+      [{ maxBytes: 9 }, 0],
+      [{ olderThanMs: HOUR_MS, keep: 4, maxBytes: 45 }, 3],
+      [{ olderThanMs: HOUR_MS, keep: 2, maxBytes: 45 }, 2],
+      [{ olderThanMs: HOUR_MS, keep: 2, maxBytes: 15 }, 1],
+    ] as const
+  ) {
+    using directory = temporaryDirectory();
+    make(directory.path, all, ten);
+    if ("olderThanMs" in limits && limits.olderThanMs === 0) {
+      const past = new Date(Date.now() - 1000);
+      for (const name of all) Deno.utimeSync(`${directory.path}/events/${name}`, past, past);
+    }
+    const expected = { events: 5 - stay, bytes: 10 * (5 - stay), orphans: 0, ahead: 0, unfinished: 0 };
+    assert.deepEqual(await prune(directory.path, { ...limits, dryRun: true }), expected, JSON.stringify(limits));
+    assert.deepEqual(namesIn(directory.path), all);
+    assert(!exists(`${directory.path}/pruned`));
+    assert.deepEqual(await prune(directory.path, limits), expected, JSON.stringify(limits));
+    assert.deepEqual(namesIn(directory.path), all.slice(5 - stay), JSON.stringify(limits));
+    assert.deepEqual((await prune(directory.path, limits)).events, 0);
+  }
+});
+
+Deno.test("prune keeps the newest events, whether they are from one second or from many", async () => {
+  using directory = temporaryDirectory();
+  // The files are neither created nor listed in order.
+  const names = Array.from({ length: 500 }, (_, i) => nameAt((i * 37) % 500 * 7));
+  make(directory.path, names, "x");
+  const sorted = names.toSorted();
+  for (const keep of [493, 350, 349, 100, 7, 1]) {
+    await prune(directory.path, { keep });
+    assert.deepEqual(namesIn(directory.path), sorted.slice(-keep));
+  }
+});
+
+Deno.test("prune removes neither events dated in the future nor files that are not events", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const events = [nameAt(0), nameAt(1), nameAt(2)];
+  const ahead = ["2999-01-01T00:00:00,000000000+00:00_n", "2999-01-01T00:00:01,000000000+00:00_n"];
+  make(path, [...events, "README", ...ahead]);
+  Deno.mkdirSync(`${path}/events/${nameAt(3)}`);
+  new Deno.Command("mkfifo", { args: [`${path}/events/${nameAt(4)}`] }).outputSync();
+  new Deno.Command("bash", { args: ["-c", `touch "$1/${nameAt(5)}"$'\\xff'`, "-", `${path}/events`] }).outputSync();
+  const others = namesIn(path).filter((name) => !events.includes(name));
+  const { events: count, ahead: left } = await prune(path, { keep: 1, olderThanMs: HOUR_MS });
+  assert.deepEqual([count, left], [3, 2]);
+  assert.deepEqual(namesIn(path), others);
+});
+
+Deno.test("prune removes a new event with an old date because of `keep`, but not because of its age", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path, { clock: () => 1_777_777_777_000_000_000n });
+  const { id } = await bus.publish("n", "x");
+  assert.equal((await prune(directory.path, { olderThanMs: HOUR_MS })).events, 0);
+  const newer = nameAgo(1000);
+  make(directory.path, [newer]);
+  await prune(directory.path, { keep: 1 });
+  assert.deepEqual(namesIn(directory.path), [newer]);
+  assert.notEqual(id, newer);
+});
+
+Deno.test("prune removes files in tmp/ after an hour", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, [nameAt(0)]);
+  Deno.mkdirSync(`${path}/tmp/directory`, { recursive: true });
+  for (const [name, age] of [["old", 61], [nameAt(0), 62], ["young", 59], ["ahead", -100]] as const) {
+    Deno.writeTextFileSync(`${path}/tmp/${name}`, "x");
+    const time = new Date(Date.now() - age * 60_000);
+    Deno.utimeSync(`${path}/tmp/${name}`, time, time);
+  }
+  assert.equal((await prune(path, { dryRun: true })).orphans, 2);
+  assert.equal((await prune(path, { olderThanMs: 1e12 })).orphans, 2);
+  assert.deepEqual(Array.from(Deno.readDirSync(`${path}/tmp`), ({ name }) => name).sort(), [
+    "ahead",
+    "directory",
+    "young",
+  ]);
+});
+
+Deno.test("prune removes the record of an event's buses, also if the event was removed by hand", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  const ids: string[] = [];
+  for (let i = 0; i < 4; i++) ids.push((await bus.publish("n", `${i}`, { via: ["0".repeat(32)] })).id);
+  const ways = () => Array.from(Deno.readDirSync(`${path}/via`), ({ name }) => name).sort();
+  assert.deepEqual(ways(), ids);
+  await prune(path, { keep: 3, dryRun: true });
+  assert.deepEqual(ways(), ids);
+  await prune(path, { keep: 3 });
+  assert.deepEqual(ways(), ids.slice(1));
+  for (const id of [ids[1], ids[2]]) Deno.removeSync(`${path}/events/${id}`);
+  const old = new Date(Date.now() - 61 * 60_000);
+  Deno.utimeSync(`${path}/via/${ids[1]}`, old, old);
+  Deno.utimeSync(`${path}/via/${ids[3]}`, old, old);
+  // The record of the second one is new, so its event might be published soon.
+  assert.deepEqual((await prune(path, { keep: 1 })).orphans, 0);
+  assert.deepEqual(ways(), ids.slice(2));
+});
+
+Deno.test("prune fails without creating anything if the directory is not a bus", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  for (
+    const [bus, reason] of [
+      [`${path}/missing`, "there is no such directory"],
+      [path, "it is not a bus, since it has no events/"],
+      [`${path}/file`, "it is not a directory"],
+    ]
+  ) {
+    Deno.writeTextFileSync(`${path}/file`, "");
+    await assert.rejects(prune(bus, { keep: 1 }), new BusError(`cannot prune ${bus}: ${reason}`));
+  }
+  assert.deepEqual(Array.from(Deno.readDirSync(path), ({ name }) => name), ["file"]);
+  make(path, [nameAt(0), nameAt(1)]);
+  Deno.writeTextFileSync(`${path}/pruned`, "garbage");
+  await assert.rejects(prune(path, { keep: 1 }), /cannot prune .*: cannot read the removed events from .*\/pruned/);
+  assert.equal(namesIn(path).length, 2);
+});
+
+Deno.test("a cancelled prune has recorded the events that it has removed", async () => {
+  using directory = temporaryDirectory();
+  const names = Array.from({ length: 1000 }, (_, i) => nameAt(i));
+  make(directory.path, names);
+  const stop = new AbortController();
+  const onProgress = ({ doing, done }: { doing: string; done: number }) => {
+    if (doing === "removing" && done === 300) stop.abort();
+  };
+  const { events } = await prune(directory.path, { keep: 1, signal: stop.signal, onProgress });
+  assert.equal(events, 301);
+  assert.deepEqual(namesIn(directory.path), names.slice(events));
+  assert.deepEqual(JSON.parse(Deno.readTextFileSync(`${directory.path}/pruned`)), {
+    format: "ollie pruned 1",
+    going: [],
+    gone: names.slice(0, events),
+  });
+});
+
+Deno.test("if the disk lists an event twice, prune counts it once", async () => {
+  using directory = temporaryDirectory();
+  const names = Array.from({ length: 20 }, (_, i) => nameAt(i));
+  make(directory.path, names);
+  const { readDir } = Deno;
+  try {
+    Deno.readDir = async function* (path) {
+      for (let time = 0; time < 2; time++) yield* readDir(path);
+    };
+    assert.equal((await prune(directory.path, { keep: 10 })).events, 10);
+  } finally {
+    Deno.readDir = readDir;
+  }
+  assert.deepEqual(namesIn(directory.path), names.slice(10));
+});
+
+// A process that gives up on a lock still waits for it in a thread, until the other process unlocks the file.
+Deno.test({
+  name: "several prunes at the same time remove each event once",
+  sanitizeOps: false,
+  fn: async () => {
+    using directory = temporaryDirectory();
+    const names = Array.from({ length: 2000 }, (_, i) => nameAt(i));
+    make(directory.path, names);
+    const runs = await Promise.allSettled(Array.from({ length: 4 }, () => prune(directory.path, { keep: 10 })));
+    for (const run of runs) {
+      if (run.status === "fulfilled") continue;
+      assert.match(run.reason.message, /another process is using it/);
+      assert(run.reason.cause instanceof Deno.errors.Busy);
+    }
+    assert(runs.some(({ status }) => status === "fulfilled"));
+    assert.deepEqual(namesIn(directory.path), names.slice(-10));
+    const { gone, going } = JSON.parse(Deno.readTextFileSync(`${directory.path}/pruned`));
+    assert.deepEqual([gone.toSorted(), going], [names.slice(0, -10), []]);
+  },
+});
+
+Deno.test("a subscriber that keeps up receives every event during a prune, and no gap error", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, Array.from({ length: 2000 }, (_, i) => nameAt(i)));
+  await using writer = new DirectoryBus(directory.path);
+  await using reader = new DirectoryBus(directory.path);
+  await using live = reader.subscribe("live");
+  await live.ready;
+  let isOver = false;
+  const pruning = prune(directory.path, { keep: 50 }).finally(() => isOver = true);
+  let sent = 0;
+  while (!isOver) {
+    await writer.publish("live", `${sent++}`);
+    if (sent % 5 === 0) assert.deepEqual(await textsOf(live, 5), ["5", "4", "3", "2", "1"].map((n) => `${sent - +n}`));
+  }
+  assert((await within(pruning, "the end")).events >= 1950);
+});

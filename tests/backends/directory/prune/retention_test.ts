@@ -1,0 +1,125 @@
+/** Retention: a server prunes its directory while it runs. */
+import { REJECT } from "../../../support/reading.ts";
+import assert from "node:assert/strict";
+import { retain } from "../../../../lib/backends/directory/prune/retention.ts";
+import { keyOf } from "../../../../lib/backends/directory/names/lists.ts";
+import { GapError } from "../../../../mod.ts";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { make, nameAt, namesIn } from "../bus_files.ts";
+
+/** Records the delays of all timers, and replaces those of a second and more by 5 ms. */
+function hurry(): Disposable & { readonly waits: number[] } {
+  const { setTimeout } = globalThis;
+  const waits: number[] = [];
+  globalThis.setTimeout = ((run: () => void, wait = 0) => {
+    waits.push(wait);
+    return setTimeout(run, wait >= 1000 ? 5 : wait);
+  }) as typeof setTimeout;
+  return { waits, [Symbol.dispose]: () => void (globalThis.setTimeout = setTimeout) };
+}
+
+Deno.test("retention keeps a directory within its limits until it is disposed of", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  using hurried = hurry();
+  const said: string[] = [];
+  await using bus = new DirectoryBus(path);
+  {
+    await using _ = retain(path, { keep: 2, log: (message) => said.push(message) });
+    await until("a second look", () => hurried.waits.filter((wait) => wait === 1000).length >= 2);
+    const ids: string[] = [];
+    for (let round = 0; round < 3; round++) {
+      for (let i = 0; i < 5; i++) ids.push((await bus.publish("n", String(i))).id);
+      await until("two events", () => namesIn(path).length === 2);
+      assert.deepEqual(namesIn(path), ids.slice(-2));
+    }
+  }
+  await bus.publish("n", "kept");
+  const count = hurried.waits.length;
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  assert.equal(namesIn(path).length, 3);
+  assert.equal(hurried.waits.length, count + 1, "only this test still waits");
+  assert.deepEqual(said, []);
+});
+
+Deno.test("retention removes events as fast as they come, and records them", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await bus.publish("n", "first");
+  await using _ = retain(path, { keep: 100, log: assert.fail });
+  const ids: string[] = [];
+  // Publish more events as soon as those over the limit are gone.
+  for (let round = 0; round < 20; round++) {
+    for (let i = 0; i < 50; i++) ids.push((await bus.publish("n", "")).id);
+    await until("a hundred events", () => namesIn(path).length <= 100);
+  }
+  assert.deepEqual(namesIn(path), ids.slice(-100));
+  await using events = new DirectoryBus(path).subscribe("n", { ...REJECT, from: { after: ids[0] } });
+  await assert.rejects(events.next(), new GapError(path, { after: ids[0], until: keyOf(ids[ids.length - 101]) }));
+  assert.equal((await events.next()).value?.id, ids.at(-100));
+});
+
+Deno.test("retention looks at an unchanged directory only as often as events become too old", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, [nameAt(0), nameAt(1)]);
+  Deno.utimeSync(`${path}/events`, 0, 0);
+  const { readDir } = Deno;
+  let looks = 0;
+  Deno.readDir = (directory) => {
+    looks++;
+    return readDir(directory);
+  };
+  try {
+    using hurried = hurry();
+    await using _ = retain(path, { keep: 2, olderThanMs: 1e15, log: assert.fail });
+    await until("many turns", () => hurried.waits.length > 20);
+    const before = looks;
+    await until("many more", () => hurried.waits.length > 40);
+    assert.equal(looks, before);
+    make(path, [nameAt(2)]);
+    await until("two events", () => namesIn(path).length === 2);
+  } finally {
+    Deno.readDir = readDir;
+  }
+});
+
+Deno.test("retention looks again soon after its first look was interrupted", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, Array.from({ length: 100 }, (_, i) => nameAt(i)));
+  const { readDir } = Deno;
+  let looks = 0;
+  Deno.readDir = (directory) => {
+    // Other programs use the processor.
+    for (const end = performance.now() + 200; looks === 0 && performance.now() < end;);
+    looks++;
+    return readDir(directory);
+  };
+  try {
+    using hurried = hurry();
+    await using _ = retain(path, { keep: 100, log: assert.fail });
+    await until("a wait", () => hurried.waits.some((wait) => wait >= 100));
+    assert(Math.max(...hurried.waits) < 1000, `it waits ${Math.max(...hurried.waits)} ms`);
+  } finally {
+    Deno.readDir = readDir;
+  }
+});
+
+Deno.test("retention logs an error once, and continues when it can", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  using hurried = hurry();
+  make(path, [nameAt(0), nameAt(1)]);
+  Deno.writeTextFileSync(`${path}/pruned`, "garbage");
+  const said: string[] = [];
+  await using _ = retain(path, { keep: 1, log: (message) => said.push(message) });
+  await until("three attempts", () => hurried.waits.filter((wait) => wait === 60_000).length >= 3);
+  assert.equal(said.length, 1);
+  assert.match(said[0], /^cannot prune .*; remove it to continue/);
+  Deno.removeSync(`${path}/pruned`);
+  await until("one event", () => namesIn(path).length === 1);
+});

@@ -1,0 +1,67 @@
+/**
+ * Cursors of subscribers that stopped while they were reading the stored events, and files that were copied into the
+ * directory meanwhile. The names of these files come before the events that the subscribers have handled.
+ */
+import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import type { Bus } from "../../../mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import { make, nameAt } from "../../backends/directory/bus_files.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { take } from "../../support/reading.ts";
+
+/** Opens a bus by which a subscriber reads a directory. */
+const openings: Readonly<Record<string, (bus: DirectoryBus, stack: AsyncDisposableStack) => Promise<Bus>>> = {
+  "a directory": (bus) => Promise.resolve(bus),
+  "a 9P server": async (bus, stack) => {
+    const { addresses: [address] } = stack.use(await serveNinep(bus, { listen: "tcp:127.0.0.1:0" }));
+    return stack.use(new NinepBus(address));
+  },
+  "a hub": async (bus, stack) => {
+    const { url } = stack.use(await serveHub(bus, { port: 0, dashboard: false }));
+    return stack.use(new HubBus(url.replace("http:", "ws:")));
+  },
+};
+
+for (const [where, open] of Object.entries(openings)) {
+  for (const isRemoved of [false, true]) {
+    const what = isRemoved ? "learns of a file that was copied and removed" : "receives a file that was copied";
+    Deno.test(`a cursor at ${where} ${what} while it stopped among the stored events`, async () => {
+      using directory = temporaryDirectory();
+      await using stack = new AsyncDisposableStack();
+      const path = `${directory.path}/bus`;
+      make(path, Array.from({ length: 10 }, (_, i) => nameAt(1000 * i)));
+      const served = stack.use(new DirectoryBus(path, { recordsArrivals: true }));
+      // Another subscriber is there all the time, so the server finds the file.
+      const other = stack.use(served.subscribe("other"));
+      await other.ready;
+      const bus = await open(served, stack);
+      const gaps: string[] = [];
+      const subscribe = () => {
+        return bus.subscribe("n", {
+          cursor: `${directory.path}/cursor`,
+          ack: "manual",
+          onGap: ({ until }) => gaps.push(until.id),
+        });
+      };
+
+      {
+        await using subscription = subscribe();
+        for (let i = 0; i < 8; i++) await (await take(subscription, 1))[0].ack();
+      }
+      const copied = nameAt(500);
+      make(path, [copied, nameAt(600, "other")]);
+      await take(other, 1);
+      // This also removes events that the subscriber has handled.
+      if (isRemoved) await prune(path, { keep: 5 });
+      const last = nameAt(9000);
+      await using subscription = subscribe();
+      const received: string[] = [];
+      while (received.at(-1) !== last) received.push((await take(subscription, 1))[0].id);
+      // A server may still have the removed event in memory.
+      if (isRemoved) received.unshift(...gaps);
+      assert.deepEqual(received, [copied, nameAt(8000), last]);
+    });
+  }
+}

@@ -1,0 +1,327 @@
+/** Subscriptions with a cursor, and events that a subscription cannot return. */
+import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { CursorState } from "../../../lib/bus/position/cursor.ts";
+import { DurableSubscription } from "../../../lib/bus/subscription/durable.ts";
+import { PulledSubscription } from "../../../lib/bus/subscription/subscription.ts";
+import {
+  BusError,
+  BusEvent,
+  type CursorStore,
+  MemoryBus,
+  type SubscribeOptions,
+  type Subscription,
+} from "../../../mod.ts";
+import { within } from "../../support/deadline.ts";
+import { make, nameAt } from "../../backends/directory/bus_files.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { take, textsOf } from "../../support/reading.ts";
+
+/** A store in memory. */
+class TextStore implements CursorStore {
+  text: string | undefined;
+  load = () => this.text;
+  save = (text: string) => void (this.text = text);
+}
+
+/** Creates a directory with some events, and cursors of both kinds for it. */
+async function scene(...payloads: readonly string[]) {
+  const directory = temporaryDirectory();
+  const bus = new DirectoryBus(`${directory.path}/bus`);
+  for (const payload of payloads) await bus.publish("n", payload);
+  return {
+    path: `${directory.path}/bus`,
+    bus,
+    cursors: { file: `${directory.path}/cursor`, store: new TextStore() },
+    async [Symbol.asyncDispose]() {
+      await bus.close();
+      directory[Symbol.dispose]();
+    },
+  };
+}
+
+for (const kind of ["file", "store"] as const) {
+  Deno.test(`a subscription with a cursor in a ${kind} resumes after the event that was handled last`, async () => {
+    await using scene_ = await scene("1", "2", "3");
+    const { bus, cursors: { [kind]: cursor } } = scene_;
+    const handled: string[] = [];
+    for await (const event of bus.subscribe("n", { cursor })) {
+      // The loop ends before the second event counts as handled.
+      if (event.text() === "2") break;
+      handled.push(event.text());
+    }
+    for await (const event of bus.subscribe("n", { cursor })) {
+      handled.push(event.text());
+      await event.ack();
+      if (event.text() === "3") break;
+    }
+    await bus.publish("n", "4");
+    await using last = bus.subscribe("n", { cursor });
+    assert.deepEqual([...handled, ...await textsOf(last, 1)], ["1", "2", "3", "4"]);
+  });
+
+  Deno.test(`a cursor in a ${kind} delivers an unacknowledged event again, even if a later one was acknowledged`, async () => {
+    await using scene_ = await scene("1", "2", "3", "4");
+    const { bus, cursors: { [kind]: cursor } } = scene_;
+    const acknowledge = async (subscription: Subscription, payloads: string) => {
+      const events = await take(subscription, 4);
+      const wanted = (event: BusEvent) => payloads.includes(event.text());
+      await Promise.all(events.filter(wanted).reverse().map((event) => event.ack()));
+      await subscription.return();
+    };
+    await acknowledge(bus.subscribe("n", { cursor, ack: "manual" }), "24");
+    await bus.publish("n", "5");
+    await bus.publish("n", "6");
+    await acknowledge(bus.subscribe("n", { cursor, ack: "manual" }), "36");
+    await using last = bus.subscribe("n", { cursor });
+    assert.deepEqual(await textsOf(last, 2), ["1", "5"]);
+  });
+}
+
+Deno.test("a cursor that is in use or cannot be read fails the subscription", async () => {
+  await using scene_ = await scene("1");
+  const { bus, cursors: { file, store } } = scene_;
+  await using first = bus.subscribe("n", { cursor: file });
+  await first.ready;
+  await using second = bus.subscribe("n", { cursor: file });
+  await assert.rejects(second.ready, /another process is using it/);
+  await assert.rejects(second.next(), /another process is using it/);
+  store.text = "{";
+  await using third = bus.subscribe("n", { cursor: store });
+  await assert.rejects(third.next(), /^BusError: cannot read the cursor from its store: /);
+});
+
+Deno.test("a subscription refuses a new cursor that begins with the last events, and names the remedy", async () => {
+  using directory = temporaryDirectory();
+  const cursor = `${directory.path}/cursor`;
+  await using bus = new MemoryBus();
+  const remedy =
+    'a cursor covers all events up to a position; leave the cursor out, or begin with "start", "now" or a time';
+  for (
+    const [from, what] of [["latest", "the latest event of each topic"], [{ last: 3 }, "the last 3 events"]] as const
+  ) {
+    const message = `cannot begin a cursor with ${what}: ${remedy}`;
+    await assert.rejects(within(bus.subscribe("a", { from, cursor }).next(), "the error"), new BusError(message));
+  }
+  assert(!exists(cursor));
+});
+
+Deno.test("a loop over events continues after a gap, which reaches a callback once", async () => {
+  await using scene_ = await scene("1", "2", "3", "4");
+  const { bus, path, cursors: { file } } = scene_;
+  for await (const event of bus.subscribe("n", { cursor: file })) {
+    await event.ack();
+    break;
+  }
+  await prune(path, { keep: 1 });
+  const seen: string[] = [];
+  for (let run = 0; run < 2; run++) {
+    await using subscription = bus.subscribe("n", { cursor: file, onGap: ({ name }) => seen.push(name) });
+    seen.push(...(await textsOf(subscription, 1)).map(String));
+  }
+  assert.deepEqual(seen, ["GapError", "4", "4"]);
+});
+
+Deno.test("a callback receives an error in place of an event that cannot be read", async () => {
+  await using scene_ = await scene("1");
+  const { bus, path } = scene_;
+  Deno.symlinkSync("/etc/passwd", `${path}/events/2026-05-08T12:34:56,123456789+00:00_n`);
+  const seen: string[] = [];
+  await using subscription = bus.subscribe("n", {
+    from: "start",
+    onUnreadable: ({ event }) => seen.push(`${event?.id}`),
+  });
+  seen.push(...(await textsOf(subscription, 1)).map(String));
+  assert.deepEqual(seen, ["2026-05-08T12:34:56,123456789+00:00_n", "1"]);
+});
+
+Deno.test("a value is published as JSON, and refused if JSON cannot express it", async () => {
+  await using bus = new MemoryBus();
+  await using events = bus.subscribe(">");
+  await bus.publishJson("n", { a: [1, null] });
+  assert.deepEqual((await events.next()).value?.json(), { a: [1, null] });
+  await assert.rejects(
+    bus.publishJson("n", undefined),
+    /^TypeError: cannot publish "n": a value of type undefined has no JSON/,
+  );
+});
+
+Deno.test("several calls of next() with a cursor return the events in order and acknowledge one each", async () => {
+  await using scene_ = await scene("1", "2", "3");
+  const { bus, cursors: { store } } = scene_;
+  const subscription = bus.subscribe("n", { cursor: store });
+  const ahead = [subscription.next(), subscription.next()];
+  assert.deepEqual((await Promise.all(ahead)).map(({ value }) => value?.text()), ["1", "2"]);
+  assert.equal((await subscription.next()).value?.text(), "3");
+  await subscription.return();
+  await using next = bus.subscribe("n", { cursor: store });
+  assert.deepEqual(await textsOf(next, 2), ["2", "3"]);
+});
+
+/**
+ * A subscription that returns some events, and then fails if an error is given. It never reports that it has caught up.
+ */
+class ListSubscription extends PulledSubscription {
+  readonly #events: BusEvent[];
+
+  constructor(events: readonly BusEvent[], error?: Error) {
+    super({});
+    this.#events = [...events];
+    this.begun({ after: undefined, seen: [] });
+    if (error !== undefined) this.fail(error);
+  }
+
+  protected override take = () => this.#events.shift();
+  protected override release() {}
+}
+
+Deno.test("a cursor can be opened again after a signal or an error has ended a loop", async () => {
+  await using scene_ = await scene("1", "2");
+  const { bus, cursors: { file } } = scene_;
+  const stop = new AbortController();
+  for await (const _ of bus.subscribe("n", { cursor: file, signal: stop.signal })) stop.abort();
+  const events = await take(bus.subscribe("n", { from: "start" }), 2);
+  const broken = new DurableSubscription({ cursor: file }, () => new ListSubscription(events, new BusError("broken")));
+  await assert.rejects(async () => {
+    for await (const _ of broken);
+  }, new BusError("broken"));
+  await bus.publish("n", "3");
+  await using last = bus.subscribe("n", { cursor: file });
+  assert.deepEqual(await textsOf(last, 1), ["3"]);
+});
+
+/** A subscription to a bus that cannot be reached: it does not begin. */
+class AwaySubscription extends PulledSubscription {
+  protected override take = () => undefined;
+  protected override release() {}
+}
+
+Deno.test("a subscription with a cursor can be cancelled while its bus cannot be reached", async () => {
+  const subscription = new DurableSubscription({ cursor: new TextStore() }, (options) => new AwaySubscription(options));
+  const next = subscription.next();
+  // The store is read first.
+  await new Promise((resolve) => setTimeout(resolve));
+  await within(subscription.return(), "the end");
+  await subscription.return();
+  assert.deepEqual(await next, { done: true, value: undefined });
+});
+
+Deno.test("a subscription that cannot begin its cursor is cancelled", async () => {
+  await using bus = new MemoryBus();
+  let inner: Subscription | undefined;
+  const subscription = new DurableSubscription({ cursor: new TextStore(), from: "now" }, (options) => {
+    return inner = bus.subscribe("n", options);
+  });
+  await assert.rejects(subscription.next(), /^BusError: cannot begin a cursor with new events/);
+  await bus.publish("n", "1");
+  assert.deepEqual(await inner?.next(), { done: true, value: undefined });
+});
+
+Deno.test("an event is recorded once, and not after its subscription has been cancelled", async () => {
+  await using scene_ = await scene("1", "2", "3");
+  const { bus, cursors: { store } } = scene_;
+  let saves = 0;
+  const save = (text: string) => {
+    saves++;
+    store.save(text);
+  };
+  const subscription = bus.subscribe("n", { cursor: { load: store.load, save } });
+  const [first] = await take(subscription, 1);
+  saves = 0;
+  await first.ack();
+  await first.ack();
+  const [second] = await take(subscription, 1);
+  assert.equal(saves, 1);
+  await subscription.return();
+  await assert.rejects(second.ack(), /^BusError: cannot acknowledge the event ".*": its subscription has ended/);
+});
+
+Deno.test("a cancelled subscription has saved its cursor", async () => {
+  await using scene_ = await scene("1", "2");
+  const { bus, cursors: { store } } = scene_;
+  const save = async (text: string) => {
+    await new Promise((resolve) => setTimeout(resolve));
+    store.save(text);
+  };
+  const subscription = bus.subscribe("n", { cursor: { load: store.load, save }, ack: "manual" });
+  const [event] = await take(subscription, 1);
+  const acknowledged = event.ack();
+  await subscription.return();
+  await using next = bus.subscribe("n", { cursor: store });
+  assert.deepEqual(await textsOf(next, 1), ["2"]);
+  await acknowledged;
+});
+
+Deno.test("an unacknowledged late event comes again on a bus that never reports that it has caught up", async () => {
+  const store = new TextStore();
+  const at = (second: number) => ({ id: `${second}`, time: `2026-05-08T12:34:${second}.000000000Z` });
+  const events = [at(20), at(18), at(19), at(30)].map((key) => {
+    return new BusEvent({ ...key, topic: "n", payload: new Uint8Array() });
+  });
+  const positions: unknown[] = [];
+  const subscribe = ({ from }: SubscribeOptions) => {
+    positions.push(from);
+    return new ListSubscription(events);
+  };
+  const first = new DurableSubscription({ cursor: store, ack: "manual" }, subscribe);
+  const [, , third, fourth] = await take(first, 4);
+  await third.ack();
+  await fourth.ack();
+  await first.return();
+  await using second = new DurableSubscription({ cursor: store }, subscribe);
+  await second.ready;
+  assert.deepEqual(positions[1], { after: undefined, seen: [at(19), at(30)], unhandled: at(18).time });
+});
+
+Deno.test("a bus that closes cancels a subscription that is opening its cursor", async () => {
+  await using scene_ = await scene("1");
+  const { bus, cursors: { file } } = scene_;
+  const subscription = bus.subscribe("n", { cursor: file });
+  await bus.close();
+  assert.deepEqual(await within(subscription.next(), "the end"), { done: true, value: undefined });
+});
+
+Deno.test("a loop that cannot acknowledge an event ends, and cancels its subscription", async () => {
+  await using scene_ = await scene("1", "2");
+  const { bus, cursors: { store } } = scene_;
+  let isFull = false;
+  const save = (text: string) => {
+    if (isFull) throw new Error("the disk is full");
+    store.save(text);
+  };
+  const subscription = bus.subscribe("n", { cursor: { load: store.load, save } });
+  await assert.rejects(async () => {
+    for await (const _ of subscription) isFull = true;
+  }, new BusError("cannot save the cursor in its store: the disk is full"));
+  assert.deepEqual(await within(subscription.next(), "the end"), { done: true, value: undefined });
+});
+
+Deno.test("a cursor stays short while its subscriber reads thousands of stored events", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, Array.from({ length: 2500 }, (_, i) => nameAt(i)));
+  await using bus = new DirectoryBus(directory.path);
+  const cursor = new TextStore();
+  const counts = [];
+  let longest = 0;
+  for (let run = 0; run < 2; run++) {
+    let count = 0;
+    for await (const _ of bus.subscribe("n", { cursor, until: "now" })) {
+      longest = Math.max(longest, cursor.text?.length ?? 0);
+      count++;
+    }
+    counts.push(count);
+  }
+  assert.deepEqual(counts, [2500, 0]);
+  assert(longest < 150_000, `it has had ${longest} characters`);
+});
+
+Deno.test("a cursor of an older version, which did not count unacknowledged events, passes none of them", () => {
+  const at = (second: number) => ({ id: `${second}`, time: `2026-05-08T12:34:0${second}.000000000Z` });
+  const state = new CursorState(5000);
+  state.restore({ seen: "4", time: at(4).time, left: at(1).time });
+  const positions = [1, 2, 3, 5].map((second) => {
+    state.record(at(second), { isNext: true });
+    return state.position.after;
+  });
+  assert.deepEqual(positions, [undefined, undefined, undefined, at(5)]);
+});

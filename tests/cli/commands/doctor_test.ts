@@ -1,0 +1,134 @@
+/** `ollie doctor`. */
+import assert from "node:assert/strict";
+import type { Finding } from "../../../lib/cli/commands/doctor/finding.ts";
+import { parseSystemFacts, readSystemFacts } from "../../../lib/cli/commands/doctor/system_facts.ts";
+import { HubProcess } from "../../hub/hub_process.ts";
+import { ollie } from "../../support/ollie.ts";
+import { exists, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
+import { examine } from "./examine.ts";
+
+/** Makes a bus that has no fault. */
+function healthyBus(): TemporaryDirectory {
+  const directory = temporaryDirectory();
+  for (const part of ["events", "tmp"]) Deno.mkdirSync(`${directory.path}/${part}`);
+  return directory;
+}
+
+Deno.test("doctor finds no problem in a new bus, and changes nothing", async () => {
+  using directory = healthyBus();
+  const { code, stdout, stderr } = await ollie(["doctor", "--json", directory.path]);
+  const findings: Finding[] = stdout.trimEnd().split("\n").map((line) => JSON.parse(line));
+  assert.deepEqual(findings.filter(({ level, check }) => level === "problem" && check !== "space"), []);
+  assert.deepEqual([stderr, code], ["", findings.some(({ level }) => level === "problem") ? 1 : 0]);
+  assert.deepEqual(Array.from(Deno.readDirSync(directory.path), ({ name }) => name).sort(), ["events", "tmp"]);
+});
+
+Deno.test("doctor reports a missing bus, and does not create it", async () => {
+  using directory = temporaryDirectory();
+  const { code, stdout } = await ollie(["doctor", `${directory.path}/a`]);
+  assert.equal(code, 1);
+  assert.match(stdout, /^problem {2}bus {7}there is no bus at .*: check the path/);
+  assert(!exists(`${directory.path}/a`));
+});
+
+Deno.test("doctor finds directories that every user may replace", async () => {
+  using directory = healthyBus();
+  Deno.chmodSync(directory.path, 0o777);
+  assert.match((await examine(directory.path)).links.found, /every user may replace events\/ and tmp\//);
+  Deno.chmodSync(directory.path, 0o755);
+  Deno.chmodSync(`${directory.path}/events`, 0o777);
+  assert.equal((await examine(directory.path)).links.remedy, "in the bus's directory, run chmod +t events");
+  Deno.chmodSync(`${directory.path}/events`, 0o1777);
+  assert.equal((await examine(directory.path)).links.level, "ok");
+  Deno.symlinkSync("/", `${directory.path}/headers`);
+  assert.match((await examine(directory.path)).links.found, /headers is a symbolic link/);
+});
+
+Deno.test("doctor finds a umask that hides events from the group of a bus", async () => {
+  using directory = healthyBus();
+  assert.equal((await examine(directory.path, { umask: 0o077 })).umask.level, "ok");
+  Deno.chmodSync(directory.path, 0o2775);
+  Deno.chmodSync(`${directory.path}/events`, 0o2775);
+  assert.equal((await examine(directory.path, { umask: 0o077 })).umask.level, "problem");
+  assert.equal((await examine(directory.path, { umask: 0o022 })).umask.level, "ok");
+  Deno.chmodSync(`${directory.path}/events`, 0o2755);
+  const { umask } = await examine(directory.path, { umask: 0o022 });
+  assert.equal(umask.remedy, "in the bus's directory, run chmod g+ws events tmp");
+});
+
+Deno.test("doctor finds events that are dated in the future", async () => {
+  using directory = healthyBus();
+  Deno.writeTextFileSync(`${directory.path}/events/2999-01-01T00:00:00,000000000+00:00_color`, "red");
+  const { clock } = await examine(directory.path);
+  assert.equal(clock.level, "problem");
+  assert.match(clock.found, /dated in the future: 1,/);
+});
+
+Deno.test("doctor notes that the newest event was written long after its date", async () => {
+  using directory = healthyBus();
+  Deno.writeTextFileSync(`${directory.path}/events/2001-01-01T00:00:00,000000000+00:00_color`, "red");
+  assert.equal((await examine(directory.path)).clock.level, "note");
+});
+
+Deno.test("doctor finds the files that killed publishers have left, but not those of running ones", async () => {
+  using directory = healthyBus();
+  const file = `${directory.path}/tmp/2026-01-01T00:00:00,000000000+00:00_color`;
+  Deno.writeTextFileSync(file, "re");
+  assert.equal((await examine(directory.path)).leftovers.level, "ok");
+  Deno.utimeSync(file, 1_700_000_000, 1_700_000_000);
+  assert.match((await examine(directory.path)).leftovers.found, /: 1$/);
+});
+
+Deno.test("doctor notes file systems that report no changes of other machines", async () => {
+  using directory = healthyBus();
+  assert.equal((await examine(directory.path, { fileSystem: "nfs" })).disk.level, "note");
+  assert.equal((await examine(directory.path, { fileSystem: "overlayfs" })).disk.level, "note");
+  assert.equal((await examine(directory.path, { fileSystem: "ext2/ext3" })).disk.level, "ok");
+});
+
+Deno.test("the limits on watching files are compared with what is in use", async () => {
+  const facts = parseSystemFacts("watches\t100\ninstances\t2\nused\t90\nused\t8\numask\t0027\n");
+  assert.deepEqual([facts.watches, facts.instances, facts.umask], [
+    { used: 98, total: 100 },
+    { used: 2, total: 2 },
+    0o27,
+  ]);
+  using directory = healthyBus();
+  const { watches, watchers } = await examine(directory.path, {
+    watches: facts.watches,
+    instances: facts.instances,
+  });
+  assert.deepEqual([watches.level, watchers.level], ["problem", "problem"]);
+});
+
+Deno.test("the watches of a subscriber are counted", () => {
+  using directory = healthyBus();
+  using _watcher = Deno.watchFs(directory.path);
+  assert((readSystemFacts(directory.path).watches?.used ?? 0) > 0);
+});
+
+Deno.test("doctor checks a hub and a token for it", async () => {
+  using directory = temporaryDirectory();
+  const tokens = `${directory.path}/tokens`;
+  Deno.writeTextFileSync(tokens, "s3cret alice sub=color\n");
+  await using hub = await HubProcess.start("--tokens", tokens, `${directory.path}/a`);
+  const host = `127.0.0.1:${hub.port}`;
+  const accepted = await ollie(["doctor", `ws://:s3cret@${host}`]);
+  assert.equal(accepted.code, 0, accepted.stdout);
+  assert.match(accepted.stdout, /^ok {7}token {5}the hub knows you as alice$/m);
+  assert.match(accepted.stdout, /^ok {7}version /m);
+  const refused = await ollie(["doctor", `ws://:guess@${host}`]);
+  assert.equal(refused.code, 1);
+  assert.match(refused.stdout, /^problem {2}token .*does not know that token/m);
+});
+
+Deno.test("doctor reports a server that cannot be reached", async () => {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const { port } = listener.addr;
+  listener.close();
+  for (const address of [`ws://127.0.0.1:${port}`, `tcp:127.0.0.1:${port}`]) {
+    const { code, stdout } = await ollie(["doctor", address]);
+    assert.equal(code, 1);
+    assert.match(stdout, /^problem {2}(server|bus) /);
+  }
+});

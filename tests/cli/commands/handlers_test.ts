@@ -1,0 +1,111 @@
+/**
+ * `ollie work --handlers`: files in BUS/handlers that are added, changed and removed, and files that ollie refuses to
+ * run.
+ */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { until } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { OLLIE, Running } from "../../support/ollie.ts";
+
+const isRoot = Deno.uid() === 0;
+
+/** A bus with a directory of handlers, and `ollie work --handlers` for it. */
+class Handlers implements AsyncDisposable {
+  readonly #directory = temporaryDirectory();
+  readonly path = `${this.#directory.path}/bus`;
+  readonly bus = new DirectoryBus(this.path);
+  #running: Running | undefined;
+
+  get running(): Running {
+    return this.#running ??= new Running([...OLLIE, "work", "--handlers", this.path]);
+  }
+
+  /** Moves a complete file into its place, so that ollie never reads a part of it. */
+  put(name: string, text: string, mode = 0o755): string {
+    const path = `${this.path}/handlers/${name}`;
+    Deno.mkdirSync(`${this.path}/handlers`, { recursive: true });
+    Deno.writeTextFileSync(`${this.path}/new`, text);
+    Deno.chmodSync(`${this.path}/new`, mode);
+    Deno.renameSync(`${this.path}/new`, path);
+    return path;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#running?.[Symbol.asyncDispose]();
+    await this.bus.close();
+    this.#directory[Symbol.dispose]();
+  }
+}
+
+Deno.test("a handler works from the moment its file is added until it is removed", async () => {
+  await using handlers = new Handlers();
+  const { running, bus } = handlers;
+  assert.equal(await running.stderr.next(), `ollie work: ${handlers.path}/handlers is missing; waiting for it`);
+  const path = handlers.put("colors.sh", '#!/bin/sh\n# ollie: -g colors -e "color" -j 2\necho "$OLLIE_GROUP $(cat)"\n');
+  assert.equal(await running.stderr.next(), `ollie work: ${path} works on the group colors`);
+  await bus.publish("size", "1");
+  await bus.publish("color", "red");
+  assert.equal(await running.stdout.next(), "colors red");
+  handlers.put("sizes", "#!/bin/sh\n: '\n/* ollie: -g sizes -e size */\n'\ncat; echo\n");
+  assert.match(await running.stderr.next() ?? "", /sizes works on the group sizes$/);
+  assert.equal(await running.stdout.next(), "1");
+
+  handlers.put("colors.sh", '#!/bin/sh\n# ollie: -g all-colors\necho "$OLLIE_GROUP $(cat)"\n');
+  assert.equal(await running.stderr.next(), `ollie work: ${path} works on the group all-colors`);
+  assert.deepEqual((await running.stdout.take(2)).sort(), ["all-colors 1", "all-colors red"]);
+
+  Deno.removeSync(path);
+  assert.equal(await running.stderr.next(), `ollie work: ${path} takes no more jobs`);
+  await until("the end of the worker", async () => {
+    return (await bus.groups.list()).every(({ name, workers }) => workers === (name === "sizes" ? 1 : 0));
+  });
+  running.signal("SIGTERM");
+  assert.equal((await running.status).code, 0);
+});
+
+Deno.test("a file that others could change, or that has no options, is not run and is reported once", async () => {
+  await using handlers = new Handlers();
+  const script = "#!/bin/sh\n# ollie: -g g\necho run\n";
+  const shared = handlers.put("shared", script, 0o775);
+  const plain = handlers.put("plain", "#!/bin/sh\necho run\n");
+  const wrong = handlers.put("wrong", "#!/bin/sh\n# ollie: -g g --job 2\n");
+  const still = handlers.put("still", script, 0o644);
+  const target = handlers.put("notes", "to do\n", 0o644);
+  const link = `${handlers.path}/handlers/link`;
+  Deno.symlinkSync(target, link);
+  const expected = [
+    `${shared} is not run: other users may write to it; remedy: chmod go-w ${shared}`,
+    `${plain} is not run: its first lines have no options; write a comment such as "# ollie: -g resize -e image.*"`,
+    `${wrong} is not run: unknown option --job; did you mean --jobs?`,
+    `${still} is not run: it is not executable; remedy: chmod +x ${still}`,
+    `${link} is not run: it is a symbolic link`,
+  ];
+  if (isRoot) {
+    const foreign = handlers.put("foreign", script);
+    Deno.chownSync(foreign, 1000, 1000);
+    expected.push(`${foreign} is not run: it belongs to the user 1000, and ollie runs as 0`);
+  }
+  const lines = await handlers.running.stderr.take(expected.length);
+  assert.deepEqual(lines.sort(), expected.map((line) => `ollie work: ${line}`).sort());
+  // If ollie reported the refused files again, those lines would come before the line about this file.
+  const good = handlers.put("good", script);
+  assert.equal(await handlers.running.stderr.next(), `ollie work: ${good} works on the group g`);
+});
+
+Deno.test("ollie work runs no file from a directory that others could change or replace", async () => {
+  for (
+    const [where, mode, message] of [
+      ["/handlers", 0o1777, "other users may write to it"],
+      ["", 0o777, "other users may replace it in "],
+    ] as const
+  ) {
+    await using handlers = new Handlers();
+    handlers.put("good", "#!/bin/sh\n# ollie: -g g\necho run\n");
+    Deno.chmodSync(`${handlers.path}${where}`, mode);
+    const line = await handlers.running.stderr.next() ?? "";
+    assert(line.startsWith(`ollie work: ${handlers.path}/handlers is not run: ${message}`), line);
+    Deno.chmodSync(`${handlers.path}${where}`, 0o755);
+    assert.match(await handlers.running.stderr.next() ?? "", /good works on the group g$/);
+  }
+});

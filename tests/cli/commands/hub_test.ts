@@ -1,0 +1,227 @@
+/** `ollie hub` as a user runs it: how it starts, which faults it survives, and how it stops. */
+import assert from "node:assert/strict";
+import { BytesReader, writeAll } from "../../hub/bytes_reader.ts";
+import { EventStream } from "../../hub/event_stream.ts";
+import { HubProcess } from "../../hub/hub_process.ts";
+import { OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
+import { until } from "../../support/deadline.ts";
+import { OLLIE, ollie, Running, shell, startServer } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+for (const [signal, status] of [["SIGTERM", 0], ["SIGINT", 130]] as const) {
+  Deno.test(`${signal} makes the hub send all queued events, close every connection with 1001, and exit`, async () => {
+    using directory = temporaryDirectory();
+    await using hub = await HubProcess.start(directory.path);
+    using peer = await RawWebSocket.connect(hub.port);
+    using other = await RawWebSocket.connect(hub.port, { protocols: ["ollie.batch.v1"] });
+    await peer.subscribe("color");
+    await using stream = await EventStream.open(`${hub.url}/sub/color`);
+    using half = await Deno.connect({ hostname: "127.0.0.1", port: hub.port });
+    await writeAll(half, new TextEncoder().encode("GET / HTTP/1.1\r\nHost: local"));
+    await peer.say({ type: "color", payload: "red" });
+    assert.equal((await peer.hear()).payload, "red");
+    hub.running.signal(signal);
+    assert.equal((await peer.ending())?.code, 1001);
+    assert.equal((await other.ending())?.code, 1001);
+    assert.equal(JSON.parse((await stream.event()).data).payload, "red");
+    assert.equal(await stream.next(), undefined);
+    assert.equal((await hub.running.status).code, status);
+    assert.deepEqual(await hub.running.stderr.rest(), []);
+    await assert.rejects(RawWebSocket.connect(hub.port));
+  });
+}
+
+Deno.test("the hub prints its address, and reports why it cannot listen", async () => {
+  await using hub = await HubProcess.start();
+  assert.match(hub.url, /^http:\/\/127\.0\.0\.1:[1-9]\d*$/);
+  await using ipv6 = await HubProcess.start("-l", "[::1]:0");
+  assert.match(ipv6.url, /^http:\/\/\[::1\]:[1-9]\d*$/);
+  assert.equal(await (await fetch(`${ipv6.url}/healthz`)).text(), "ok\n");
+  const nowhere = await ollie(["hub", "--listen", "0", "unix:/nothing/here"]);
+  assert.deepEqual([nowhere.code, nowhere.stderr], [
+    1,
+    "ollie hub: cannot connect to unix:/nothing/here: no such file or directory\n",
+  ]);
+  using directory = temporaryDirectory();
+  Deno.writeTextFileSync(`${directory.path}/file`, "");
+  const noDirectory = await ollie(["hub", "--listen", "0", `${directory.path}/file`]);
+  assert.equal(noDirectory.code, 1);
+  assert.match(noDirectory.stderr, /^ollie hub: cannot make the bus \S+: .*[a-z]\n$/);
+});
+
+Deno.test("a wrong command line is refused with the reason", async () => {
+  for (
+    const [args, message] of [
+      [["a", "b"], 'unexpected argument "b"'],
+      [["8080"], "8080 is a port, not a bus: write --listen 8080, or ./8080 for a directory with this name"],
+      [
+        ["--listen", "localhost"],
+        "--listen takes HOST:PORT or PORT (65535 at most), such as 8080, 0.0.0.0:8080 (every address) or [::1]:8080, " +
+        'not "localhost"',
+      ],
+      [
+        ["--listen", "localhost:65536"],
+        "--listen takes HOST:PORT or PORT (65535 at most), such as 8080, 0.0.0.0:8080 (every address) or [::1]:8080, " +
+        'not "localhost:65536"',
+      ],
+      [
+        ["--listen", "::1:8080"],
+        "--listen takes HOST:PORT or PORT (65535 at most), such as 8080, 0.0.0.0:8080 (every address) or [::1]:8080, " +
+        'not "::1:8080"',
+      ],
+      [["--max-buffer", "0"], "--max-buffer takes a number of bytes"],
+      [["--max-message", "1X"], "--max-message takes a number of bytes"],
+      [["--max-connections", "0"], "--max-connections takes a whole number from 1"],
+      [["--max-subscriptions", "many"], "--max-subscriptions takes a whole number from 1"],
+      [["--lisen", "0"], "did you mean --listen?"],
+    ] as const
+  ) {
+    const { code, stderr } = await ollie(["hub", ...args]);
+    assert.equal(code, 2, stderr);
+    assert(stderr.includes(message), stderr);
+  }
+  const { code, stdout } = await ollie(["hub", "--help"]);
+  assert.equal(code, 0);
+  assert.match(stdout, /ollie hub \/tmp\/a/);
+});
+
+Deno.test("the hub limits the number of WebSockets and streams together, and a closed one makes room", async () => {
+  await using hub = await HubProcess.start("--max-connections", "2");
+  using first = await RawWebSocket.connect(hub.port);
+  const second = await EventStream.open(`${hub.url}/sub/color`);
+  const full = /^(HTTP\/1\.1 )?503.*: too many connections: this hub accepts 2; retry later$/;
+  await assert.rejects(RawWebSocket.connect(hub.port), { message: full });
+  await assert.rejects(EventStream.open(`${hub.url}/sub/color`), { message: full });
+  const response = await fetch(`${hub.url}/sub/color`);
+  assert.equal(response.headers.get("retry-after"), "5");
+  await response.body?.cancel();
+  // A single request is not counted as a connection.
+  assert.equal(
+    (await fetch(`${hub.url}/pub/color`, { method: "POST", body: "red" }).then((r) => r.text())).length > 0,
+    true,
+  );
+  await second[Symbol.asyncDispose]();
+  await hub.untilMetric("streams", 0);
+  const third = await RawWebSocket.connect(hub.port);
+  await third.send({ opcode: OPCODE.close });
+  await third.ending();
+  third[Symbol.dispose]();
+  await hub.untilMetric("sockets", 1);
+  using fourth = await RawWebSocket.connect(hub.port);
+  await fourth.subscribe("color");
+  await first.subscribe("color");
+});
+
+Deno.test("the hub continues when its directory is removed and created again", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/bus`;
+  await using hub = await HubProcess.start(path);
+  using peer = await RawWebSocket.connect(hub.port);
+  await peer.subscribe("n");
+  const heard: number[] = [];
+  for (let round = 0; round < 3; round++) {
+    await shell(`ollie pub -d ${round} ${path} n`);
+    heard.push((await peer.hear()).payload);
+    Deno.removeSync(path, { recursive: true });
+  }
+  // The hub creates the directory again when it publishes.
+  await peer.say({ type: "n", payload: 3, ref: 1 });
+  heard.push(...(await peer.take(2)).filter(({ type }) => type === "n").map(({ payload }) => payload));
+  await shell(`ollie pub -d 4 ${path} n`);
+  heard.push((await peer.hear()).payload);
+  assert.deepEqual(heard, [0, 1, 2, 3, 4]);
+  assert.deepEqual(await peer.settled(), []);
+});
+
+Deno.test("a hub reports to all clients that the server of its bus is gone, also to new ones", async () => {
+  using directory = temporaryDirectory();
+  const socket = `unix:${directory.path}/s`;
+  // The bus keeps no events, so the hub cannot resume.
+  const first = await startServer("--listen", socket);
+  await using hub = await HubProcess.start(socket);
+  using before = await RawWebSocket.connect(hub.port);
+  await before.subscribe("n");
+  await first.running[Symbol.asyncDispose]();
+  assert.deepEqual(await before.ending(), {
+    code: 1013,
+    reason: "the hub may have missed events of its bus: connect again, and resume",
+  });
+  using meanwhile = await RawWebSocket.connect(hub.port);
+  assert.deepEqual(await meanwhile.ending(), {
+    code: 1013,
+    reason: "the hub cannot reach its bus: connect again later",
+  });
+  await using _second = (await startServer("--listen", socket)).running;
+  let after: RawWebSocket | undefined;
+  await until("the hub's return", async () => {
+    const peer = await RawWebSocket.connect(hub.port);
+    try {
+      await peer.subscribe("n");
+      after = peer;
+      return true;
+    } catch {
+      peer[Symbol.dispose]();
+      return false;
+    }
+  });
+  assert(after);
+  using _after = after;
+  await shell(`ollie pub -d 1 ${socket} n`);
+  assert.equal((await after.hear()).payload, 1);
+});
+
+Deno.test("--verbose logs clients that connect, leave or are refused, and escapes their names", async () => {
+  using directory = temporaryDirectory();
+  Deno.writeTextFileSync(`${directory.path}/tokens`, "t al\x1b[31mice");
+  await using hub = await HubProcess.start("-v", "--tokens", `${directory.path}/tokens`);
+  {
+    using _ = await RawWebSocket.connect(hub.port, { protocols: ["ollie.token.t"] });
+    assert.equal(await hub.running.stderr.next(), 'ollie hub: connection 1 ("al\\u001b[31mice") has come');
+  }
+  assert.equal(await hub.running.stderr.next(), 'ollie hub: connection 1 ("al\\u001b[31mice") has gone');
+  // A browser does not show its user why a page was refused.
+  const response = await fetch(`${hub.url}/healthz`, { headers: { origin: "http://localhost:3000" } });
+  assert.equal(response.status, 403);
+  assert.equal(await hub.running.stderr.next(), `ollie hub: refused a request: ${(await response.text()).trim()}`);
+});
+
+Deno.test("the hub drops the permissions that it does not need once it listens", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await HubProcess.start(directory.path);
+  using peer = await RawWebSocket.connect(hub.port);
+  // Clients can still connect.
+  await peer.subscribe("color");
+  assert.match(await (await fetch(hub.url)).text(), /<title>/);
+  await using reader = new Running([...OLLIE, "sub", "-m", "-c", "1", directory.path]);
+  let line: string | undefined;
+  const reading = reader.stdout.next().then((next) => line = next);
+  await until("an event", async () => {
+    await (await fetch(`${hub.url}/pub/color`, { method: "POST", body: "red\n" })).text();
+    return line !== undefined;
+  });
+  assert.equal(await reading, "red");
+});
+
+Deno.test("the hub answers requests on one connection in turn", async () => {
+  await using hub = await HubProcess.start();
+  using connection = await Deno.connect({ hostname: "127.0.0.1", port: hub.port });
+  const reader = new BytesReader(connection);
+  const host = `Host: localhost:${hub.port}`;
+  const request = (line: string, ...more: string[]) => [line, host, ...more, "", ""].join("\r\n");
+  await writeAll(
+    connection,
+    new TextEncoder().encode([
+      request("GET /healthz HTTP/1.1"),
+      `${request("POST /pub/color HTTP/1.1", "Content-Length: 3")}red`,
+      request("GET /nothing HTTP/1.1"),
+      request("GET /healthz HTTP/1.1"),
+    ].join("")),
+  );
+  const statuses = [];
+  for (let i = 0; i < 4; i++) {
+    const head = await reader.takeUntil("\r\n\r\n") ?? "";
+    statuses.push(Number(head.split(" ")[1]));
+    await reader.take(Number(/^content-length: (\d+)/mi.exec(head)?.[1]));
+  }
+  assert.deepEqual(statuses, [200, 201, 404, 200]);
+});

@@ -1,0 +1,89 @@
+/** Delayed events, from `ollie pub --in` to `ollie sub`, with and without a running process. */
+import assert from "node:assert/strict";
+import { namesIn } from "../../backends/directory/bus_files.ts";
+import { until } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { ollie, Running, startListening } from "../../support/ollie.ts";
+
+Deno.test("a subscriber publishes an event when it is due", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using subscriber = await Running.sub("-m", "-f", "{time} {payload}", path);
+  const { code, stdout } = await ollie(["pub", "-v", "--in", "1500ms", "-d", "tea", path, "reminder"]);
+  assert.equal(code, 0);
+  const due = stdout.slice(0, 19);
+  assert.deepEqual((await ollie(["later", path])).stdout.split("\t").slice(1), ["reminder", stdout]);
+  const [time, payload] = (await subscriber.stdout.next())?.split(" ") ?? [];
+  assert.equal(payload, "tea");
+  assert(time >= due);
+  assert.equal((await ollie(["later", path])).stdout, "");
+});
+
+Deno.test("ollie tick publishes an event that is due, with its headers, when no other ollie runs", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const delayed = await ollie(["pub", "--sync", "--in", "300ms", "--header", "number=1", "-d", "1", path, "n"]);
+  assert.deepEqual([delayed.code, delayed.stderr], [0, ""]);
+  const due = Date.now() + 300;
+  await ollie(["pub", "--at", "2999-12-24T18:00Z", "-d", "2", path, "n"]);
+  assert.deepEqual(namesIn(path), []);
+  await until("the time", () => Date.now() > due);
+  const { code, stdout } = await ollie(["tick", "-v", path]);
+  assert.equal(code, 0);
+  assert.deepEqual(namesIn(path), [stdout.trimEnd()]);
+  assert.equal((await ollie(["events", "-f", "{payload} {headers.number}", path])).stdout, "1 1\n");
+  assert.deepEqual((await ollie(["tick", "-v", path])).stdout, "");
+  const id = "2999-12-24T18:00:00,000000000+00:00_n";
+  assert.deepEqual(
+    JSON.parse((await ollie(["later", "--json", path])).stdout),
+    { id, time: "2999-12-24T18:00:00.000000000Z", topic: "n" },
+  );
+});
+
+Deno.test("a cancelled event is not published", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const id = (await ollie(["pub", "-v", "--at", "2999-12-24T18:00", "--header", "a=b", "-d", "1", path])).stdout
+    .trimEnd();
+  assert.deepEqual((await ollie(["later", "cancel", path, id])).code, 0);
+  assert.deepEqual([...Deno.readDirSync(`${path}/later/headers`)], []);
+  assert.equal((await ollie(["later", path])).stdout, "");
+  const { code, stderr } = await ollie(["later", "cancel", path, id, "../../events"]);
+  assert.equal(code, 1);
+  assert.match(
+    stderr,
+    /cannot cancel .*_event: it is not a delayed event.*\n.*cannot cancel \.\.\/\.\.\/events: it is not/,
+  );
+});
+
+Deno.test("a 9P server publishes an event that is due while no client reads", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const { running } = await startListening("serve9p", ["--listen", `unix:${path}/9p`, path]);
+  await using _server = running;
+  const { stdout } = await ollie(["pub", "-v", "--in", "10ms", "-d", "1", `unix:${path}/9p`, "n"]);
+  assert.match(stdout, /_n\n$/);
+  await until("the event", () => namesIn(path).length === 1);
+});
+
+Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => {
+  using directory = temporaryDirectory();
+  const bus = `${directory.path}/none`;
+  const mistakes: [args: string[], message: string][] = [
+    [["pub", "--in", "soon", bus], '--in takes a duration such as 500ms, 5s, 2m or 1h, not "soon"'],
+    [["pub", "--at", "18:00", bus], '--at takes a time such as 2026-12-24T18:00 or 2026-12-24T18:00Z, not "18:00"'],
+    [["pub", "--at", "2999-12-24", "--in", "1h", bus], "--in and --at do not go together"],
+    [["pub", "--id", "1", "--in", "1h", bus], "--in and --id do not go together"],
+    [["pub", "--json", "--in", "1h", bus], '--in does not go with --json: each line can have its "due"'],
+    [["later", "cancel", bus], "name the events to cancel: cancel BUS ID..."],
+    [["later", bus, "1"], 'unexpected argument "1"'],
+    [["later", "unix:/run/ollie"], "it is neither a directory nor a stream; name the bus that this server serves"],
+    [["tick", "unix:/run/ollie"], "it is neither a directory nor a stream; its server publishes them"],
+  ];
+  for (const [args, message] of mistakes) {
+    const { code, stderr } = await ollie(args);
+    assert.equal(code, 2, stderr);
+    assert(stderr.includes(message), stderr);
+  }
+  assert.deepEqual([...Deno.readDirSync(directory.path)], []);
+});

@@ -1,0 +1,158 @@
+/** `ollie prune`, `--retain`, and what `ollie sub` reports about removed events. */
+import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
+import { until, within } from "../../support/deadline.ts";
+import { AS_OTHERS, OLLIE, ollie, Running, startListening } from "../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import assert from "node:assert/strict";
+
+const names = Array.from({ length: 10 }, (_, i) => nameAt(i));
+
+Deno.test("ollie prune prints one line with what it has removed, or would remove", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, [...names, "2999-01-01T00:00:00,000000000+00:00_n"], "12345");
+  const run = async (...args: string[]) => {
+    const { code, stdout, stderr } = await ollie(["prune", ...args, path]);
+    assert.deepEqual([code, stderr], [0, ""]);
+    return stdout;
+  };
+  const ahead = "; 1 event dated in the future stays";
+  assert.equal(await run("--keep", "7", "--dry-run"), `would remove 3 events (15 bytes)${ahead}\n`);
+  assert(!exists(`${path}/pruned`));
+  assert.equal(await run("--keep", "7"), `removed 3 events (15 bytes)${ahead}\n`);
+  assert.equal(await run("--max-bytes", "30"), `removed 1 event (5 bytes)${ahead}\n`);
+  Deno.mkdirSync(`${path}/tmp`, { recursive: true });
+  Deno.writeTextFileSync(`${path}/tmp/x`, "");
+  Deno.utimeSync(`${path}/tmp/x`, 0, 0);
+  assert.equal(await run("--older-than", "3650d"), `removed 0 events (0 bytes), and 1 file left in tmp/${ahead}\n`);
+  assert.equal(
+    await run("--older-than", "1s", "--keep", "2"),
+    `removed 6 events (30 bytes)${ahead}\n`,
+  );
+});
+
+Deno.test("ollie prune --keep-latest keeps the last event of each topic", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const events = ["a", "b", "a", "c"].map((topic, i) => nameAt(i, topic));
+  make(path, events);
+  assert.equal((await ollie(["prune", "--keep", "1", "--keep-latest", path])).stdout, "removed 1 event (37 bytes)\n");
+  assert.deepEqual(namesIn(path), events.slice(1));
+});
+
+Deno.test("ollie prune refuses impossible limits and creates nothing", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const mistakes: [code: number, args: string[], message: string][] = [
+    [2, ["prune", path], "ollie prune: give a limit: --older-than, --keep or --max-bytes"],
+    [2, ["prune", "--keep", "1"], "ollie prune: name the directory: ollie prune DIR"],
+    [2, ["prune", "--keep", "0", path], '--keep takes a whole number from 1, not "0"'],
+    [2, ["prune", "--older-than", "soon", path], "--older-than takes a duration"],
+    [2, ["prune", "--older-than", "30", path], "--older-than takes a duration with its unit, such as 12h, 7d or 365d"],
+    [2, ["prune", "--max-bytes", "much", path], "--max-bytes takes a number of bytes"],
+    [2, ["prune", "--keep", "1", "mem:"], "ollie prune: cannot prune mem:: it is not a directory"],
+    [
+      2,
+      ["prune", "--keep", "1", "unix:/run/ollie"],
+      "ollie prune: cannot prune unix:/run/ollie: it is not a directory",
+    ],
+    [
+      1,
+      ["prune", "--keep", "1", path],
+      `ollie prune: cannot prune ${path}: it is not a bus, since it has no events/\n`,
+    ],
+    [1, ["prune", "--keep", "1", `${path}/x`], `ollie prune: cannot prune ${path}/x: there is no such directory\n`],
+    [2, ["hub", "--retain", "keep=1"], "ollie hub: --retain needs a directory, not mem:"],
+    [
+      2,
+      ["serve9p", "-l", "tcp:0", "--retain", "keep=1", "ws://x"],
+      "--retain needs a directory, not ws://x",
+    ],
+    [2, ["hub", "--retain", "", path], "--retain takes limits such as older-than=7d,keep=100000,max-bytes=1G"],
+    [2, ["hub", "--retain", "keep=1,keep=2", path], "--retain takes limits such as"],
+    [2, ["hub", "--retain", "keep", path], "--retain takes limits such as"],
+    [2, ["hub", "--retain", "keep-latest", path], "--retain keep-latest removes nothing: add a limit"],
+    [2, ["hub", "--retain", "keep=1,keep-latest,keep-latest", path], "--retain takes limits such as"],
+    [2, ["prune", "--keep-latest", path], "ollie prune: give a limit: --older-than, --keep or --max-bytes"],
+    [2, ["hub", "--retain", "older-than=x", path], "--retain older-than takes a duration"],
+  ];
+  await Promise.all(mistakes.map(async ([code, args, message]) => {
+    const ended = await ollie(args);
+    assert.deepEqual([ended.code, ended.stdout], [code, ""], args.join(" "));
+    assert(ended.stderr.includes(message), `${ended.stderr} is not ${message}`);
+    assert.match(ended.stderr, /^[^\n]+\n$/, "one line");
+  }));
+  assert.deepEqual([...Deno.readDirSync(path)], []);
+});
+
+Deno.test("ollie prune --dry-run works in a directory that it may only read, and a real run fails", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, names);
+  Deno.chmodSync(`${path}/events`, 0o555);
+  Deno.chmodSync(path, 0o555);
+  const dry = await ollie(["prune", "--dry-run", "--keep", "4", path], { under: AS_OTHERS });
+  assert.deepEqual([dry.code, dry.stdout], [0, `would remove 6 events (${6 * names[0].length} bytes)\n`]);
+  const wet = await ollie(["prune", "--keep", "4", path], { under: AS_OTHERS });
+  assert.deepEqual([wet.code, wet.stderr], [1, `ollie prune: cannot prune ${path}: permission denied\n`]);
+  // A tombstone is withdrawn when its event cannot be removed.
+  Deno.chmodSync(path, 0o755);
+  const half = await ollie(["prune", "--keep", "4", path], { under: AS_OTHERS });
+  assert.deepEqual([half.code, half.stderr], [1, `ollie prune: cannot prune ${path}: permission denied\n`]);
+  assert.deepEqual(JSON.parse(Deno.readTextFileSync(`${path}/pruned`)).going, []);
+  assert.deepEqual(namesIn(path), names);
+  Deno.chmodSync(`${path}/events`, 0o755);
+});
+
+Deno.test("ollie sub with a cursor reports a gap once, continues, and exits with status 1", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const sub = async (...args: string[]) => {
+    const { code, stdout, stderr } = await ollie(["sub", "--cursor", `${path}/cursor`, ...args, `${path}/bus`]);
+    return [code, stdout, stderr.replaceAll(`${path}/`, "")];
+  };
+  make(`${path}/bus`, names, "x");
+  await ollie(["prune", "--keep", "9", `${path}/bus`]);
+  // Events that were removed before the cursor began are no gap.
+  assert.deepEqual(await sub("-c", "2"), [0, "xx", ""]);
+  await ollie(["prune", "--keep", "7", `${path}/bus`]);
+  assert.deepEqual(await sub("-c", "1"), [0, "x", ""], "it had read the removed events");
+  await ollie(["prune", "--keep", "3", `${path}/bus`]);
+  const gap = `ollie sub: bus: events after "${names[3]}" and up to "${names[6]}" were removed before they were read\n`;
+  assert.deepEqual(await sub("-c", "1"), [1, "x", gap]);
+  assert.deepEqual(await sub("-c", "1"), [0, "x", ""], "the gap is reported once");
+  // A gap is also reported only once if the process is killed before it receives another event.
+  assert.deepEqual(await sub("-c", "1"), [0, "x", ""]);
+  make(`${path}/bus`, [nameAt(20), nameAt(21)], "x");
+  await ollie(["prune", "--keep", "1", `${path}/bus`]);
+  Deno.removeSync(`${path}/bus/events/${nameAt(21)}`);
+  const last = `ollie sub: bus: events after "${names[9]}" and up to "${
+    nameAt(20)
+  }" were removed before they were read\n`;
+  {
+    await using waiting = new Running([...OLLIE, "sub", "--cursor", `${path}/cursor`, `${path}/bus`]);
+    assert.equal(`${await waiting.stderr.next()}\n`.replaceAll(`${path}/`, ""), last);
+    await until("the gap record", () => Deno.readTextFileSync(`${path}/cursor`).includes(`"gone":"${nameAt(20)}"`));
+  }
+  assert.deepEqual(await sub("-W", "300ms"), [124, "", ""]);
+});
+
+for (const [subcommand, args] of [["hub", ["-l", "0"]], ["serve9p", ["-l", "tcp:0"]]] as const) {
+  Deno.test(`ollie ${subcommand} --retain removes old events at its start without a message`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    make(path, names);
+    const { running } = await startListening(subcommand, [
+      ...args,
+      "--retain",
+      "keep=3,keep-latest,max-bytes=1G",
+      path,
+    ]);
+    await using _ = running;
+    await until("the removal of the old events", () => namesIn(path).length === 3);
+    assert.deepEqual(namesIn(path), names.slice(-3));
+    running.signal("SIGTERM");
+    assert.equal((await within(running.status, "the end")).code, 0);
+    assert.deepEqual(await running.stderr.rest(), []);
+  });
+}

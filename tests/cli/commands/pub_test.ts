@@ -1,0 +1,191 @@
+import assert from "node:assert/strict";
+import { AS_OTHERS, OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { eventsIn } from "../../backends/directory/bus_files.ts";
+
+Deno.test("ollie pub publishes its standard input as one event and prints nothing", async () => {
+  using directory = temporaryDirectory();
+  const bus = `${directory.path}/made/here`;
+  assert.deepEqual(await ollie(["pub", bus, "color"], { stdin: "red\nblue" }), {
+    code: 0,
+    stdout: "",
+    stderr: "",
+    bytes: new Uint8Array(),
+  });
+  assert.deepEqual(eventsIn(bus), [{ topic: "color", payload: "red\nblue" }]);
+  assert.deepEqual([...Deno.readDirSync(`${bus}/tmp`)], []);
+});
+
+Deno.test("ollie pub uses the current directory and the topic event by default", async () => {
+  using directory = temporaryDirectory();
+  await ollie(["pub"], { stdin: "1", cwd: directory.path });
+  assert.deepEqual(eventsIn(directory.path), [{ topic: "event", payload: "1" }]);
+});
+
+Deno.test("--data publishes a text, --verbose prints the id", async () => {
+  using directory = temporaryDirectory();
+  const bus = directory.path;
+  const { stdout, code } = await ollie(["pub", "-v", "-d", "up", bus, "host.web1/eth0"]);
+  assert.equal(code, 0);
+  const [name] = Array.from(Deno.readDirSync(`${bus}/events`), ({ name }) => name);
+  assert.equal(stdout, `${name}\n`);
+  assert.match(name, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d,\d{9}\+00:00_host\.web1%2Feth0$/);
+  assert.deepEqual(eventsIn(bus), [{ topic: "host.web1%2Feth0", payload: "up" }]);
+  await ollie(["pub", "--sync", "--data=", bus, "empty"]);
+  assert.deepEqual(eventsIn(bus).at(-1), { topic: "empty", payload: "" });
+});
+
+Deno.test("an event gets the trace that $TRACEPARENT names, unless --header names another", async () => {
+  using directory = temporaryDirectory();
+  const bus = directory.path;
+  const [trace, other] = ["1", "2"].map((digit) => `00-${digit.repeat(32)}-${digit.repeat(16)}-01`);
+  const headersAfter = async (TRACEPARENT: string, ...args: readonly string[]) => {
+    await ollie(["pub", "-d", "red", ...args, bus, "color"], { env: { TRACEPARENT } });
+    return JSON.parse((await ollie(["sub", "--last", "1", "-f", "json", bus])).stdout).headers;
+  };
+  assert.deepEqual(await headersAfter(trace), { traceparent: trace });
+  assert.deepEqual(await headersAfter(trace, "--header", "a=b"), { traceparent: trace, a: "b" });
+  assert.deepEqual(await headersAfter(trace, "--header", `Traceparent=${other}`), { traceparent: other });
+  assert.equal(await headersAfter("not a trace"), undefined);
+});
+
+Deno.test("--lines publishes each line at once, also if the input does not end", async () => {
+  using directory = temporaryDirectory();
+  const bus = directory.path;
+  await using pub = new Running([...OLLIE, "pub", "-lv", bus, "n"]);
+  for (const line of ["one", "", "three words here"]) {
+    await pub.write(`${line}\n`);
+    const id = await pub.stdout.next();
+    assert.equal(Deno.readTextFileSync(`${bus}/events/${id}`), line);
+  }
+  await pub.write("in two ");
+  await pub.write("parts\nand the la");
+  assert.equal(Deno.readTextFileSync(`${bus}/events/${await pub.stdout.next()}`), "in two parts");
+  await pub.write("st");
+  await pub.closeInput();
+  assert.equal((await pub.status).code, 0);
+  assert.deepEqual(eventsIn(bus).map(({ payload }) => payload), [
+    "one",
+    "",
+    "three words here",
+    "in two parts",
+    "and the last",
+  ]);
+});
+
+Deno.test("--lines accepts lines of any length and any bytes", async () => {
+  using directory = temporaryDirectory();
+  const bus = directory.path;
+  const long = "x".repeat(200_000);
+  const input = new TextEncoder().encode(`a\r\n${long}\nb\n\n`);
+  input[0] = 0xff;
+  await ollie(["pub", "-l", bus], { stdin: input });
+  const { bytes } = await ollie(["sub", "-0", "-c4", bus]);
+  const expected = new TextEncoder().encode(`a\r\0${long}\0b\0\0`);
+  expected[0] = 0xff;
+  assert.deepEqual(bytes, expected);
+});
+
+Deno.test("an interrupted ollie pub exits with 130 and publishes no partial event", async () => {
+  using directory = temporaryDirectory();
+  await using pub = new Running([...OLLIE, "pub", "-lv", directory.path]);
+  await pub.write("one\nhal");
+  await pub.stdout.next();
+  pub.signal("SIGINT");
+  assert.equal((await pub.status).code, 130);
+  assert.deepEqual(eventsIn(directory.path).map(({ payload }) => payload), ["one"]);
+});
+
+Deno.test("ollie pub reports an input that it cannot read, and publishes nothing", async () => {
+  using directory = temporaryDirectory();
+  for (const options of ["", "-l"]) {
+    const { code, stderr } = await shell(`ollie pub ${options} "$BUS" < /`, { env: { BUS: directory.path } });
+    assert.deepEqual([code, stderr], [1, "ollie pub: cannot read standard input: is a directory\n"]);
+  }
+  assert.deepEqual([...Deno.readDirSync(directory.path)], []);
+});
+
+Deno.test("ollie pub uses little memory for input that arrives in many small pieces", async () => {
+  using directory = temporaryDirectory();
+  await using pub = new Running([...OLLIE, "pub", directory.path]);
+  for (let i = 0; i < 3000; i++) await pub.write(`piece ${i}\n`);
+  assert(pub.peakMemory < 200_000_000, `${pub.peakMemory} bytes`);
+  await pub.closeInput();
+  assert.equal((await pub.status).code, 0);
+});
+
+Deno.test("if ollie pub cannot print the id of an event, it reports that the event is published", async () => {
+  using directory = temporaryDirectory();
+  const env = { BUS: directory.path };
+  const full = await shell(`ollie pub -v -d x "$BUS" > /dev/full`, { env });
+  assert.equal(full.code, 1);
+  assert.match(
+    full.stderr,
+    /^ollie pub: published \S+_event, but cannot write to standard output: no space left on device\n$/,
+  );
+  const closed = await shell(`seq 100 | ollie pub -v -l "$BUS" | head -0; exit "\${PIPESTATUS[1]}"`, { env });
+  assert.deepEqual([closed.code, closed.stderr], [0, ""]);
+  assert.equal(eventsIn(directory.path).length, 101);
+});
+
+Deno.test("ollie pub reports a broken symbolic link", async () => {
+  using directory = temporaryDirectory();
+  const bus = `${directory.path}/bus`;
+  Deno.symlinkSync(`${directory.path}/nowhere`, bus);
+  const { code, stderr } = await ollie(["pub", "-d", "x", bus]);
+  assert.equal(code, 1);
+  assert.match(
+    stderr,
+    /^ollie pub: cannot publish to .*: .*\/tmp is not a directory, or is behind a link without a target\n$/,
+  );
+  Deno.removeSync(bus);
+  Deno.mkdirSync(bus);
+  Deno.symlinkSync(`${directory.path}/nowhere`, `${bus}/tmp`);
+  assert.match(
+    (await ollie(["pub", "-d", "x", bus])).stderr,
+    /\/tmp is a symbolic link, which is not followed; link the bus's/,
+  );
+});
+
+Deno.test("--sync fails before it publishes an event that it cannot sync", async () => {
+  using directory = temporaryDirectory();
+  const bus = directory.path;
+  await ollie(["pub", "-d", "1", bus]);
+  // The directory may be written to, but not opened to be synced.
+  Deno.chmodSync(`${bus}/events`, 0o333);
+  const { code, stderr } = await ollie(["pub", "--sync", "-d", "2", bus], { under: AS_OTHERS });
+  Deno.chmodSync(`${bus}/events`, 0o755);
+  assert.deepEqual([code, stderr], [1, `ollie pub: cannot publish to ${bus}: permission denied\n`]);
+  assert.equal(eventsIn(bus).length, 1);
+});
+
+Deno.test("--header adds headers, and --id publishes once", async () => {
+  using directory = temporaryDirectory();
+  const bus = directory.path;
+  const args = ["pub", "-v", "--header", "Content-Type=text/plain; charset=utf-8", "--header=a=b=c", "--id", "1", bus];
+  const ids = await Promise.all(["red", "blue", "green"].map((text) => ollie([...args, "-d", text])));
+  assert.deepEqual(ids.map(({ code, stderr }) => [code, stderr]), [[0, ""], [0, ""], [0, ""]]);
+  assert.equal(new Set(ids.map(({ stdout }) => stdout)).size, 1);
+  assert.equal(eventsIn(bus).length, 1);
+  const { headers } = JSON.parse((await ollie(["sub", "-f", "json", bus])).stdout);
+  assert.deepEqual(headers, { "content-type": "text/plain; charset=utf-8", a: "b=c" });
+});
+
+Deno.test("ollie pub refuses contradictory options", async () => {
+  for (
+    const [args, reason] of [
+      [["--header", "a"], '--header takes NAME=VALUE, not "a"'],
+      [["--header", "=a"], '--header takes NAME=VALUE, not "=a"'],
+      [["--id="], "--id needs a text that names the event"],
+      [["-l", "--id", "1"], "--id names one event, but each line is an event"],
+      [["--json", "--id", "1"], "--id names one event, but each line is an event"],
+      [["--json", "-l"], "--lines and --json do not go together: a line is a payload or an event"],
+      [["--json", "-d", "1"], "--data and --json do not go together: --json reads standard input"],
+      [["--json", "--header", "a=b"], '--header does not go with --json: each line has its "headers"'],
+      [["--json", "/nowhere", "n"], 'a TOPIC does not go with --json: each line has its "topic"'],
+    ] as const
+  ) {
+    const { code, stderr } = await ollie(["pub", ...args], { stdin: "" });
+    assert.deepEqual([code, stderr], [2, `ollie pub: ${reason} (ollie pub --help explains)\n`]);
+  }
+});

@@ -1,0 +1,106 @@
+/** `ollie token` changes the file that `ollie hub --tokens` reads. */
+import assert from "node:assert/strict";
+import { HubProcess } from "../../hub/hub_process.ts";
+import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { ollie } from "../../support/ollie.ts";
+
+Deno.test("an added token opens a hub with its permissions until it is revoked", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/tokens`;
+  const add = async (...args: string[]) => {
+    const { code, stdout, stderr } = await ollie(["token", "add", file, ...args]);
+    assert.deepEqual([code, stderr], [0, ""]);
+    assert.match(stdout, /^[\w-]{32}\n$/);
+    return stdout.trim();
+  };
+  const alice = await add("alice");
+  const lamp = await add("lamp", "--topics", "light.>", "--pub", "alarm", "--groups", "resize", "--expires", "90d");
+  assert.equal(Deno.statSync(file).mode! & 0o777, 0o600);
+  const text = Deno.readTextFileSync(file);
+  assert(!text.includes(alice) && !text.includes(lamp));
+
+  await using hub = await HubProcess.start("--tokens", file);
+  const connect = (token: string) => RawWebSocket.connect(hub.port, { protocols: [`ollie.token.${token}`] });
+  using first = await connect(alice);
+  await first.subscribe(">");
+  using second = await connect(lamp);
+  await second.subscribe("light.north");
+  await second.say({ type: "alarm", payload: 1, ref: 1 }, { type: "shape", payload: 1, ref: 2 });
+  const answers = await second.take(2);
+  assert.deepEqual(answers.map(({ type }) => type).sort(), ["__error", "__published"]);
+
+  const { stdout } = await ollie(["token", "list", file]);
+  const rows = stdout.trim().split("\n").map((line) => line.split("\t"));
+  assert.deepEqual(rows.map(([, name, may]) => [name, may]), [
+    ["alice", "everything"],
+    ["lamp", "pub=light.> pub=alarm sub=light.> work=resize"],
+  ]);
+  assert.equal(rows[0][3], "never");
+  const days = (Date.parse(rows[1][3]) - Date.now()) / 86_400_000;
+  assert(days > 89 && days <= 90, rows[1][3]);
+
+  assert.equal((await ollie(["token", "revoke", file, "lamp"])).code, 0);
+  assert.equal((await second.ending())?.code, 4401);
+  // A hub also accepts the file after its last token was removed.
+  assert.equal((await ollie(["token", "revoke", file, rows[0][0]])).code, 0);
+  assert.equal((await first.ending())?.code, 4401);
+  assert.equal((await ollie(["token", "list", file])).stdout, "");
+  assert.equal((await ollie(["token", "revoke", file, "alice"])).code, 1);
+});
+
+Deno.test("ollie token keeps plain tokens, comments and the mode of a file, but no write permission of others", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/tokens`;
+  Deno.writeTextFileSync(file, "# by hand\nplain alice\n\nother bob");
+  Deno.chmodSync(file, 0o646);
+  await ollie(["token", "add", file, "carol"]);
+  assert.match(Deno.readTextFileSync(file), /^# by hand\nplain alice\n\nother bob\nsha256:[0-9a-f]{64} carol\n$/);
+  assert.equal(Deno.statSync(file).mode! & 0o777, 0o644);
+  await ollie(["token", "revoke", file, "alice"]);
+  assert.match(Deno.readTextFileSync(file), /^# by hand\n\nother bob\nsha256:[0-9a-f]{64} carol\n$/);
+  assert.deepEqual(Array.from(Deno.readDirSync(directory.path), ({ name }) => name), ["tokens"]);
+});
+
+Deno.test("a file has all tokens that several processes add at once", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/tokens`;
+  Deno.writeTextFileSync(file, "plain alice\n");
+  const names = ["b", "c", "d", "e"];
+  const results = await Promise.all(names.map((name) => ollie(["token", "add", file, name])));
+  const added = names.filter((_, i) => results[i].code === 0);
+  assert(added.length > 0);
+  const { stdout } = await ollie(["token", "list", file]);
+  assert.deepEqual(stdout.trim().split("\n").map((line) => line.split("\t")[1]).sort(), ["alice", ...added]);
+  for (const { code, stderr } of results) {
+    if (code !== 0) assert.equal(stderr, `ollie token: cannot change ${file}: another process is using it\n`);
+  }
+});
+
+Deno.test("ollie token reports a wrong command line, and changes nothing", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/tokens`;
+  for (
+    const [args, code, message] of [
+      [[], 2, "name an action: add FILE NAME, list FILE or revoke FILE NAME"],
+      [["ad"], 2, 'ACTION must be add, list or revoke, not "ad"; did you mean add?'],
+      [["add"], 2, "name the file: add FILE"],
+      [["add", file], 2, "name the client: add FILE NAME"],
+      [["list", file, "alice"], 2, 'unexpected argument "alice"'],
+      [["revoke", file, "alice", "--link"], 2, "the options for permissions go with add, not revoke"],
+      [["add", file, "alice", "--expires", "2020-01-01"], 2, "--expires takes a time in the future"],
+      [["add", file, "alice", "--topics", "a..b"], 1, 'the filter "a..b" has an empty segment'],
+      [["add", file, "a.b"], 1, 'the name "a.b" has one of .:*>; use another name'],
+      [["add", file, "ann sub=>", "--topics", "color"], 1, '"ann sub=>" is not one word; write it without spaces'],
+      [["add", file, "ann", "--topics", "color\nplain bob"], 1, '"pub=color\\nplain bob" is not one word'],
+      [["add", file, "", "--link"], 1, '"" is not one word'],
+      [["list", file], 1, "no such file or directory"],
+      [["revoke", file, "ann"], 1, "no such file or directory"],
+    ] as const
+  ) {
+    const result = await ollie(["token", ...args]);
+    assert.equal(result.code, code, result.stderr);
+    assert(result.stderr.includes(message), result.stderr);
+  }
+  assert.deepEqual([...Deno.readDirSync(directory.path)], []);
+});

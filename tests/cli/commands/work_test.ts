@@ -1,0 +1,284 @@
+/** `ollie work`: how an exit status changes the state of a job, and how the commands end when ollie exits. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import type { JobStatus } from "../../../mod.ts";
+import { until } from "../../support/deadline.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
+import { isRunning, startWork } from "./working.ts";
+
+/** A command that runs until it is killed, with a program in the background. It prints the ids of both. */
+const ENDLESS = "sleep 1000 & echo $$ $!; wait";
+
+async function pidsOf(running: Running): Promise<[command: number, background: number]> {
+  const [command, background] = (await running.stdout.next() ?? "").split(" ").map(Number);
+  assert(command > 0 && background > 0);
+  return [command, background];
+}
+
+/** Waits until the only job of a group is in a state. */
+async function jobThatIs(state: JobStatus["state"], bus: DirectoryBus): Promise<JobStatus> {
+  let job: JobStatus | undefined;
+  await until(`a job that is ${state}`, async () => {
+    [job] = await bus.groups.jobs("g");
+    return job?.state === state;
+  });
+  return job ?? assert.fail();
+}
+
+async function interrupt(running: Running): Promise<void> {
+  running.signal("SIGINT");
+  assert.equal((await running.status).code, 130);
+}
+
+Deno.test("the command gets the payload as its input and the other fields as environment variables", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const { id } = await bus.publish("color", "red\n");
+  await bus.publish("size", "1\n");
+  await using running = await startWork(
+    directory.path,
+    ["-e", "color"],
+    'cat; echo "$OLLIE_TOPIC $OLLIE_ID $OLLIE_ATTEMPT $OLLIE_GROUP"; echo warning >&2',
+  );
+  assert.deepEqual(await running.stdout.take(2), ["red", `color ${id} 1 g`]);
+  assert.equal(await running.stderr.next(), "warning");
+  await interrupt(running);
+  assert.deepEqual(await bus.groups.jobs("g"), []);
+});
+
+Deno.test("what a command publishes belongs to the trace of its event", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+  await using sizes = bus.subscribe("size");
+  await bus.publish("color", "red", { headers: { traceparent } });
+  const publish = `${OLLIE_IN_SHELL} pub -d 3 ${directory.path} size`;
+  await using running = await startWork(directory.path, ["-e", "color"], publish);
+  assert.deepEqual({ ...(await sizes.next()).value?.headers }, { traceparent });
+  await interrupt(running);
+});
+
+Deno.test("a job is retried when its command fails, and keeps the end of standard error", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const { id } = await bus.publish("color", "red");
+  await using running = await startWork(directory.path, ["--backoff", "1h"], "echo no disk >&2; exit 3");
+  const { failures, reason } = await jobThatIs("retrying", bus);
+  assert.deepEqual([failures, reason], [1, "exit status 3\nno disk"]);
+  assert.deepEqual(await running.stderr.take(2), [
+    "no disk",
+    `ollie work: g: attempt 1 of color ${id} failed: exit status 3`,
+  ]);
+});
+
+Deno.test("a job waits while the commands of others have all file descriptors", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  const payloads = Array.from({ length: 40 }, (_, i) => `${i + 10}`);
+  for (const payload of payloads) await bus.publish("n", `${payload}\n`);
+  const command = ["sh", "-c", `cat; until [ -e ${path}/end ]; do sleep 0.1; done`];
+  await using running = new Running(
+    ["sh", "-c", 'ulimit -n 100; exec "$@"', "-", ...OLLIE, "work", "-g", "g", "-j", "40", path, "--", ...command],
+  );
+  assert.deepEqual(await running.stderr.take(2), [
+    "ollie work: working on the group g",
+    "ollie work: cannot run sh: too many open files; trying again: raise the limit (ulimit -n), or lower -j",
+  ]);
+  Deno.writeTextFileSync(`${path}/end`, "");
+  assert.deepEqual((await running.stdout.take(40)).sort(), payloads);
+  running.signal("SIGTERM");
+  assert.equal((await running.status).code, 0);
+});
+
+Deno.test("a job is dead after the last attempt", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  const options = ["--backoff", "1ms..10ms", "--retries", "2"];
+  await using running = await startWork(directory.path, options, "echo $OLLIE_ATTEMPT; kill -9 $$");
+  const { failures, reason } = await jobThatIs("dead", bus);
+  assert.deepEqual([failures, reason], [3, "it was ended by SIGKILL"]);
+  assert.deepEqual(await running.stdout.take(3), ["1", "2", "3"]);
+});
+
+Deno.test("a job is dead at once after an exit status of --dead-on", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using _running = await startWork(directory.path, ["--dead-on", "65", "--dead-on", "66"], "exit 66");
+  const { failures, reason } = await jobThatIs("dead", bus);
+  assert.deepEqual([failures, reason], [1, "exit status 66"]);
+});
+
+Deno.test("exit status 75 returns the job without counting the attempt", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  const options = ["--backoff", "1ms..10ms", "--retries", "0"];
+  await using running = await startWork(directory.path, options, "echo $OLLIE_ATTEMPT; exit 75");
+  assert.deepEqual(await running.stdout.take(4), ["1", "1", "1", "1"]);
+  await interrupt(running);
+  assert.equal((await bus.groups.jobs("g"))[0].failures, 0);
+});
+
+Deno.test("--timeout ends the command and the processes that it started, and the attempt has failed", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using running = await startWork(directory.path, ["--timeout", "1s", "--backoff", "1h"], ENDLESS);
+  const pids = await pidsOf(running);
+  assert.equal((await jobThatIs("retrying", bus)).reason, "it took more than 1 s");
+  assert.deepEqual(pids.filter(isRunning), []);
+});
+
+Deno.test("a command that ignores SIGTERM is killed", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using running = await startWork(directory.path, ["--timeout", "1s"], `trap '' TERM; ${ENDLESS}`);
+  const [command, background] = await pidsOf(running);
+  await until("the end of the commands", () => !isRunning(command) && !isRunning(background));
+});
+
+Deno.test("the commands of a killed worker are killed, and another worker gets the job", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using killed = await startWork(directory.path, [], ENDLESS);
+  const [command, background] = await pidsOf(killed);
+  await using other = await startWork(directory.path, ["--backoff", "1ms"], "echo $OLLIE_ATTEMPT; cat");
+  killed.signal("SIGKILL");
+  await until("the end of the commands", () => !isRunning(command) && !isRunning(background));
+  assert.equal(await other.stdout.next(), "2");
+  await until("the end of the job", async () => (await bus.groups.list())[0].done === 1);
+});
+
+Deno.test("after a signal, ollie work finishes the running commands and takes no more jobs", async () => {
+  using directory = temporaryDirectory();
+  const go = `${directory.path}/go`;
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
+  for (const color of ["red", "green", "blue"]) await bus.publish("color", color);
+  const script = `echo begun; while ! [ -e ${go} ]; do sleep 0.01; done; echo ended`;
+  for (const [signal, code] of [["SIGINT", 130], ["SIGTERM", 0]] as const) {
+    await using running = await startWork(`${directory.path}/bus`, [], script);
+    assert.equal(await running.stdout.next(), "begun");
+    running.signal(signal);
+    assert.match(await running.stderr.next() ?? "", /finishing the commands/);
+    Deno.writeTextFileSync(go, "");
+    assert.equal((await running.status).code, code);
+    assert.deepEqual(await running.stdout.rest(), ["ended"]);
+    Deno.removeSync(go);
+  }
+  const [{ done, jobs }] = await bus.groups.list();
+  assert.deepEqual([done, jobs], [2, { waiting: 1, running: 0, retrying: 0, dead: 0 }]);
+});
+
+Deno.test("after a second signal, ollie work ends the commands and returns their jobs", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const color of ["red", "green"]) await bus.publish("color", color);
+  await using running = await startWork(directory.path, ["-j", "2"], ENDLESS);
+  const pids = [...await pidsOf(running), ...await pidsOf(running)];
+  running.signal("SIGTERM");
+  assert.match(await running.stderr.next() ?? "", /another signal ends them/);
+  running.signal("SIGINT");
+  assert.equal((await running.status).code, 0);
+  assert.deepEqual(pids.filter(isRunning), []);
+  const jobs = await bus.groups.jobs("g");
+  assert.deepEqual(jobs.map(({ state, failures }) => [state, failures]), [["waiting", 0], ["waiting", 0]]);
+});
+
+Deno.test("a command need not read its input, nor end its background processes", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", new Uint8Array(5_000_000));
+  await using running = await startWork(directory.path, [], "sleep 1000 & echo $!");
+  const background = Number(await running.stdout.next());
+  await until("the end of the job", async () => (await bus.groups.list())[0].done === 1);
+  assert(isRunning(background));
+  Deno.kill(background, "SIGKILL");
+});
+
+Deno.test("ollie work exits if a command cannot be started, and returns the job", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  const { code, stderr } = await ollie(["work", "-g", "g", directory.path, "--", "no-such-program"]);
+  assert.equal(code, 1);
+  assert.match(stderr, /\nollie work: cannot run no-such-program: there is no such program/);
+  const [{ state, failures }] = await bus.groups.jobs("g");
+  assert.deepEqual([state, failures], ["waiting", 0]);
+});
+
+Deno.test("ollie work fails at once if its program does not exist, and creates nothing", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const { code, stderr } = await ollie(["work", "-g", "g", "bus", "--", "./missing"], { cwd: path });
+  assert.deepEqual([code, stderr], [1, `ollie work: cannot run ./missing: there is no such program in ${path}\n`]);
+  assert.deepEqual([...Deno.readDirSync(path)], []);
+});
+
+Deno.test("with --new, a new group begins without the stored events", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red\n");
+  await using running = await startWork(directory.path, ["--new"], "cat");
+  await bus.publish("color", "green\n");
+  assert.equal(await running.stdout.next(), "green");
+  await interrupt(running);
+});
+
+Deno.test("with --reply, the output of the command answers a request", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const script = 'read n; [ "$n" != x ] || { echo "not a number" >&2; exit 1; }; echo $((2 * n))';
+  await using _running = await startWork(directory.path, ["--reply", "--retries", "1", "--backoff", "1ms"], script);
+  assert.equal((await bus.request("double", "21\n")).text(), "42\n");
+  await assert.rejects(bus.request("double", "x\n"), /the request "double" failed: exit status 1 not a number$/);
+  assert.equal((await jobThatIs("dead", bus)).failures, 2);
+});
+
+Deno.test("a command gets %00 in place of a NUL in the topic", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.mkdirSync(`${path}/events`);
+  Deno.writeTextFileSync(`${path}/events/2026-12-01T08:00:00,000000000+00:00_a%00b`, "x");
+  await using running = await startWork(path, [], "echo $OLLIE_TOPIC");
+  assert.equal(await running.stdout.next(), "a%00b");
+});
+
+Deno.test("a request with a wrong topic for its answer is handled, but not answered", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("double", "1", { headers: { "reply-to": "reply.a..b" } });
+  await using _running = await startWork(directory.path, ["--reply"], "cat");
+  await until("the end of the job", async () => (await bus.groups.list())[0].done === 1);
+  assert.equal((await bus.request("double", "2")).text(), "2");
+});
+
+Deno.test("ollie work refuses a wrong command line and creates nothing", async () => {
+  using directory = temporaryDirectory();
+  const bus = `${directory.path}/bus`;
+  const mistakes: [args: string[], message: string][] = [
+    [["-g", "g", bus], "name the command after --"],
+    [[bus, "--", "true"], "name the work group: -g GROUP"],
+    [["-g", "g", bus, "true"], "write -- before the command: -- true"],
+    [["-g", "a.b", bus, "--", "true"], '"a.b" is not the name of a work group'],
+    [["-g", "g", "-e", "a..b", bus, "--", "true"], 'the filter "a..b" has an empty segment'],
+    [["-g", "g", "--dead-on", "256", bus, "--", "true"], "--dead-on takes an exit status up to 255, not 256"],
+    [["-g", "g", "--backoff", "5m..1s", bus, "--", "true"], "--backoff takes the shorter time first"],
+    [["-g", "g", "--order", "topics", bus, "--", "true"], "--order must be none or topic"],
+    [["-g", "g", "--sync", "ws://127.0.0.1:1", "--", "true"], "--sync needs a directory"],
+    [["-g", "g", "mem:", "--", "true"], "cannot use mem: here: it is a bus within one process"],
+    [["--handlers", "-g", "g", bus], "--handlers allows no other option and no command"],
+    [["--handlers", "ws://127.0.0.1:1"], "--handlers needs a directory"],
+  ];
+  await Promise.all(mistakes.map(async ([args, message]) => {
+    const { code, stderr } = await ollie(["work", ...args]);
+    assert.equal(code, 2, stderr);
+    assert(stderr.startsWith(`ollie work: ${message}`), stderr);
+  }));
+  assert(!exists(bus));
+});

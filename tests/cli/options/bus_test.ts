@@ -1,0 +1,53 @@
+import assert from "node:assert/strict";
+import { backendOptionsOf } from "../../../lib/cli/options/backend.ts";
+import { findBus, parseBusArgs } from "../../../lib/cli/options/bus.ts";
+import { UsageError } from "../../../lib/cli/errors.ts";
+import { command as hub } from "../../../lib/cli/commands/hub/mod.ts";
+import { command as link } from "../../../lib/cli/commands/link.ts";
+import { command as pub } from "../../../lib/cli/commands/pub/mod.ts";
+import { command as serve9p } from "../../../lib/cli/commands/serve9p/mod.ts";
+import { command as sub } from "../../../lib/cli/commands/sub.ts";
+import { HubBus } from "../../../lib/hub/client/hub_bus.ts";
+import { NinepBus } from "../../../lib/ninep/client/ninep_bus.ts";
+import { BusError } from "../../../mod.ts";
+
+Deno.test("a path opens a directory, with and without a scheme", async () => {
+  for (
+    const [address, path] of [["/tmp/a", "/tmp/a"], ["dir:/tmp/a", "/tmp/a"], ["ab:c", undefined], ["./ab:c", "./ab:c"]]
+  ) {
+    const found = findBus(address ?? "", {});
+    if (path === undefined) await assert.rejects(found, BusError);
+    else assert.deepEqual(await found, { path, permissions: ["read", "write"] });
+  }
+});
+
+Deno.test("another address is opened by its backend, with the permissions that it needs", async () => {
+  for (
+    const [address, type, permissions] of [
+      ["unix:/run/ollie", NinepBus, ["read", "write", "net"]],
+      ["tcp:5640", NinepBus, ["net"]],
+      ["ws://localhost:8080", HubBus, ["net"]],
+    ] as const
+  ) {
+    const found = await findBus(address, {});
+    assert(found.path === undefined && found.bus instanceof type, address);
+    assert.deepEqual(found.permissions, permissions);
+  }
+});
+
+Deno.test("an option of a backend is parsed, and refused with the address of another", async () => {
+  const { values, given, operands } = await parseBusArgs({ lines: { help: "" } }, ["--stream=A", "--lines", "/tmp/a"]);
+  assert.deepEqual([values, given, operands], [{ lines: true }, { stream: "A" }, ["/tmp/a"]]);
+  await assert.rejects(findBus("/tmp/a", given), UsageError);
+  await assert.rejects(findBus("ws://localhost", given), {
+    message: "--stream needs nats://HOST:PORT/PREFIX, not ws://localhost",
+  });
+});
+
+Deno.test("no option of a subcommand has the name of a backend's option", () => {
+  for (const command of [pub, sub, serve9p, hub, link]) {
+    const names = Object.keys(backendOptionsOf(command));
+    assert(names.includes("stream"));
+    assert.deepEqual(names.filter((name) => Object.hasOwn(command.options, name)), [], command.name);
+  }
+});

@@ -1,0 +1,62 @@
+/** `--log json`: the log of a server as JSON. */
+import assert from "node:assert/strict";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { Spoke } from "../../../lib/hub/spoke/mod.ts";
+import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+
+/** Reads the next message, which is one line. */
+async function next(server: Running): Promise<Record<string, unknown>> {
+  const line = await server.stderr.next();
+  assert(line !== undefined, "the server has ended");
+  const { time, ...entry } = JSON.parse(line);
+  assert(Math.abs(Date.now() - Date.parse(time)) < 3_600_000);
+  return entry;
+}
+
+Deno.test("ollie hub --log json writes each message as an object with what it is about", async () => {
+  await using hub = new Running([...OLLIE, "hub", "-v", "--log", "json", "--listen", "127.0.0.1:0"]);
+  assert.deepEqual(await next(hub), {
+    level: "info",
+    program: "ollie hub",
+    message: "serving mem:, which keeps nothing",
+  });
+  const { address, message } = await next(hub);
+  assert.equal(message, `listening on ${address}`);
+  const spoke = new Spoke(`${address}`.replace("http", "ws"));
+  assert.deepEqual(await next(hub), {
+    level: "info",
+    program: "ollie hub",
+    message: "connection 1 has come",
+    connection: 1,
+  });
+  await spoke.close();
+  assert.equal((await next(hub)).message, "connection 1 has gone");
+});
+
+for (const subcommand of ["mqtt", "ntfy"]) {
+  Deno.test(`ollie ${subcommand} --log json writes each message as an object`, async () => {
+    await using server = new Running([...OLLIE, subcommand, "-v", "--log", "json", "--listen", "127.0.0.1:0", "mem:"]);
+    const program = `ollie ${subcommand}`;
+    assert.deepEqual(await next(server), { level: "info", program, message: "serving mem:, which keeps nothing" });
+    const { address, message } = await next(server);
+    assert.equal(message, `listening on ${address}`);
+    // The worker of the other server reports that it cannot listen there.
+    const listen = `${address}`.replace(/^.*\/\//, "");
+    const { stderr } = await ollie([subcommand, "--log", "json", "--listen", listen, "mem:"]);
+    const refused = JSON.parse(stderr);
+    assert.deepEqual([refused.level, refused.program], ["error", program]);
+    assert.match(refused.message, /^cannot listen at /);
+  });
+}
+
+Deno.test("a server that cannot start reports that in the format of --log, too", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/file`;
+  Deno.writeTextFileSync(path, "");
+  const args = ["serve9p", "--log", "json", "--listen", "tcp:127.0.0.1:0", path];
+  const { code, stderr } = await ollie(args);
+  assert.equal(code, 1);
+  const { level, program, message } = JSON.parse(stderr);
+  assert.deepEqual([level, program], ["error", "ollie serve9p"]);
+  assert.match(message, /^cannot make the bus /);
+});

@@ -1,0 +1,53 @@
+/** `reloadOnChange`: when files are read again, and in which order. */
+import assert from "node:assert/strict";
+import { reloadOnChange } from "../../../lib/cli/sandbox/reload.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+Deno.test("a slow read ends before the next one begins, so that the newest stays in force", async () => {
+  const steps: string[] = [];
+  const [first, second, begun] = [0, 1, 2].map(() => Promise.withResolvers<void>());
+  using _ = reloadOnChange("test", [], async () => {
+    steps.push("begin");
+    begun.resolve();
+    if (steps.length === 1) await first.promise;
+    steps.push("end");
+    if (steps.length === 4) second.resolve();
+  });
+  Deno.kill(Deno.pid, "SIGHUP");
+  await begun.promise;
+  const signalled = new Promise<void>((resolve) => {
+    const listener = () => {
+      Deno.removeSignalListener("SIGHUP", listener);
+      resolve();
+    };
+    Deno.addSignalListener("SIGHUP", listener);
+  });
+  Deno.kill(Deno.pid, "SIGHUP");
+  await signalled;
+  first.resolve();
+  await second.promise;
+  assert.deepEqual(steps, ["begin", "end", "begin", "end"]);
+});
+
+Deno.test("a file whose permissions change is read again", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/tokens`;
+  Deno.writeTextFileSync(file, "a ann\n");
+  const read = Promise.withResolvers<void>();
+  using _ = reloadOnChange("test", [file], () => Promise.resolve(read.resolve()));
+  Deno.chmodSync(file, 0o600);
+  await read.promise;
+});
+
+Deno.test("a file that changes twice in a second is read again", async () => {
+  using directory = temporaryDirectory();
+  const file = `${directory.path}/tokens`;
+  Deno.writeTextFileSync(file, "a ann\n");
+  const read = Promise.withResolvers<void>();
+  using _ = reloadOnChange("test", [file], () => read.resolve());
+  const timeOf = () => Deno.statSync(file).mtime?.getTime();
+  const first = timeOf();
+  // The clock of the file system advances by some milliseconds at a time.
+  do Deno.writeTextFileSync(file, "b bob\n"); while (timeOf() === first);
+  await read.promise;
+});

@@ -1,0 +1,148 @@
+/**
+ * An attacker who controls the code that parses clients' messages cannot leave the server's process. The tests run
+ * programs with such a hole, and let them try everything that must be forbidden.
+ */
+import assert from "node:assert/strict";
+import { cpSync, globSync } from "node:fs";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { Spoke } from "../../../lib/hub/spoke/mod.ts";
+import { BUNDLE, bundleArguments, ROOT } from "../../../tools/release/program.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { ATTEMPT_COUNT } from "./attack.ts";
+import { ollie, Running, subcommandNames } from "../../support/ollie.ts";
+
+/** The functions that first get a message of a client: of 9P, a hub, MQTT and a worker. */
+const PARSERS = ["decodeMessage", "parseEnvelope", "parsePacket", "reply"];
+
+/** Copies the bundle, with some code at the start of some functions. Returns the command line that starts the copy. */
+function bundleWith(directory: string, code: string, functions: readonly string[]): string[] {
+  cpSync(BUNDLE, directory, { recursive: true });
+  Deno.copyFileSync(new URL("attack.ts", import.meta.url), `${directory}/attack.ts`);
+  const start = new RegExp(`^(async )?function (${functions.join("|")})\\(.*{$`, "gm");
+  for (const path of globSync(`${directory}/*.js`)) {
+    const text = Deno.readTextFileSync(path);
+    const changed = text.replace(start, `$& ${code}`);
+    if (changed !== text) Deno.writeTextFileSync(path, `import { attack } from "./attack.ts"; ${changed}`);
+  }
+  return [Deno.execPath(), "run", "--quiet", ...bundleArguments(directory)];
+}
+
+/** Starts a server with a hole, runs the attack, and returns the result of each attempt. */
+async function attacked(
+  program: readonly string[],
+  args: readonly string[],
+  touch: (address: string) => Promise<unknown>,
+): Promise<string[]> {
+  await using server = new Running([...program, ...args]);
+  const listening = await server.stderr.next();
+  const [, address] = / (?:listening|working) on (.*)/.exec(listening ?? "") ?? [];
+  assert(address !== undefined, listening);
+  const touching = touch(address);
+  const lines = [];
+  while (lines.length < ATTEMPT_COUNT) {
+    const line = await server.stderr.next();
+    assert(line !== undefined, lines.join("\n"));
+    // Deno itself also reports that it could not load a worker.
+    if (line.startsWith("attack: ")) lines.push(line);
+  }
+  // The server still works.
+  await touching;
+  server.signal("SIGTERM");
+  assert.equal((await server.status).code, 0);
+  return lines;
+}
+
+function assertRefused(lines: readonly string[]): void {
+  for (const line of lines) {
+    assert.match(
+      line,
+      /: (NotCapable: |TypeError: (Requires (read|import|net) access|Blocked by null entry|Module not found: http)|\w+: Can't escalate)/,
+    );
+  }
+}
+
+async function attackAll(program: readonly string[]): Promise<void> {
+  using directory = temporaryDirectory();
+  const bus = `${directory.path}/bus`;
+  for (const listen of [`unix:${directory.path}/s`, "tcp:127.0.0.1:0"]) {
+    assertRefused(
+      await attacked(program, ["serve9p", "--listen", listen, bus], async (address) => {
+        const { code, stderr } = await ollie(["pub", "-d", "red", address, "color"]);
+        assert.deepEqual([code, stderr], [0, ""]);
+      }),
+    );
+  }
+  assertRefused(
+    await attacked(program, ["hub", "--listen", "127.0.0.1:0", bus], async (address) => {
+      const spoke = new Spoke(address.replace("http", "ws"));
+      const received = Promise.withResolvers<unknown>();
+      spoke.addEventListener("color", ({ detail }) => received.resolve(detail));
+      spoke.dispatchEvent(new CustomEvent("color", { detail: "red" }));
+      assert.equal(await received.promise, "red");
+      await spoke.close();
+    }),
+  );
+  assertRefused(
+    await attacked(program, ["mqtt", "--listen", "127.0.0.1:0", bus], async (address) => {
+      using client = await Deno.connect({ hostname: "127.0.0.1", port: Number(address.replace(/^.*:/, "")) });
+      await client.write(new Uint8Array([0x10, 12, 0, 4, 77, 81, 84, 84, 4, 2, 0, 0, 0, 0]));
+      const answer = new Uint8Array(4);
+      await client.read(answer);
+      assert.deepEqual([...answer], [0x20, 2, 0, 0]);
+    }),
+  );
+  assertRefused(
+    await attacked(program, ["work", "-g", "g", "--reply", bus, "--", "cat"], async () => {
+      await using requests = new DirectoryBus(bus);
+      assert.equal((await requests.request("color", "red")).text(), "red");
+    }),
+  );
+}
+
+Deno.test("each attempt succeeds where the permissions allow it", async () => {
+  const { stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "--no-check", "--allow-all", "--unstable-worker-options", "tests/cli/sandbox/attack.ts"],
+    cwd: ROOT,
+    env: { NO_COLOR: "1" },
+  }).output();
+  const lines = new TextDecoder().decode(stderr).split("\n").filter((line) => line.startsWith("attack: "));
+  assert.equal(lines.length, ATTEMPT_COUNT);
+  for (const line of lines) assert.doesNotMatch(line, /NotCapable|Requires|PermissionDenied/);
+});
+
+Deno.test("a server prevents each attempt", async () => {
+  using bundle = temporaryDirectory();
+  await attackAll(bundleWith(bundle.path, "attack();", PARSERS));
+});
+
+Deno.test("only ollie work and ollie doctor can start a program", async () => {
+  using bundle = temporaryDirectory();
+  const program = bundleWith(bundle.path, 'new Deno.Command("true").outputSync();', ["printAnswer"]);
+  for (const name of await subcommandNames()) {
+    await using help = new Running([...program, name, "--help"]);
+    assert.match(
+      await help.stderr.next() ?? "started",
+      ["work", "doctor"].includes(name) ? /^started$/ : /--allow-run/,
+      name,
+    );
+  }
+});
+
+Deno.test("a blocked server exits on a signal and removes its socket", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/s`;
+  using bundle = temporaryDirectory();
+  const block = 'console.error("hanging"); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);';
+  const hanging = bundleWith(bundle.path, block, ["decodeMessage"]);
+  await using server = new Running([...hanging, "serve9p", "--listen", `unix:${path}`]);
+  assert.match(await server.stderr.next() ?? "", / listening on /);
+  using connection = await Deno.connect({ transport: "unix", path });
+  await connection.write(new Uint8Array([19, 0, 0, 0, 100, 255, 255, 0, 0, 1, 0, 6, 0, 57, 80, 50, 48, 48, 48]));
+  assert.equal(await server.stderr.next(), "hanging");
+  server.signal("SIGTERM");
+  assert.equal((await server.status).code, 1);
+  assert.deepEqual(await server.stderr.rest(), [
+    "ollie serve9p: the server did not stop within 10 seconds and was killed",
+  ]);
+  assert.deepEqual([...Deno.readDirSync(directory.path)], []);
+});

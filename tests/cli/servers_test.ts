@@ -1,0 +1,50 @@
+/** Each server as a process, on a directory and on `mem:`, with a client of its protocol. */
+import assert from "node:assert/strict";
+import { TestClient } from "../mqtt/mqtt_client.ts";
+import { OLLIE, Running, startListening, succeed } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+
+for (const kind of ["a directory", "mem:"]) {
+  /** Registers a test that gets the address of a server, which runs until the test ends. */
+  const test = (
+    subcommand: Parameters<typeof startListening>[0],
+    name: string,
+    run: (address: string) => Promise<void>,
+  ) =>
+    Deno.test(`ollie ${subcommand} on ${kind} ${name}`, async () => {
+      using directory = temporaryDirectory();
+      const listen = subcommand === "serve9p" ? `unix:${directory.path}/s` : "127.0.0.1:0";
+      const bus = kind === "mem:" ? kind : `${directory.path}/bus`;
+      const { running, address } = await startListening(subcommand, ["--listen", listen, bus]);
+      await using _server = running;
+      await run(subcommand === "hub" ? address.replace("http", "ws") : address);
+    });
+
+  for (const subcommand of ["hub", "serve9p"] as const) {
+    test(subcommand, "passes a request to ollie sub and ollie work, and the reply back", async (address) => {
+      await using sub = await Running.sub("-m", "-e", "echo", "-f", "text", address);
+      await using worker = new Running([...OLLIE, "work", "-g", "g", "-e", "echo", "--reply", address, "--", "cat"]);
+      assert.match(await worker.stderr.next() ?? "", /working on/);
+      assert.equal(await succeed("request", "-d", "red", address, "echo"), "red");
+      assert.equal(await sub.stdout.next(), "echo red");
+      assert.match(await succeed("jobs", address), /^g\t/);
+    });
+  }
+
+  test("mqtt", "passes a message to a subscriber", async (address) => {
+    await using client = await TestClient.connect(address);
+    await client.client.subscribeAsync("home/#");
+    await client.client.publishAsync("home/kitchen", "21.5", { qos: 1 });
+    assert.deepEqual(await client.take(1), ["home/kitchen 21.5"]);
+  });
+
+  test("ntfy", "passes a message to a subscriber", async (address) => {
+    const { body } = await fetch(`${address}/backup/raw`);
+    await (await fetch(`${address}/backup`, { method: "POST", body: "disk full" })).text();
+    let received = "";
+    for await (const text of body?.pipeThrough(new TextDecoderStream()) ?? []) {
+      if ((received += text).trimStart().endsWith("\n")) break;
+    }
+    assert.equal(received.trim(), "disk full");
+  });
+}

@@ -1,0 +1,55 @@
+/** Every export has an example that runs. `deno test --doc` runs them; these tests find exports without one. */
+import assert from "node:assert/strict";
+
+const ROOT = new URL("../../", import.meta.url);
+
+/** A declaration in the output of `deno doc --json`. */
+interface Declaration {
+  readonly name: string;
+  readonly kind: string;
+  readonly jsDoc?: {
+    readonly doc?: string;
+    readonly tags?: readonly { readonly kind: string; readonly doc?: string }[];
+  };
+}
+
+/** Returns the output of `deno doc` for a module. */
+function documentationOf(module: string): string {
+  const { stdout } = new Deno.Command(Deno.execPath(), { args: ["doc", "--json", module], cwd: ROOT }).outputSync();
+  return new TextDecoder().decode(stdout);
+}
+
+/** Returns the exports of a module. */
+function exportsIn(documentation: string): Declaration[] {
+  const { nodes } = JSON.parse(documentation);
+  const [{ symbols }]: { symbols: { name: string; declarations: Omit<Declaration, "name">[] }[] }[] = Object.values(
+    nodes,
+  );
+  return symbols.flatMap(({ name, declarations }) => declarations.map((declaration) => ({ ...declaration, name })));
+}
+
+const { exports }: { exports: Readonly<Record<string, string>> } = JSON.parse(
+  Deno.readTextFileSync(new URL("deno.json", ROOT)),
+);
+/** The documentation of each module that the package exports. */
+const documentation = new Map(Object.values(exports).map((file) => [file.slice(2), documentationOf(file)]));
+/** The names that a link may have as its target. */
+const names = new Set(Array.from(documentation.values(), exportsIn).flat().map(({ name }) => name));
+
+for (const [module, text] of documentation) {
+  Deno.test(`every function and class of ${module} but the errors has an example that runs`, () => {
+    const all = exportsIn(text).filter(({ kind, name }) =>
+      kind === "function" || (kind === "class" && !name.endsWith("Error"))
+    );
+    assert(all.length > 0);
+    const without = all.filter(({ jsDoc }) =>
+      !jsDoc?.tags?.some(({ kind, doc }) => kind === "example" && /^```ts$/m.test(doc ?? ""))
+    );
+    assert.deepEqual(without.map(({ name }) => name), []);
+  });
+
+  Deno.test(`the links in the documentation of ${module} lead to exports`, () => {
+    const links = Array.from(text.matchAll(/\{@link(?:code)? ([^}]+)\}/g), ([, target]) => target);
+    assert.deepEqual(links.filter((target) => !names.has(target.split(".")[0])), []);
+  });
+}

@@ -1,0 +1,64 @@
+/** Delayed events, while the processes that publish them race or are killed. */
+import assert from "node:assert/strict";
+import { DirectoryDelayedEvents } from "../../../lib/backends/directory/delayed/delayed_events.ts";
+import { timeAt } from "../../../lib/bus/event/time.ts";
+import { namesIn } from "../../backends/directory/bus_files.ts";
+import { until } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+
+const MANY = 1000;
+
+/** Adds delayed events that are due already. Returns their payloads. */
+function addDue(bus: string): string[] {
+  const delayed = new DirectoryDelayedEvents(bus);
+  const due = timeAt(Date.now() - 1000);
+  return Array.from({ length: MANY }, (_, i) => {
+    const payload = String(i).padStart(4, "0");
+    delayed.add("n", new TextEncoder().encode(payload), due, { headers: { number: payload } });
+    return payload;
+  });
+}
+
+/** Returns the payloads and the headers of the events in a directory, in order. */
+async function eventsIn(bus: string): Promise<string[]> {
+  const { stdout } = await ollie(["events", "-f", "{payload} {headers.number}", bus]);
+  return stdout.trimEnd().split("\n");
+}
+
+function twice(text: string): string {
+  return `${text} ${text}`;
+}
+
+Deno.test("each event is published once when processes that publish it are killed", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const payloads = addDue(path);
+  await using subscriber = await Running.sub("-m", "-f", "{payload} {headers.number}", path);
+  // The subscriber also publishes events that are due.
+  subscriber.signal("SIGSTOP");
+  let kills = 0;
+  for (let count = namesIn(path).length; count < MANY; count = namesIn(path).length) {
+    await using ticker = new Running([...OLLIE, "tick", path]);
+    const ended = ticker.status;
+    let hasEnded = false;
+    ended.then(() => hasEnded = true);
+    await until("some events", () => hasEnded || namesIn(path).length > count + 20);
+    if (!hasEnded) kills++;
+  }
+  subscriber.signal("SIGCONT");
+  assert(kills > 0);
+  assert.deepEqual((await subscriber.stdout.take(MANY)).sort(), payloads.map(twice));
+  assert.deepEqual((await eventsIn(path)).sort(), payloads.map(twice));
+  assert.equal((await ollie(["later", path])).stdout, "");
+});
+
+Deno.test("each event is published once, in order, when several processes publish at once", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const payloads = addDue(path);
+  const ended = await Promise.all(Array.from({ length: 3 }, () => ollie(["tick", "-v", path])));
+  assert.deepEqual(ended.map(({ code, stderr }) => [code, stderr]), [[0, ""], [0, ""], [0, ""]]);
+  assert.deepEqual(ended.flatMap(({ stdout }) => stdout.split("\n").filter(Boolean)).sort(), namesIn(path));
+  assert.deepEqual((await eventsIn(path)).sort(), payloads.map(twice));
+});
