@@ -1,6 +1,6 @@
 /**
- * Ollie: an event bus that a shell script, a mount and a browser can all use. A program publishes and subscribes with this module, and
- * {@linkcode openBus} is where it begins.
+ * Ollie: an event bus that a shell script, a mount and a browser can all use. A program publishes and subscribes with
+ * this module, and {@linkcode openBus} is where it begins.
  *
  * ```ts
  * import { openBus } from "@ollie/ollie";
@@ -13,8 +13,8 @@
  * }
  * ```
  *
- * Everything that carries events is a {@linkcode Bus}. Everything that serves events takes a `Bus`, also one of your own. Each backend
- * and each interface is a module of its own, which loads none of the others:
+ * Everything that carries events is a {@linkcode Bus}. Everything that serves events takes a `Bus`, also one of your
+ * own. Each backend and each interface is a module of its own, which loads none of the others:
  *
  * | module | what it has | where it runs |
  * | --- | --- | --- |

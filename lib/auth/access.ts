@@ -1,5 +1,6 @@
 /**
- * The permissions of a client of a hub: its name, the filters for the topics that it may publish and subscribe to, and its work groups.
+ * The permissions of a client of a hub: its name, the filters for the topics that it may publish and subscribe to, and
+ * its work groups.
  *
  * @module
  */
@@ -25,8 +26,8 @@ export interface AccessOptions {
    */
   readonly subscribe?: readonly string[];
   /**
-   * Names of the work groups that the client may work in, list and change. `"*"` stands for every group. The client also needs the
-   * permission to subscribe to the filters of the group.
+   * Names of the work groups that the client may work in, list and change. `"*"` stands for every group. The client
+   * also needs the permission to subscribe to the filters of the group.
    *
    * @default {["*"]}
    */
@@ -104,7 +105,10 @@ export class Access {
     return this.#mayPublish(topic);
   }
 
-  /** Whether the client may see which others are connected: if it may do everything, or one of the filters is `__presence` itself. */
+  /**
+   * Whether the client may see which others are connected: if it may do everything, or one of the filters is
+   * `__presence` itself.
+   */
   get mayReadPresence(): boolean {
     return this.#subscribe.includes(PRESENCE_TOPIC) || this.mayDoEverything;
   }
@@ -132,7 +136,10 @@ export class Access {
     return `, only to ${named}${others > 0 ? ` and ${others} more` : ""}`;
   }
 
-  /** Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` of other clients. */
+  /**
+   * Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` of other
+   * clients.
+   */
   mayReceive(topic: string): boolean {
     const name = recipientOf(topic);
     return name === undefined || name === this.name;
@@ -252,12 +259,12 @@ export function workerName(access: Access | undefined, name: string): string {
 }
 
 /**
- * Returns the next job whose event the client may read. Others stay for the other workers: a filter such as `>` also matches the
- * `direct:NAME` of another client.
+ * Returns the next job whose event the client may read. Others stay for the other workers: a filter such as `>` also
+ * matches the `direct:NAME` of another client.
  *
  * @param jobs of the client
- * @param accessNow returns the present permissions of the client, which may change while it waits; everything if they are
- * `undefined`
+ * @param accessNow returns the present permissions of the client, which may change while it waits; everything if they
+ * are `undefined`
  * @returns `undefined` if the worker was cancelled
  * @throws {BusError} If the worker cannot continue.
  */

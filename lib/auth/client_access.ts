@@ -52,8 +52,8 @@ export class ClientAccess {
   }
 
   /**
-   * Finds the permissions of the client that sent a request. Call it again when the body has arrived: that may take hours, and the
-   * permissions may have changed since. If they have not, the second call takes no time.
+   * Finds the permissions of the client that sent a request. Call it again when the body has arrived: that may take
+   * hours, and the permissions may have changed since. If they have not, the second call takes no time.
    *
    * @returns `undefined` stands for all
    * @throws {HttpError} If the client needs a token and has none, or the hub does not know it.

@@ -45,7 +45,10 @@ const MAX_KNOWN = 10_000;
 /** Maximum bytes of the keys at a URL. */
 const MAX_KEYS_BYTES = 1024 * 1024;
 
-/** How long the hub waits after it could not read the keys, in milliseconds. Otherwise it would ask again for each invented token. */
+/**
+ * How long the hub waits after it could not read the keys, in milliseconds. Otherwise it would ask again for each
+ * invented token.
+ */
 const RETRY_MS = 1000;
 
 /** The form of a signed token. */

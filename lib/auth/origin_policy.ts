@@ -1,6 +1,6 @@
 /**
- * Decides which web pages may use a hub. A browser lets a page of any site connect to a hub on its user's own machine, and sends the
- * page's origin. That must be the hub's own, or one that the operator allows.
+ * Decides which web pages may use a hub. A browser lets a page of any site connect to a hub on its user's own machine,
+ * and sends the page's origin. That must be the hub's own, or one that the operator allows.
  *
  * A site can also make its own name lead to the hub (DNS rebinding). So the hub checks the host of the request. On a
  * loopback address, the host must be a loopback name. Elsewhere, a hub that needs no token requires an IP address,

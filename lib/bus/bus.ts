@@ -71,11 +71,12 @@ export interface Bus extends Publisher {
   readonly select?: (options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable">) => Selection;
 
   /**
-   * Handles events as a member of a work group. Each event is a job for one worker of each group. A job that fails, or whose worker vanishes,
-   * is tried again.
+   * Handles events as a member of a work group. Each event is a job for one worker of each group. A job that fails, or
+   * whose worker vanishes, is tried again.
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
-   * @param filter the events of the group, 100 filters at most, the same for all its workers `@default those that the group has, and ">" if it is new`
+   * @param filter the events of the group, 100 filters at most, the same for all its workers
+   * `@default those that the group has, and ">" if it is new`
    * @param options of the worker
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name is not one of a group, there are too many filters, or the bus has no work groups.
@@ -100,8 +101,8 @@ export interface Bus extends Publisher {
   readonly later?: DelayedEvents;
 
   /**
-   * Returns the identity of this bus: 32 hexadecimal digits, the same at whichever address the bus is reached. The backend caches it.
-   * After a reconnection, a server may serve another bus, so ask again.
+   * Returns the identity of this bus: 32 hexadecimal digits, the same at whichever address the bus is reached. The
+   * backend caches it. After a reconnection, a server may serve another bus, so ask again.
    *
    * @throws {BusError} If the backend cannot report one.
    */
@@ -114,8 +115,8 @@ export interface Bus extends Publisher {
 /** Options of a published event. */
 export interface PublishOptions {
   /**
-   * Whether to wait until the event would survive a power cut. Only a directory bus supports this. It then needs read permission for its
-   * parent directory.
+   * Whether to wait until the event would survive a power cut. Only a directory bus supports this. It then needs read
+   * permission for its parent directory.
    *
    * @default {false}
    */
@@ -158,7 +159,9 @@ export interface Published {
 
 /** Options of a request. */
 export interface RequestOptions extends Pick<PublishOptions, "headers"> {
-  /** Time until the answer must be there, in milliseconds. It includes the time to reach the bus. `@default {30_000}` */
+  /**
+   * Time until the answer must be there, in milliseconds. It includes the time to reach the bus. `@default {30_000}`
+   */
   readonly timeoutMs?: number;
   /** Ends the wait when it is aborted. */
   readonly signal?: AbortSignal;
@@ -184,7 +187,8 @@ export interface SubscribeOptions {
    * Where the subscription ends, if it does:
    *
    * - `"now"`: after the events that are stored when it begins.
-   * - `{ before }`: after the events dated before this time, once it has come. ISO 8601; without a zone, it is the local time.
+   * - `{ before }`: after the events dated before this time, once it has come. ISO 8601; without a zone, it is the
+   *   local time.
    */
   readonly until?: "now" | { readonly before: string };
   /**
@@ -202,21 +206,24 @@ export interface SubscribeOptions {
    */
   readonly onGap?: (gap: GapError) => void;
   /**
-   * Receives an event that matched but cannot be read, such as one whose payload is too long. It is called as `onGap` is.
+   * Receives an event that matched but cannot be read, such as one whose payload is too long. It is called as `onGap`
+   * is.
    *
    * @default a warning on the console
    */
   readonly onUnreadable?: (error: UnreadableEventError) => void;
   /**
-   * Remembers which events have been handled, so that the next subscription with the same cursor resumes where this one stopped. It is the
-   * path of a file, or a store of your own. `from` applies only if the cursor is new. Its default is then `"start"` on a bus that keeps
-   * events. Use one cursor for one bus and one set of filters, in one process at a time.
+   * Remembers which events have been handled, so that the next subscription with the same cursor resumes where this one
+   * stopped. It is the path of a file, or a store of your own. `from` applies only if the cursor is new. Its default is
+   * then `"start"` on a bus that keeps events. Use one cursor for one bus and one set of filters, in one process at a
+   * time.
    */
   readonly cursor?: string | CursorStore;
   /**
-   * When an event counts as handled, where there is a cursor. `"next"`: when the subscriber asks for the next event; each call of `next()`
-   * acknowledges one event, the oldest. `"manual"`: only when the subscriber calls {@linkcode BusEvent.ack}, in any order, before it cancels
-   * the subscription. Events that were not handled are delivered again.
+   * When an event counts as handled, where there is a cursor. `"next"`: when the subscriber asks for the next event;
+   * each call of `next()` acknowledges one event, the oldest. `"manual"`: only when the subscriber calls
+   * {@linkcode BusEvent.ack}, in any order, before it cancels the subscription. Events that were not handled are
+   * delivered again.
    *
    * @default {"next"}
    */
@@ -237,15 +244,15 @@ export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>
   readonly ready: Promise<Position | undefined>;
 
   /**
-   * Whether a call of `next()` waits and the subscription has returned all events that the bus holds for it. If two subscriptions of one bus
-   * are caught up at the same moment, they have returned the same events, as far as their filters match the same. Always `undefined` where
-   * the bus is in another process and cannot report it.
+   * Whether a call of `next()` waits and the subscription has returned all events that the bus holds for it. If two
+   * subscriptions of one bus are caught up at the same moment, they have returned the same events, as far as their
+   * filters match the same. Always `undefined` where the bus is in another process and cannot report it.
    */
   readonly caughtUp: boolean | undefined;
 
   /**
-   * A moment: `next()` has returned every event that had arrived before it. ISO 8601, UTC. `undefined` while it is not known, and where the
-   * bus cannot report it.
+   * A moment: `next()` has returned every event that had arrived before it. ISO 8601, UTC. `undefined` while it is not
+   * known, and where the bus cannot report it.
    */
   readonly settled: string | undefined;
 
@@ -264,8 +271,8 @@ export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>
   next(): Promise<IteratorResult<BusEvent, undefined>>;
 
   /**
-   * Records that an event has been handled, where the subscription has a {@linkcode SubscribeOptions.cursor}. Without a cursor there is
-   * nothing to record.
+   * Records that an event has been handled, where the subscription has a {@linkcode SubscribeOptions.cursor}. Without a
+   * cursor there is nothing to record.
    *
    * @param event an event that the subscription returned or reported
    * @throws {BusError} If the cursor cannot be written, or the subscription has been cancelled.

@@ -27,7 +27,8 @@ export interface EventCatalog {
   days(): Promise<readonly string[]>;
 
   /**
-   * Lists the events of a day, some at a time and in any order. The bus holds no more of them than the caller has asked for.
+   * Lists the events of a day, some at a time and in any order. The bus holds no more of them than the caller has asked
+   * for.
    *
    * @param day a date in UTC, such as `2026-12-07`
    */

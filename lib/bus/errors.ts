@@ -36,7 +36,9 @@ export class UnreadableEventError extends BusError {
   }
 }
 
-/** The payload of one event is longer than 10 MiB, the limit on every bus. `ollie sub -f raw` prints it from its file. */
+/**
+ * The payload of one event is longer than 10 MiB, the limit on every bus. `ollie sub -f raw` prints it from its file.
+ */
 export class OversizedEventError extends UnreadableEventError {
   /** `"OversizedEventError"`. */
   override name = "OversizedEventError";
@@ -64,13 +66,16 @@ export class OversizedEventError extends UnreadableEventError {
 }
 
 /**
- * Events that a subscriber should have received were removed before it read them. The subscription reports the gap in their place and
- * continues after it.
+ * Events that a subscriber should have received were removed before it read them. The subscription reports the gap in
+ * their place and continues after it.
  */
 export class GapError extends BusError {
   /** `"GapError"`. */
   override name = "GapError";
-  /** The id of the event before the gap. `undefined` if the subscriber had received none, or if late events may be in the gap. */
+  /**
+   * The id of the event before the gap. `undefined` if the subscriber had received none, or if late events may be in
+   * the gap.
+   */
   readonly after: string | undefined;
   /** The last removed event that is known. */
   readonly until: EventKey;
@@ -91,7 +96,10 @@ export class GapError extends BusError {
   }
 }
 
-/** A subscriber read too slowly on a bus that keeps no events. It has missed the events after the last one that it received. */
+/**
+ * A subscriber read too slowly on a bus that keeps no events. It has missed the events after the last one that it
+ * received.
+ */
 export class SlowConsumerError extends BusError {
   /** `"SlowConsumerError"`. */
   override name = "SlowConsumerError";

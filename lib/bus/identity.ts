@@ -1,6 +1,6 @@
 /**
- * The identity of a bus, the same at every address by which the bus is reached. An event that a link has copied carries the identities of
- * the buses that it has been on, so no link copies it back to one of them.
+ * The identity of a bus, the same at every address by which the bus is reached. An event that a link has copied carries
+ * the identities of the buses that it has been on, so no link copies it back to one of them.
  *
  * @module
  */

@@ -43,10 +43,11 @@ export interface JobOwner {
 let ownerOf: (job: Job) => JobOwner;
 
 /**
- * An event that this worker handles for its group. No other worker of the group has it until this one has answered. A worker that vanishes
- * gives its jobs back.
+ * An event that this worker handles for its group. No other worker of the group has it until this one has answered. A
+ * worker that vanishes gives its jobs back.
  *
- * Each job takes one answer: {@linkcode Job.ack}, {@linkcode Job.retry}, {@linkcode Job.fail} or {@linkcode Job.release}.
+ * Each job takes one answer: {@linkcode Job.ack}, {@linkcode Job.retry}, {@linkcode Job.fail} or
+ * {@linkcode Job.release}.
  *
  * @example
  * ```ts
@@ -91,7 +92,10 @@ export class Job extends BusEvent {
     return this.#owner.attempt;
   }
 
-  /** Aborted when the job is not this worker's any more, for example because its connection has closed. Another worker may have it then. */
+  /**
+   * Aborted when the job is not this worker's any more, for example because its connection has closed. Another worker
+   * may have it then.
+   */
   get signal(): AbortSignal {
     return this.#owner.signal;
   }
@@ -107,8 +111,8 @@ export class Job extends BusEvent {
   }
 
   /**
-   * Records that this attempt has failed. The job waits, then a worker tries again. After the last attempt that the worker's options allow, it
-   * is dead instead.
+   * Records that this attempt has failed. The job waits, then a worker tries again. After the last attempt that the
+   * worker's options allow, it is dead instead.
    *
    * @param delayMs time until the next attempt in milliseconds; `undefined` stands for the `backoffMs` of the worker
    * @param reason why it has failed, for the operator, who sees the last 4000 characters
@@ -139,8 +143,8 @@ export class Job extends BusEvent {
   }
 
   /**
-   * Keeps the job for longer. NATS gives a job to another worker if it hears nothing for a while. A worker in a directory keeps its jobs for as
-   * long as its process lives.
+   * Keeps the job for longer. NATS gives a job to another worker if it hears nothing for a while. A worker in a
+   * directory keeps its jobs for as long as its process lives.
    *
    * @throws {BusError} If the job is not this worker's any more.
    */

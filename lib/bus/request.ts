@@ -1,6 +1,6 @@
 /**
- * Requests: an event that asks, and one that answers. The request names the topic of its answer in a header. So it works on every backend, and
- * each subscriber can answer.
+ * Requests: an event that asks, and one that answers. The request names the topic of its answer in a header. So it
+ * works on every backend, and each subscriber can answer.
  *
  * @module
  */

@@ -15,7 +15,8 @@ export const MAX_WORKER_NAME = 1000;
 /** Options of a worker. */
 export interface WorkOptions {
   /**
-   * With which events a new group begins: all that the bus keeps, or those published from now on. A group that exists resumes.
+   * With which events a new group begins: all that the bus keeps, or those published from now on. A group that exists
+   * resumes.
    *
    * @default {"start"} where the bus keeps events, and otherwise `"now"`
    */
@@ -55,12 +56,15 @@ export interface WorkOptions {
 export type WorkOrder = "none" | "topic";
 
 /**
- * The jobs of one worker, to be read with `for await` or by calling `next()`. Several calls of `next()` may wait at once: a worker has as many
- * jobs at a time as it has asked for and not answered. Leaving the loop, disposing of the jobs and aborting the signal all cancel the worker.
- * It then gives back the jobs that it has not answered.
+ * The jobs of one worker, to be read with `for await` or by calling `next()`. Several calls of `next()` may wait at
+ * once: a worker has as many jobs at a time as it has asked for and not answered. Leaving the loop, disposing of the
+ * jobs and aborting the signal all cancel the worker. It then gives back the jobs that it has not answered.
  */
 export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDisposable {
-  /** Resolves once the group exists, so that it receives each event published from then on. Rejects if the worker could not begin. */
+  /**
+   * Resolves once the group exists, so that it receives each event published from then on. Rejects if the worker could
+   * not begin.
+   */
   readonly ready: Promise<void>;
   /**
    * Returns the next job; `done` once the worker is cancelled.
@@ -140,7 +144,8 @@ export interface WorkGroups {
    */
   jobs(group: string, states?: readonly JobState[]): Promise<readonly JobStatus[]>;
   /**
-   * Lets workers try jobs again at once: dead ones and those that wait for their next attempt. Their failures are forgotten.
+   * Lets workers try jobs again at once: dead ones and those that wait for their next attempt. Their failures are
+   * forgotten.
    *
    * @param group its name
    * @param ids ids of the events `@default all dead jobs`
@@ -192,7 +197,10 @@ export function checkGroupName(name: string): void {
 const RETRIES = 5;
 /** Default first and longest time between two attempts, in milliseconds. */
 const BACKOFF_MS = [1000, 300_000] as const;
-/** Maximum number of times that the time between two attempts doubles. Then it is longer than any that a worker can wait. */
+/**
+ * Maximum number of times that the time between two attempts doubles. Then it is longer than any that a worker can
+ * wait.
+ */
 const MAX_DOUBLINGS = 50;
 
 /**

@@ -11,8 +11,8 @@ export const INTERRUPTED = 130;
 const ENDING = [["SIGHUP", 1], ["SIGINT", 2], ["SIGQUIT", 3], ["SIGTERM", 15]] as const;
 
 /**
- * Time in which the same signal counts once, in milliseconds. At Ctrl-C, the terminal sends SIGINT to all of its programs, and `deno task` and
- * `npx` forward theirs.
+ * Time in which the same signal counts once, in milliseconds. At Ctrl-C, the terminal sends SIGINT to all of its
+ * programs, and `deno task` and `npx` forward theirs.
  */
 const REPEAT_MS = 250;
 
@@ -85,8 +85,8 @@ export function onSignal(signal: Deno.Signal, listener: () => void): Disposable 
 }
 
 /**
- * Lets signals end this process as they end any other. The kernel drops a signal to process 1, the first of a container, if the process
- * does not listen for it. The exit status is 128 and the number of the signal, as in shells.
+ * Lets signals end this process as they end any other. The kernel drops a signal to process 1, the first of a
+ * container, if the process does not listen for it. The exit status is 128 and the number of the signal, as in shells.
  */
 export function endOnSignals(): void {
   for (const [signal, number] of ENDING) {

@@ -97,7 +97,9 @@ export class FilterBlocks<Value> {
   readonly #held = new Map<string, Held<Value>>();
   /** By the numbers of the filters. */
   readonly #values: (ReadonlySet<Value> | undefined)[] = [];
-  /** By word: the value, if all its filters have had the same one. A search then adds it without looking at each filter. */
+  /**
+   * By word: the value, if all its filters have had the same one. A search then adds it without looking at each filter.
+   */
   readonly #soles: ({ readonly value: Value } | "many")[] = [];
   /** The numbers of removed filters, which the next ones get. */
   readonly #free: number[] = [];

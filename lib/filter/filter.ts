@@ -235,8 +235,8 @@ class Node<Value> {
 const NOTHING: readonly string[] = [];
 
 /**
- * Values by their filters. {@linkcode FilterTree.match} returns the values whose filters match a topic. The tree is a trie of
- * segments.
+ * Values by their filters. {@linkcode FilterTree.match} returns the values whose filters match a topic. The tree is a
+ * trie of segments.
  *
  * @typeParam Value the type of the values, such as a connection; they are compared as in a `Set`
  *

@@ -87,8 +87,8 @@ export class RequestBody {
   }
 
   /**
-   * Takes the chunks that have arrived, in one piece. A piece of one byte would cost as much as one of 64 KB. But a client
-   * can send a million chunks, so this ends with the turn.
+   * Takes the chunks that have arrived, in one piece. A piece of one byte would cost as much as one of 64 KB. But a
+   * client can send a million chunks, so this ends with the turn.
    */
   #takeChunks(): Uint8Array<ArrayBuffer> {
     const piece = this.#take();

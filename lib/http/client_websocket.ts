@@ -1,5 +1,6 @@
 /**
- * The client's end of a WebSocket, over a connection of any kind. The platform's own `WebSocket` makes its connections itself.
+ * The client's end of a WebSocket, over a connection of any kind. The platform's own `WebSocket` makes its connections
+ * itself.
  *
  * @see https://www.rfc-editor.org/rfc/rfc6455
  * @module
@@ -59,7 +60,10 @@ class SocketEvent extends Event {
   }
 }
 
-/** A WebSocket to a server. It dispatches `open`, `message` and `close`, and an `error` before the `close` if the connection fails. */
+/**
+ * A WebSocket to a server. It dispatches `open`, `message` and `close`, and an `error` before the `close` if the
+ * connection fails.
+ */
 export class ClientWebSocket extends EventTarget {
   readonly #options: ClientWebSocketOptions;
   readonly #opening = new AbortController();

@@ -17,7 +17,10 @@ import { encodeChunk, encodeHead, LARGE_BYTES, LAST_CHUNK, textResponse } from "
 
 /** The server's end of a WebSocket, as its connection uses it. */
 export interface UpgradedSocket {
-  /** Speaks until the WebSocket closes. The caller closes the connection. `input` has what the client has sent after the handshake. */
+  /**
+   * Speaks until the WebSocket closes. The caller closes the connection. `input` has what the client has sent after the
+   * handshake.
+   */
   run(stream: DuplexStream, input: Input): Promise<void>;
   /** Closes the connection if it has exceeded a time limit. `now` is the value of `performance.now()`. */
   check(now: number): void;
@@ -63,7 +66,10 @@ export interface ConnectionHost {
   readonly log: (message: string) => void;
   /** The memory for large answers that clients have yet to read. */
   readonly unread: MemoryBudget;
-  /** Is called when the server begins and stops waiting for a client: to send a request or its body, or to read an answer. */
+  /**
+   * Is called when the server begins and stops waiting for a client: to send a request or its body, or to read an
+   * answer.
+   */
   readonly waiting: (connection: HttpConnection, waits: boolean) => void;
 }
 
@@ -98,7 +104,9 @@ const LINGER_MS = 1000;
  */
 const MAX_HEAD_BYTES = 32 * 1024;
 
-/** Maximum length of a head that need not wait for a long turn, in bytes. To parse a longer one can take a millisecond. */
+/**
+ * Maximum length of a head that need not wait for a long turn, in bytes. To parse a longer one can take a millisecond.
+ */
 const PROMPT_BYTES = 4 * 1024;
 
 /** Maximum length of the empty lines that some clients send before a request, in bytes. */
@@ -409,7 +417,9 @@ export class HttpConnection {
     this.#host.waiting(this, false);
   }
 
-  /** Reads on for a moment. Closing a connection with unread bytes resets it, and the client may then lose the answer. */
+  /**
+   * Reads on for a moment. Closing a connection with unread bytes resets it, and the client may then lose the answer.
+   */
   async #linger(): Promise<void> {
     if (this.#isClosed) return;
     this.#deadline = performance.now() + LINGER_MS;

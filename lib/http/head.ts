@@ -1,5 +1,6 @@
 /**
- * The head of an HTTP/1.1 request. An ambiguous one is refused, since a proxy in front of the server could read it in the other way.
+ * The head of an HTTP/1.1 request. An ambiguous one is refused, since a proxy in front of the server could read it in
+ * the other way.
  *
  * @see https://www.rfc-editor.org/rfc/rfc9112
  * @module
@@ -108,8 +109,8 @@ export function parseHead(bytes: Uint8Array): RequestHead {
 }
 
 /**
- * Removes the spaces and tabs around the value of a header field. `Headers` would do that, too. But Deno takes 5 s if the
- * value also has 60,000 spaces inside.
+ * Removes the spaces and tabs around the value of a header field. `Headers` would do that, too. But Deno takes 5 s if
+ * the value also has 60,000 spaces inside.
  */
 function trimmed(value: string): string {
   let [start, end] = [0, value.length];

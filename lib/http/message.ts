@@ -1,6 +1,6 @@
 /**
- * An incomplete WebSocket message. Its fragments are kept up to a limit and then only counted, so that a client that never ends a message
- * cannot fill the memory.
+ * An incomplete WebSocket message. Its fragments are kept up to a limit and then only counted, so that a client that
+ * never ends a message cannot fill the memory.
  *
  * @module
  */

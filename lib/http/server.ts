@@ -92,7 +92,10 @@ export function serveHttp(options: HttpServerOptions): HttpServer {
   const listener = new ServerListener({ hostname, port, tls, reusePort, alpnProtocols: ["http/1.1"] });
   const { addr } = listener;
   const connections = new Set<HttpConnection>();
-  /** Connections whose clients have yet to send a whole request or to read an answer, in the order in which the server began to wait. */
+  /**
+   * Connections whose clients have yet to send a whole request or to read an answer, in the order in which the server
+   * began to wait.
+   */
   const waiting = new Set<HttpConnection>();
   const host = {
     handle,

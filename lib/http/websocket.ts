@@ -35,7 +35,10 @@ export interface ServerWebSocketOptions {
   readonly memory: MemoryBudget;
   /** The memory that the long frames of all sockets share until their clients have read them. */
   readonly unread: SendBufferBudget;
-  /** How long the client may send nothing, in milliseconds, before the connection closes. It is pinged after half of that. */
+  /**
+   * How long the client may send nothing, in milliseconds, before the connection closes. It is pinged after half of
+   * that.
+   */
   readonly idleMs: number;
 }
 
@@ -47,7 +50,10 @@ const CLOSED = 3;
 /** Maximum bytes of several frames in one write. A longer frame is a long one. */
 const WRITE_BYTES = 64 * 1024;
 
-/** Maximum bytes of a message that need not wait for a long turn. To decode and read a longer one can take a millisecond. */
+/**
+ * Maximum bytes of a message that need not wait for a long turn. To decode and read a longer one can take a
+ * millisecond.
+ */
 const PROMPT_BYTES = 16 * 1024;
 
 /** Buffers for writes of several frames. They are reused: new ones would become garbage faster than it is collected. */
@@ -56,7 +62,9 @@ const buffers: Uint8Array[] = [];
 /** Maximum number of unused buffers. */
 const MAX_BUFFERS = 32;
 
-/** Maximum bytes of queued answers to pings. Beyond it, the server reads nothing more until the client has read them. */
+/**
+ * Maximum bytes of queued answers to pings. Beyond it, the server reads nothing more until the client has read them.
+ */
 const MAX_PONG_BYTES = 64 * 1024;
 
 /** How long the client of a closing socket may read nothing of the queued frames, in milliseconds. */
@@ -104,8 +112,8 @@ export class ServerWebSocket {
   /** The type of binary messages, which is always `ArrayBuffer`. */
   binaryType = "arraybuffer";
   /**
-   * Returns a promise while the listener is busy with earlier messages. Until it resolves, the socket receives nothing more, and the client's
-   * messages stay with the client.
+   * Returns a promise while the listener is busy with earlier messages. Until it resolves, the socket receives nothing
+   * more, and the client's messages stay with the client.
    */
   busy: () => Promise<unknown> | undefined = () => undefined;
   readonly #options: ServerWebSocketOptions;

@@ -1,17 +1,20 @@
 /**
- * The hub: delivers the events of a bus to the clients that subscribed to their topics, and publishes what clients send.
+ * The hub: delivers the events of a bus to the clients that subscribed to their topics, and publishes what clients
+ * send.
  *
- * It knows no server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are sockets: in Deno, Node, Bun and
- * browsers.
+ * It knows no server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are sockets: in
+ * Deno, Node, Bun and browsers.
  *
  * An event takes this path:
  *
  * 1. `hub.ts` begins to read the bus, and again when the bus fails.
  * 2. `fan_out.ts` reads each event once and finds the sessions that subscribed to its topic. Where the bus can select
  *    events (NATS and Redis without a stream), it reads only those that clients want.
- * 3. `session.ts` is one client. It drops events that the client has received or may not receive, and queues the others.
+ * 3. `session.ts` is one client. It drops events that the client has received or may not receive, and queues the
+ *    others.
  * 4. `scheduler.ts` decides when the queues are flushed to the sockets, and pauses the hub for clients that are behind.
- * 5. `replay.ts` reads the stored events that a client asks for. It ends once the client has the same events as the hub.
+ * 5. `replay.ts` reads the stored events that a client asks for. It ends once the client has the same events as the
+ *    hub.
  *
  * What a client sends is handled by `requests.ts`. `publisher.ts` publishes its events. `subscriptions.ts` adds and
  * cancels its filters, and `replays.ts` runs its replays. `jobs.ts` gives it the jobs of the work groups that it joins.
@@ -92,7 +95,10 @@ export class Hub {
   #closed = false;
   /** Resolves when the hub closes. */
   readonly #closing = Promise.withResolvers<void>();
-  /** Resolves when the hub handles messages: once it is ready, or when it closes, since it publishes all events before that. */
+  /**
+   * Resolves when the hub handles messages: once it is ready, or when it closes, since it publishes all events before
+   * that.
+   */
   readonly #begun: Promise<void>;
   #lastId = 0;
 
@@ -139,11 +145,12 @@ export class Hub {
   }
 
   /**
-   * Adds a connection. The hub receives its messages and removes it when it has closed, if the socket has `addEventListener`. For others
-   * (Bun's, Hono's), call {@linkcode Hub.receive} and {@linkcode Hub.removeConnection} from their handlers.
+   * Adds a connection. The hub receives its messages and removes it when it has closed, if the socket has
+   * `addEventListener`. For others (Bun's, Hono's), call {@linkcode Hub.receive} and {@linkcode Hub.removeConnection}
+   * from their handlers.
    *
-   * The caller decides which clients to accept. A browser lets a page of any site connect, also to a hub on its user's own machine. The
-   * `Origin` of the request names that site.
+   * The caller decides which clients to accept. A browser lets a page of any site connect, also to a hub on its user's
+   * own machine. The `Origin` of the request names that site.
    *
    * @param socket an open one
    * @param options of the connection
@@ -202,11 +209,12 @@ export class Hub {
   }
 
   /**
-   * Changes what a client may do. If it has a subscription or works in a group that is not allowed any more, the hub closes the connection
-   * with code 4401. Otherwise the client notices nothing.
+   * Changes what a client may do. If it has a subscription or works in a group that is not allowed any more, the hub
+   * closes the connection with code 4401. Otherwise the client notices nothing.
    *
    * @param socket one that has been added; others are ignored
-   * @param access what the client may do from now on; `undefined` if it may do nothing, so that its connection is closed
+   * @param access what the client may do from now on; `undefined` if it may do nothing, so that its connection is
+   * closed
    * @param reason for closing it, if it may do nothing
    * @returns a promise that resolves once the connection is closed, if it has to be. Until then, the client's
    * subscriptions return only events that it may still read
@@ -243,8 +251,8 @@ export class Hub {
   }
 
   /**
-   * Publishes an event on the bus, from which the hub receives it. Waits while the hub has yet to deliver much of what was published
-   * before.
+   * Publishes an event on the bus, from which the hub receives it. Waits while the hub has yet to deliver much of what
+   * was published before.
    *
    * @param topic the event's topic
    * @param payload its content
@@ -258,8 +266,8 @@ export class Hub {
   }
 
   /**
-   * Adds a worker to a work group of the bus, as {@linkcode Bus.work} does. The hub keeps the group open for ten seconds after its last
-   * worker, so that workers may come and go.
+   * Adds a worker to a work group of the bus, as {@linkcode Bus.work} does. The hub keeps the group open for ten
+   * seconds after its last worker, so that workers may come and go.
    *
    * @param group name of the group
    * @param filter the events of the group `@default those that the group has, and ">" if it is new`
@@ -290,8 +298,8 @@ export class Hub {
   }
 
   /**
-   * Reports to the subscribers of `__presence` that a client has joined or left. The hub does so for its own connections. A server does it for
-   * the clients that it sends events to by other means.
+   * Reports to the subscribers of `__presence` that a client has joined or left. The hub does so for its own
+   * connections. A server does it for the clients that it sends events to by other means.
    *
    * @param change what has happened
    * @param connection of the client
@@ -328,8 +336,8 @@ export class Hub {
   }
 
   /**
-   * The newest event, after which a client that begins now could resume. `null` if the bus held none yet; `undefined` if the bus cannot
-   * report it.
+   * The newest event, after which a client that begins now could resume. `null` if the bus held none yet; `undefined`
+   * if the bus cannot report it.
    */
   get position(): EventKey | null | undefined {
     return this.#fanOut.position;
@@ -346,8 +354,8 @@ export class Hub {
   }
 
   /**
-   * Closes every connection with code 1001. Before that, it publishes what clients have sent, and hands the sockets as much of the queues
-   * as they may hold.
+   * Closes every connection with code 1001. Before that, it publishes what clients have sent, and hands the sockets as
+   * much of the queues as they may hold.
    */
   async close(): Promise<void> {
     this.#closed = true;
@@ -408,7 +416,10 @@ export class Hub {
     }
   }
 
-  /** Reports an event that the hub cannot read to the clients that would have received it, or to all if its topic is unknown. */
+  /**
+   * Reports an event that the hub cannot read to the clients that would have received it, or to all if its topic is
+   * unknown.
+   */
   #reportUnreadable(error: UnreadableEventError): void {
     this.#options.log?.(error.message);
     const sessions = error.event === undefined

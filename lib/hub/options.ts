@@ -41,7 +41,8 @@ export interface HubOptions {
    */
   readonly maxSubscriptions?: number;
   /**
-   * How long a socket may send nothing while events are queued for it, in milliseconds. The hub then closes the connection, with code 1013.
+   * How long a socket may send nothing while events are queued for it, in milliseconds. The hub then closes the
+   * connection, with code 1013.
    *
    * @default {60_000}
    */

@@ -35,13 +35,17 @@ export interface ServeHubOptions extends HubOptions {
   /** A certificate chain and its private key, both PEM. With them, the hub speaks TLS. */
   readonly tls?: Certificate;
   /**
-   * Whether other hubs may listen at the same port, such as one that takes the place of this one. All must ask for that, and Deno needs
-   * `--unstable-net`. The hub then takes 3 s to close its connections, so that the other one gets the clients one after another.
+   * Whether other hubs may listen at the same port, such as one that takes the place of this one. All must ask for
+   * that, and Deno needs `--unstable-net`. The hub then takes 3 s to close its connections, so that the other one gets
+   * the clients one after another.
    *
    * @default {false}
    */
   readonly reusePort?: boolean;
-  /** The tokens of the clients that may use the hub, such as {@linkcode Tokens}. Without them, every client may do everything. */
+  /**
+   * The tokens of the clients that may use the hub, such as {@linkcode Tokens}. Without them, every client may do
+   * everything.
+   */
   readonly tokens?: TokenVerifier;
   /**
    * Whether clients without a token may use the hub, too. A hub that other machines can reach needs `tokens` or this.
@@ -85,8 +89,8 @@ export interface ServedHub extends AsyncDisposable {
   /** The hub itself, for its counts and for sockets of other servers. */
   readonly hub: Hub;
   /**
-   * Serves a client whose connection another listener has accepted, such as that of `serveIroh`. It speaks HTTP and WebSocket as any other
-   * client, and needs a token where the others do.
+   * Serves a client whose connection another listener has accepted, such as that of `serveIroh`. It speaks HTTP and
+   * WebSocket as any other client, and needs a token where the others do.
    *
    * @param stream the connection, which the hub closes
    */
@@ -163,7 +167,8 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
  * @param bus the bus to serve
  * @param page the dashboard, if there is one
  * @param options as for {@linkcode serveHub}, but `dashboard` means nothing
- * @throws {BusError} As {@linkcode serveHub} does. Where another program uses the port, the cause is a `Deno.errors.AddrInUse`.
+ * @throws {BusError} As {@linkcode serveHub} does. Where another program uses the port, the cause is a
+ * `Deno.errors.AddrInUse`.
  */
 export async function serveHubWith(bus: Bus, page: Page | undefined, options: ServeHubOptions): Promise<ServedHub> {
   const {

@@ -34,8 +34,8 @@ export function bytesOfCharacters(text: string): Uint8Array<ArrayBuffer> {
 }
 
 /**
- * Converts bytes to text in which each character stands for a byte: the inverse of {@linkcode bytesOfCharacters}. A `TextDecoder` for
- * "latin1" converts the bytes from 0x80 to 0x9F to other characters.
+ * Converts bytes to text in which each character stands for a byte: the inverse of {@linkcode bytesOfCharacters}. A
+ * `TextDecoder` for "latin1" converts the bytes from 0x80 to 0x9F to other characters.
  *
  * @param bytes any bytes
  */

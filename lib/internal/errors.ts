@@ -63,7 +63,10 @@ export function isDiskFull(error: unknown): boolean {
   return error instanceof Error && /\(os error (?:28|122)\)/.test(error.message);
 }
 
-/** The message of Deno if a program lacks a permission. Deno throws errors of several classes, so only the message is reliable. */
+/**
+ * The message of Deno if a program lacks a permission. Deno throws errors of several classes, so only the message is
+ * reliable.
+ */
 const REQUIRES =
   /^Requires (\w+) access(?: to "(.*)")?, (?:run again with the|specify the required permissions during compilation)/s;
 
@@ -111,7 +114,10 @@ export function withoutPermission(kind: string, what: string | undefined, direct
   return `Deno does not let this program ${use} ${what}: ${remedy}${isScope ? `=${scope}` : ""}`;
 }
 
-/** Whether this program was made by `deno compile`. Clients of a hub also run where there is no Deno, and its types are missing. */
+/**
+ * Whether this program was made by `deno compile`. Clients of a hub also run where there is no Deno, and its types are
+ * missing.
+ */
 function isCompiled(): boolean {
   const { Deno } = globalThis as { readonly Deno?: { readonly build: { readonly standalone: boolean } } };
   return Deno?.build.standalone === true;

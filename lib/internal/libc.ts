@@ -28,7 +28,9 @@ export type Libc = Deno.DynamicLibrary<typeof SYMBOLS>["symbols"];
 /** The flag that closes a file descriptor in programs that this process starts. */
 export const O_CLOEXEC = 0o2000000;
 
-/** Opens the C library. Returns `undefined` without the permission to load a library, and on systems other than Linux. */
+/**
+ * Opens the C library. Returns `undefined` without the permission to load a library, and on systems other than Linux.
+ */
 export function openLibc(): Deno.DynamicLibrary<typeof SYMBOLS> | undefined {
   if (Deno.build.os !== "linux" || Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return undefined;
   try {

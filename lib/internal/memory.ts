@@ -1,6 +1,6 @@
 /**
- * Accounts for the memory that the clients of a server take together. Without a common limit, a few hundred clients could
- * end the server. The budgets differ in the client that gives way:
+ * Accounts for the memory that the clients of a server take together. Without a common limit, a few hundred clients
+ * could end the server. The budgets differ in the client that gives way:
  *
  * | budget             | counts                                     | when it is full                   |
  * | ------------------ | ------------------------------------------ | --------------------------------- |
@@ -20,8 +20,8 @@ export interface MemoryOwner {
 }
 
 /**
- * The memory for the incomplete bytes of all clients: a message in fragments, a body in chunks, or a line without its end.
- * If it is full, the oldest bytes are dropped. So clients that never finish do not block the others.
+ * The memory for the incomplete bytes of all clients: a message in fragments, a body in chunks, or a line without its
+ * end. If it is full, the oldest bytes are dropped. So clients that never finish do not block the others.
  */
 export class MemoryBudget {
   readonly #maxBytes: number;

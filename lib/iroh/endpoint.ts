@@ -8,7 +8,9 @@ import { hostAndPort, isLoopback } from "../internal/network/address.ts";
 import type { DuplexStream } from "../internal/network/input.ts";
 import type { BidirectionalStream, Connection, Endpoint, IrohLibrary } from "./library.ts";
 
-/** The protocol that the peers agree on: HTTP/1.1 on the only stream of a connection, after the secret of the address. */
+/**
+ * The protocol that the peers agree on: HTTP/1.1 on the only stream of a connection, after the secret of the address.
+ */
 export const PROTOCOL: readonly number[] = Array.from(new TextEncoder().encode("ollie-hub/1"));
 
 /** Options of {@linkcode bindEndpoint}. */
@@ -71,7 +73,8 @@ export function isLocal(address: string): boolean {
 }
 
 /**
- * Returns the reason in an error of the library. Its message is a chain of causes, with places in the source of the library, and a backtrace.
+ * Returns the reason in an error of the library. Its message is a chain of causes, with places in the source of the
+ * library, and a backtrace.
  *
  * @param error the value that was thrown
  */
@@ -82,7 +85,9 @@ export function irohReason(error: unknown): string {
   return cause.replace(/ \(os error \d+\)$/, "").replace(/^[A-Z](?=[a-z]+ )/, (letter) => letter.toLowerCase());
 }
 
-/** Maximum bytes of a read or a write. The library takes and returns arrays of numbers, of which each takes eight bytes. */
+/**
+ * Maximum bytes of a read or a write. The library takes and returns arrays of numbers, of which each takes eight bytes.
+ */
 const PIECE_BYTES = 64 * 1024;
 
 /** A stream of bytes to a peer. */

@@ -1,6 +1,6 @@
 /**
- * Loads the native library of Iroh. A program has it from npm. The executable, which would be a quarter larger with it, loads it from a file
- * beside itself.
+ * Loads the native library of Iroh. A program has it from npm. The executable, which would be a quarter larger with it,
+ * loads it from a file beside itself.
  *
  * A worker must not load it: Deno aborts the whole process if a worker ends during a call to the library.
  *

@@ -1,6 +1,6 @@
 /**
- * The npm package of Iroh. It brings a native library of 20 MB. So the executable does not have this module, and every other program loads it
- * only for Iroh.
+ * The npm package of Iroh. It brings a native library of 20 MB. So the executable does not have this module, and every
+ * other program loads it only for Iroh.
  *
  * @module
  */

@@ -63,14 +63,15 @@ const utf8 = new TextEncoder();
 const WRONG_SECRET = 401n;
 
 /**
- * Makes a hub available over Iroh: QUIC between peers that need no public address. The clients speak the hub's own protocol. They need a
- * token if the hub has tokens.
+ * Makes a hub available over Iroh: QUIC between peers that need no public address. The clients speak the hub's own
+ * protocol. They need a token if the hub has tokens.
  *
  * It needs `--allow-ffi`, but no permission for the network: the native library of Iroh opens its own sockets.
  *
  * @param hub the hub, as `serveHub` returns it
  * @param options where to listen, the key and the relay
- * @throws {BusError} If there is no library for this machine, the port is in use, the key cannot be read, or the relay does not answer.
+ * @throws {BusError} If there is no library for this machine, the port is in use, the key cannot be read, or the relay
+ * does not answer.
  *
  * @example
  * ```ts

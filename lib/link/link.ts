@@ -40,8 +40,8 @@ export interface LinkOptions {
    */
   readonly filter?: string | readonly string[];
   /**
-   * Keeps the position between runs, as {@linkcode SubscribeOptions.cursor} does. A link with a new cursor begins with the stored events.
-   * A link without a cursor copies the events published from now on.
+   * Keeps the position between runs, as {@linkcode SubscribeOptions.cursor} does. A link with a new cursor begins with
+   * the stored events. A link without a cursor copies the events published from now on.
    */
   readonly cursor?: SubscribeOptions["cursor"];
   /** Closes the link when aborted, also one that has not begun. */
@@ -53,8 +53,8 @@ export interface LinkOptions {
 /** A running copy from one bus to another. */
 export interface Link extends AsyncDisposable {
   /**
-   * Resolves when the link has closed. Rejects if it fails, for example because its cursor cannot be written. The link does not fail when
-   * a bus is away: it retries until the bus is back.
+   * Resolves when the link has closed. Rejects if it fails, for example because its cursor cannot be written. The link
+   * does not fail when a bus is away: it retries until the bus is back.
    */
   readonly finished: Promise<void>;
   /**

@@ -218,7 +218,10 @@ export class ClientSubscription {
   }
 }
 
-/** Records an event in the cursor once the client has acknowledged it. Does not wait for that, nor until the cursor is saved. */
+/**
+ * Records an event in the cursor once the client has acknowledged it. Does not wait for that, nor until the cursor is
+ * saved.
+ */
 function acknowledgeLater(live: Subscription, { id, time }: EventKey, { acknowledged }: Delivery): void {
   // If the subscription has ended, the cursor does not record the event, and the client receives it again.
   acknowledged.then(() => live.ack({ id, time })).catch(() => {});

@@ -22,7 +22,10 @@ export interface ClientHost {
   readonly filters: FilterQuota;
   /** Receives what a client did wrong, as a sentence. */
   readonly report: (message: string) => void;
-  /** Receives a kind of error, and a sentence about events that a client has missed. MQTT cannot report them to the client. */
+  /**
+   * Receives a kind of error, and a sentence about events that a client has missed. MQTT cannot report them to the
+   * client.
+   */
   readonly warn: (kind: string, message: string) => void;
 }
 

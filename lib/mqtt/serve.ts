@@ -101,8 +101,8 @@ export interface ServedMqtt extends AsyncDisposable {
 }
 
 /**
- * Maximum bytes of all incomplete packets together, and the number of packets of the maximum size that must fit. Clients
- * that have not logged in share a quarter of that, so that they disconnect no others.
+ * Maximum bytes of all incomplete packets together, and the number of packets of the maximum size that must fit.
+ * Clients that have not logged in share a quarter of that, so that they disconnect no others.
  */
 const INCOMPLETE_BYTES = 256 * 1024 * 1024;
 const INCOMPLETE_PACKETS = 4;
@@ -114,8 +114,8 @@ const UNREAD_BYTES = 1024 * 1024 * 1024;
 const MAX_KEPT = 100_000;
 
 /**
- * Maximum number of topic filters of all connected clients, and how many clients with the maximum number of them must fit. In a directory,
- * each takes up to 15 KB.
+ * Maximum number of topic filters of all connected clients, and how many clients with the maximum number of them must
+ * fit. In a directory, each takes up to 15 KB.
  */
 const MAX_FILTERS = 100_000;
 const FILTERING_CLIENTS = 100;

@@ -18,8 +18,8 @@ export interface Session {
   /** The subscriptions by topic filter. */
   readonly subscriptions: Map<string, ClientSubscription>;
   /**
-   * The received messages with quality of service 2, by their identifiers, with the answer of the bus. The client may send
-   * them again until it releases them.
+   * The received messages with quality of service 2, by their identifiers, with the answer of the bus. The client may
+   * send them again until it releases them.
    */
   readonly received: Map<number, Promise<Published>>;
   /** How long the session outlasts its connection, in milliseconds. */

@@ -74,7 +74,7 @@ export async function connectTo(address: NinepAddress): Promise<Deno.Conn> {
 }
 
 /**
- * A connection to a server was lost, or no server answered, as happens while a server restarts. Where the peer does not speak 9P, or this
- * process may not connect, the error is a plain {@linkcode BusError}.
+ * A connection to a server was lost, or no server answered, as happens while a server restarts. Where the peer does not
+ * speak 9P, or this process may not connect, the error is a plain {@linkcode BusError}.
  */
 export class ConnectionLostError extends BusError {}

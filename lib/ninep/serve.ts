@@ -13,8 +13,8 @@ import { EventTree } from "./tree/event_tree.ts";
 /** Options of {@linkcode serveNinep}. */
 export interface ServeNinepOptions {
   /**
-   * Where to listen, at one address or several: `unix:PATH`, `tcp:HOST:PORT`, or `tcp:PORT` for this machine alone. Port 0 stands for any
-   * free port.
+   * Where to listen, at one address or several: `unix:PATH`, `tcp:HOST:PORT`, or `tcp:PORT` for this machine alone.
+   * Port 0 stands for any free port.
    */
   readonly listen: string | readonly string[];
   /**
@@ -24,8 +24,8 @@ export interface ServeNinepOptions {
    */
   readonly mode?: number;
   /**
-   * Maximum number of connections. A new one beyond that replaces the oldest connection that has not begun to speak 9P. If there is none,
-   * the server closes the new one.
+   * Maximum number of connections. A new one beyond that replaces the oldest connection that has not begun to speak 9P.
+   * If there is none, the server closes the new one.
    *
    * @default {1_000}
    */
@@ -42,15 +42,17 @@ export interface ServeNinepOptions {
 
 /** A bus that {@linkcode serveNinep} serves. */
 export interface ServedNinep extends AsyncDisposable {
-  /** Where the server listens, as `openBus` takes it, in the order of `listen`. A port 0 is replaced by the port in use. */
+  /**
+   * Where the server listens, as `openBus` takes it, in the order of `listen`. A port 0 is replaced by the port in use.
+   */
   readonly addresses: readonly string[];
   /** Closes the connections and removes the sockets. The bus stays open. */
   close(): Promise<void>;
 }
 
 /**
- * Serves a bus over 9P2000 and 9P2000.u, as `ollie serve9p` does. The files are `event`, `event.json`, `pub`, `pub.json`, `stats`, `id` and
- * `groups`, and those in `topics/`, `log/` and `work/`.
+ * Serves a bus over 9P2000 and 9P2000.u, as `ollie serve9p` does. The files are `event`, `event.json`, `pub`,
+ * `pub.json`, `stats`, `id` and `groups`, and those in `topics/`, `log/` and `work/`.
  *
  * 9P has no authentication here: every client that can connect can read and publish.
  *

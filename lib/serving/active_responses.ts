@@ -1,6 +1,6 @@
 /**
- * The responses of a hub that stay open: event streams, and requests that wait for an event. The hub limits their number,
- * and ends them when it closes.
+ * The responses of a hub that stay open: event streams, and requests that wait for an event. The hub limits their
+ * number, and ends them when it closes.
  *
  * @module
  */

@@ -29,13 +29,18 @@ export interface EventStreamOptions extends EventTextsOptions {
   readonly onEnd: () => void;
 }
 
-/** How often the stream sends something, in milliseconds. Proxies close silent connections, and a write finds a client that has gone. */
+/**
+ * How often the stream sends something, in milliseconds. Proxies close silent connections, and a write finds a client
+ * that has gone.
+ */
 const HEARTBEAT_MS = 15_000;
 
 /** Number of heartbeats in a row for which a client may read nothing before its stream ends. */
 const MAX_STALLED = 4;
 
-/** How many bytes of events to send at once, if there are so many. Sending each event by itself takes a third longer. */
+/**
+ * How many bytes of events to send at once, if there are so many. Sending each event by itself takes a third longer.
+ */
 const CHUNK_BYTES = 16 * 1024;
 
 /** One event stream of a client. */
@@ -183,7 +188,10 @@ export interface StreamSelection {
   readonly waitMs: number | undefined;
 }
 
-/** The format of an event stream. `position` is an id of `stream_id.ts`, with which a client resumes; it is `undefined` if the one before still holds. */
+/**
+ * The format of an event stream. `position` is an id of `stream_id.ts`, with which a client resumes; it is `undefined`
+ * if the one before still holds.
+ */
 export interface StreamFormat {
   /** The media type of the response. */
   readonly contentType: string;

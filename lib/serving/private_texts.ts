@@ -1,5 +1,6 @@
 /**
- * Reports for a client whose access is limited. An event's id can name a topic, and the hub does not know whether the client may read it.
+ * Reports for a client whose access is limited. An event's id can name a topic, and the hub does not know whether the
+ * client may read it.
  *
  * @module
  */

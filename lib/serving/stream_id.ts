@@ -1,6 +1,6 @@
 /**
- * The ids in a stream of Server-Sent Events. An `EventSource` that reconnects sends only the last one. So each holds all that it takes to
- * resume there: `ID settled=TIME`, or `ID listed=TIME` during a replay. To a client it is opaque.
+ * The ids in a stream of Server-Sent Events. An `EventSource` that reconnects sends only the last one. So each holds
+ * all that it takes to resume there: `ID settled=TIME`, or `ID listed=TIME` during a replay. To a client it is opaque.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The duties that one process has for all workers of a group: it adds the events of the bus as jobs, and it gives back the jobs of processes that
- * are gone. If it is gone itself, or stalled, another process takes over.
+ * The duties that one process has for all workers of a group: it adds the events of the bus as jobs, and it gives back
+ * the jobs of processes that are gone. If it is gone itself, or stalled, another process takes over.
  *
  * @module
  */
@@ -142,8 +142,8 @@ const FEW_READY = 256;
 const MOST_ADDED = 1024;
 
 /**
- * Maximum number of jobs that are not done. Jobs that wait for their next attempt, or for another one of their topic, are not ready. Without this
- * limit, a group whose jobs all fail would hold a job for each event.
+ * Maximum number of jobs that are not done. Jobs that wait for their next attempt, or for another one of their topic,
+ * are not ready. Without this limit, a group whose jobs all fail would hold a job for each event.
  */
 const MOST_HELD = 50_000;
 
@@ -159,7 +159,9 @@ class Feeder {
   readonly #change: GroupStore["change"];
   #feed: EventFeed | undefined;
   #isClosed = false;
-  /** Resolves once the group cannot miss an event that is published from then on. Rejects if the events cannot be read. */
+  /**
+   * Resolves once the group cannot miss an event that is published from then on. Rejects if the events cannot be read.
+   */
   readonly ready: Promise<void>;
   /** Resolves when it has stopped. Rejects if the events cannot be read. */
   readonly ended: Promise<void>;

@@ -114,7 +114,8 @@ export interface EventFeed {
   next(max: number): Promise<readonly string[] | undefined>;
 
   /**
-   * Returns the position after the events that {@linkcode next} has returned, and never an empty text. It is called within a change.
+   * Returns the position after the events that {@linkcode next} has returned, and never an empty text. It is called
+   * within a change.
    *
    * @param stored the position that the state has now
    */

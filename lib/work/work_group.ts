@@ -23,10 +23,15 @@ import { WorkerJobs } from "./worker_jobs.ts";
 /** Time between two looks at a group that another process is creating, in milliseconds. */
 const BEGIN_MS = 10;
 
-/** Maximum time until a look at delayed jobs, in milliseconds: the clocks of machines differ, and the system's clock may be set. */
+/**
+ * Maximum time until a look at delayed jobs, in milliseconds: the clocks of machines differ, and the system's clock may
+ * be set.
+ */
 const MAX_DELAY_MS = 60_000;
 
-/** Maximum time to give back the jobs of a worker that leaves, in milliseconds. A full disk may prevent it for longer. */
+/**
+ * Maximum time to give back the jobs of a worker that leaves, in milliseconds. A full disk may prevent it for longer.
+ */
 const LEAVE_MS = 5000;
 
 /** Time until another attempt if an event could not be read because of too many open files, in milliseconds. */
@@ -131,7 +136,10 @@ export class WorkGroup {
     await Promise.all(Array.from(this.#workers, ({ jobs }) => jobs.return()));
   }
 
-  /** Ends each worker with an error. If this process has too many open files, they wait: it soon looks at the group again. */
+  /**
+   * Ends each worker with an error. If this process has too many open files, they wait: it soon looks at the group
+   * again.
+   */
   fail(error: unknown): void {
     if (isOutOfFiles(error)) return;
     for (const { jobs } of this.#workers) jobs.fail(error);

@@ -7,7 +7,10 @@ import type { Job } from "../bus/job.ts";
 import type { Timer } from "../bus/event/time.ts";
 import type { Jobs } from "../bus/work.ts";
 
-/** Maximum time between an answer and the call of `next()` that follows it, in milliseconds, for a worker that takes one job after another. */
+/**
+ * Maximum time between an answer and the call of `next()` that follows it, in milliseconds, for a worker that takes one
+ * job after another.
+ */
 const STEADY_MS = 10;
 
 /** A call of `next()` that waits for a job. */

@@ -82,7 +82,8 @@ export class DirectoryCatalog implements EventCatalog {
   }
 
   /**
-   * Lists all events, some at a time and in no order. This takes half of the time of a subscription, since it reads no payload.
+   * Lists all events, some at a time and in no order. This takes half of the time of a subscription, since it reads no
+   * payload.
    *
    * @param isWanted selects events by their names, before their sizes are looked up
    * @throws {BusError} If the directory exists, but cannot be read.

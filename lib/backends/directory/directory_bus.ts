@@ -18,9 +18,9 @@
  * DIR/cursors/  the paths of the subscribers' cursors
  * ```
  *
- * The layout and the names are those of the shell pair `inotify-pub` and `inotify-sub`. Each side receives the events of the other. The
- * directory is the queue: a subscription is a position in it. So a slow reader drops nothing, and costs only the memory of the names that
- * it has yet to read. A payload is read when the subscriber asks for the event.
+ * The layout and the names are those of the shell pair `inotify-pub` and `inotify-sub`. Each side receives the events
+ * of the other. The directory is the queue: a subscription is a position in it. So a slow reader drops nothing, and
+ * costs only the memory of the names that it has yet to read. A payload is read when the subscriber asks for the event.
  *
  * @module
  */
@@ -56,8 +56,8 @@ export interface DirectoryBusOptions {
   /** Returns the time. `@default {systemClock}` */
   readonly clock?: Clock;
   /**
-   * Whether to record in `DIR/arrivals/` in which order events arrive. A server does. After it was restarted, its clients then resume
-   * exactly after the last event that they received. `@default {false}`
+   * Whether to record in `DIR/arrivals/` in which order events arrive. A server does. After it was restarted, its
+   * clients then resume exactly after the last event that they received. `@default {false}`
    */
   readonly recordsArrivals?: boolean;
 }
@@ -65,8 +65,8 @@ export interface DirectoryBusOptions {
 /**
  * A bus in a directory. The id of an event is the name of its file.
  *
- * Publishing creates the directory if it is missing. Subscribing waits for the directory. A file whose topic breaks a rule is delivered
- * under that topic.
+ * Publishing creates the directory if it is missing. Subscribing waits for the directory. A file whose topic breaks a
+ * rule is delivered under that topic.
  *
  * @example
  * ```ts
@@ -142,7 +142,10 @@ export class DirectoryBus extends AbstractBus {
     return { id, time };
   }
 
-  /** Subscribes as any bus does. {@linkcode DirectoryBus.close} also cancels a subscription that is still opening its cursor. */
+  /**
+   * Subscribes as any bus does. {@linkcode DirectoryBus.close} also cancels a subscription that is still opening its
+   * cursor.
+   */
   override subscribe(filter: string | readonly string[], options: SubscribeOptions = {}): Subscription {
     if (options.cursor === undefined) return super.subscribe(filter, options);
     const signals = [this.#closing.signal, ...options.signal === undefined ? [] : [options.signal]];
@@ -154,8 +157,8 @@ export class DirectoryBus extends AbstractBus {
   }
 
   /**
-   * Subscribes. Stored events come in the order of their names, live ones in order of arrival. So a live event may be dated before one that
-   * was delivered already.
+   * Subscribes. Stored events come in the order of their names, live ones in order of arrival. So a live event may be
+   * dated before one that was delivered already.
    *
    * @throws {BusError} If `from` is not a position in a directory.
    */

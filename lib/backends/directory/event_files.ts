@@ -1,8 +1,9 @@
 /**
- * Reads events from their files, synchronously. A small file takes 9 µs, and 40 µs asynchronously, through another thread.
+ * Reads events from their files, synchronously. A small file takes 9 µs, and 40 µs asynchronously, through another
+ * thread.
  *
- * Other users may write to a bus's directory. So only plain files are read. A link could lead to a file that only this process may read,
- * and a named pipe would block it.
+ * Other users may write to a bus's directory. So only plain files are read. A link could lead to a file that only this
+ * process may read, and a named pipe would block it.
  *
  * @module
  */
@@ -30,7 +31,10 @@ const LOOK_MS = 1000;
 /** Maximum bytes of a file in `via/`: an identity of 32 digits and a newline for each bus. */
 const MAX_VIA_BYTES = MAX_HOPS * 33;
 
-/** Maximum bytes of a file in `headers/`. JSON in UTF-8 takes three bytes for a character at most, and six more for each header. */
+/**
+ * Maximum bytes of a file in `headers/`. JSON in UTF-8 takes three bytes for a character at most, and six more for each
+ * header.
+ */
 const MAX_HEADERS_BYTES = 8 * MAX_HEADER_CHARACTERS;
 
 const NO_BYTES = new Uint8Array();

@@ -1,5 +1,6 @@
 /**
- * The file `DIR/id`, which holds a bus's identity. The first request creates it. It stays with the directory when that is moved.
+ * The file `DIR/id`, which holds a bus's identity. The first request creates it. It stays with the directory when that
+ * is moved.
  *
  * @module
  */

@@ -1,8 +1,9 @@
 /**
  * The directories within a bus's directory: `events/`, `tmp/` and those beside them.
  *
- * A user who can write to the bus's directory could replace one of them by a link to another directory. A process with more rights would
- * then publish there, or remove files. So these links are not followed. The bus's directory itself may be a link.
+ * A user who can write to the bus's directory could replace one of them by a link to another directory. A process with
+ * more rights would then publish there, or remove files. So these links are not followed. The bus's directory itself
+ * may be a link.
  *
  * @module
  */
@@ -23,7 +24,10 @@ export type Part =
   | "work"
   | `work/${string}`;
 
-/** Size of a directory that {@linkcode fewFilesIn} reads, in bytes: some thousand files, which depends on the file system. */
+/**
+ * Size of a directory that {@linkcode fewFilesIn} reads, in bytes: some thousand files, which depends on the file
+ * system.
+ */
 const MAX_DIRECTORY_BYTES = 256 * 1024;
 
 /** The set-group-ID bit of a directory, and the permission bits of the group. */
@@ -109,7 +113,8 @@ function makeAround(parent: string, path: string): void {
   } catch (error) {
     if (!(error instanceof Deno.errors.NotCapable)) throw error;
   }
-  // Deno lets a program create the missing parents of a directory that it may write to, but only together with the directory.
+  // Deno lets a program create the missing parents of a directory that it may write to, but only together with the
+  // directory.
   Deno.mkdirSync(path, { recursive: true });
 }
 

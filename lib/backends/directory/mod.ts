@@ -1,6 +1,6 @@
 /**
- * A directory as a bus: {@linkcode DirectoryBus}. {@linkcode prune} removes old events from it once, and {@linkcode retain} for as long as
- * a program runs.
+ * A directory as a bus: {@linkcode DirectoryBus}. {@linkcode prune} removes old events from it once, and
+ * {@linkcode retain} for as long as a program runs.
  *
  * ```ts
  * import { DirectoryBus, prune } from "@ollie/ollie/directory";

@@ -121,8 +121,8 @@ export class MemoryBus extends AbstractBus {
   }
 
   /**
-   * Subscribes to events published from now on. If a subscriber's queue overflows, `next()` rejects with a {@linkcode SlowConsumerError}
-   * after the last queued event.
+   * Subscribes to events published from now on. If a subscriber's queue overflows, `next()` rejects with a
+   * {@linkcode SlowConsumerError} after the last queued event.
    *
    * @throws {BusError} If `from` asks for stored events, which this bus does not keep.
    */

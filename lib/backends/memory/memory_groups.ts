@@ -1,6 +1,6 @@
 /**
- * The work groups of a bus in memory. A group exists from its first worker on. Events that come while it has no worker wait in the queue of its
- * subscription.
+ * The work groups of a bus in memory. A group exists from its first worker on. Events that come while it has no worker
+ * wait in the queue of its subscription.
  *
  * @module
  */
@@ -16,7 +16,9 @@ import type { DeadJob, EventFeed, GroupStore, Presence } from "../../work/group_
 import type { GroupDirectory } from "../../work/groups.ts";
 import { WorkGroup } from "../../work/work_group.ts";
 
-/** Maximum number of groups. They stay in memory when their workers have left, and clients of a server can create them. */
+/**
+ * Maximum number of groups. They stay in memory when their workers have left, and clients of a server can create them.
+ */
 const MAX_GROUPS = 1000;
 
 /** The groups of one bus. */

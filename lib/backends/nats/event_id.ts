@@ -1,6 +1,6 @@
 /**
- * The ids of events in a stream: `SEQUENCE-STREAM`. The second part identifies the stream by its time of creation. If a stream is removed
- * and created again, its sequence numbers begin again, and ids of the old one must not match.
+ * The ids of events in a stream: `SEQUENCE-STREAM`. The second part identifies the stream by its time of creation. If a
+ * stream is removed and created again, its sequence numbers begin again, and ids of the old one must not match.
  *
  * @module
  */

@@ -7,11 +7,12 @@
  * stream with another message id, which its next run will use, too. An event from another program is dated when NATS
  * stores it.
  *
- * `Ollie-Time` holds the time of publication where the message id does not, and that of the original if the event is a copy. A copy is dated
- * anew: NATS finds events by when it stored them, and a subscriber resumes by the times of events, which must be nearly in order.
+ * `Ollie-Time` holds the time of publication where the message id does not, and that of the original if the event is a
+ * copy. A copy is dated anew: NATS finds events by when it stored them, and a subscriber resumes by the times of
+ * events, which must be nearly in order.
  *
- * `Ollie-Via` lists the buses that an event has been on, separated by spaces. NATS' permissions are for subjects. So every client that may
- * publish is trusted with this header.
+ * `Ollie-Via` lists the buses that an event has been on, separated by spaces. NATS' permissions are for subjects. So
+ * every client that may publish is trusted with this header.
  *
  * All other headers are those of the event, unless their names begin with `Nats-` or `Ollie-`. A header with `Nats-`
  * can be a command to NATS.
@@ -152,8 +153,8 @@ function isTime(text: string | undefined): boolean {
 }
 
 /**
- * Returns the headers of an event. To NATS, `Content-Type` and `content-type` are two names. Headers that no event can have are left out, and
- * so are all if they are too long together.
+ * Returns the headers of an event. To NATS, `Content-Type` and `content-type` are two names. Headers that no event can
+ * have are left out, and so are all if they are too long together.
  */
 function eventHeaders(own: readonly HeaderLine[]): EventHeaders | undefined {
   const found = new Map<string, string[]>();

@@ -6,8 +6,8 @@
  */
 export { credsAuthenticator, errors, headers } from "npm:@nats-io/nats-core@~3.4.0";
 export type { ConnectionOptions, Msg, MsgHdrs, NatsConnection, Subscription } from "npm:@nats-io/nats-core@~3.4.0";
-// For the transport, its connection, and the bytes of a message. These are internal, so only releases that are known to have them are
-// accepted.
+// For the transport, its connection, and the bytes of a message. These are internal, so only releases that are known to
+// have them are accepted.
 export {
   checkOptions,
   deferred,

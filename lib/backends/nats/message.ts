@@ -1,6 +1,6 @@
 /**
- * Converts NATS messages to events. A payload is a part of a chunk that was read from the server, and keeps the whole chunk in memory. Code
- * that keeps many events for long should copy their payloads.
+ * Converts NATS messages to events. A payload is a part of a chunk that was read from the server, and keeps the whole
+ * chunk in memory. Code that keeps many events for long should copy their payloads.
  *
  * @module
  */
@@ -32,7 +32,8 @@ export interface StreamMessage {
  * @returns `undefined` for a status message, which has no event
  */
 export function readMessage(stream: Stream, message: Msg): StreamMessage | undefined {
-  // $JS.ACK.STREAM.CONSUMER.DELIVERIES.SEQUENCE.DELIVERED.TIME.PENDING, or with DOMAIN.ACCOUNT before STREAM and more at the end.
+  // $JS.ACK.STREAM.CONSUMER.DELIVERIES.SEQUENCE.DELIVERED.TIME.PENDING, or with DOMAIN.ACCOUNT before STREAM and more
+  // at the end.
   const words = message.reply?.split(".") ?? [];
   if (words[1] !== "ACK") return undefined;
   const at = words.length === 9 ? 5 : 7;

@@ -1,8 +1,9 @@
 /**
- * NATS as a bus. It connects hubs, 9P servers and programs on many machines, where a directory on one machine does not suffice. A topic is a
- * subject below a prefix, so any NATS client can take part.
+ * NATS as a bus. It connects hubs, 9P servers and programs on many machines, where a directory on one machine does not
+ * suffice. A topic is a subject below a prefix, so any NATS client can take part.
  *
- * A server alone only passes events on. A JetStream stream also stores them. A subscription is then a position in the stream.
+ * A server alone only passes events on. A JetStream stream also stores them. A subscription is then a position in the
+ * stream.
  *
  * @module
  */
@@ -58,12 +59,13 @@ interface StoredParts extends GroupSource {
 /**
  * A bus on NATS.
  *
- * While NATS is away, published events are queued. An event that was not acknowledged is sent again. A stream recognizes such an event;
- * without a stream, subscribers may receive it twice. Publishing fails after two minutes, or after the time for which the stream recognizes
- * events.
+ * While NATS is away, published events are queued. An event that was not acknowledged is sent again. A stream
+ * recognizes such an event; without a stream, subscribers may receive it twice. Publishing fails after two minutes, or
+ * after the time for which the stream recognizes events.
  *
- * With a stream, a subscription resumes when NATS is back, and a slow one takes the memory of a batch or two. Without one, a subscription
- * loses the events that are published while NATS is away, and reports a gap. A slow one ends with a `SlowConsumerError`.
+ * With a stream, a subscription resumes when NATS is back, and a slow one takes the memory of a batch or two. Without
+ * one, a subscription loses the events that are published while NATS is away, and reports a gap. A slow one ends with a
+ * `SlowConsumerError`.
  *
  * @example
  * ```ts
@@ -80,7 +82,10 @@ interface StoredParts extends GroupSource {
 export class NatsBus extends AbstractBus {
   /** The work groups of the stream; `undefined` without a stream. */
   readonly groups?: WorkGroups;
-  /** The delayed events, which this object publishes when they are due, once it has connected; `undefined` without a stream. */
+  /**
+   * The delayed events, which this object publishes when they are due, once it has connected; `undefined` without a
+   * stream.
+   */
   readonly later?: DelayedEvents;
   /** Subscribes to live events by filters that change; `undefined` with a stream. */
   readonly select?: (options?: SubscribeOptions) => Selection;
@@ -129,12 +134,15 @@ export class NatsBus extends AbstractBus {
   }
 
   /**
-   * Publishes one event. Resolves when the stream has acknowledged it; without a stream, when the server has received it.
+   * Publishes one event. Resolves when the stream has acknowledged it; without a stream, when the server has received
+   * it.
    *
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
-   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or than the server accepts, or a header cannot be sent.
-   * @throws {BusError} If NATS refuses the event, cannot be reached at first, or is away for too long, or if the queue is full.
+   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or than the server accepts, or a header cannot be
+   * sent.
+   * @throws {BusError} If NATS refuses the event, cannot be reached at first, or is away for too long, or if the queue
+   * is full.
    */
   override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     try {
@@ -202,8 +210,8 @@ export class NatsBus extends AbstractBus {
   }
 
   /**
-   * Returns the identity. It is computed from the stream and its time of creation, or from the name of the cluster or server, and from the
-   * prefix. A server without a name has another identity after each start.
+   * Returns the identity. It is computed from the stream and its time of creation, or from the name of the cluster or
+   * server, and from the prefix. A server without a name has another identity after each start.
    *
    * @throws {BusError} If NATS cannot be reached at first.
    */

@@ -1,5 +1,6 @@
 /**
- * Options of a NATS bus. They are in a module of their own, so that code which only passes them on does not load the bus.
+ * Options of a NATS bus. They are in a module of their own, so that code which only passes them on does not load the
+ * bus.
  *
  * @module
  */
@@ -10,12 +11,14 @@ export interface NatsOptions {
   readonly credentials?: string;
   /** The JetStream stream that stores the events. Without one, subscribers only receive new events. */
   readonly stream?: string;
-  /** Whether to create the stream if it is missing. A new stream stores all events in files, without limits. `@default {false}` */
+  /**
+   * Whether to create the stream if it is missing. A new stream stores all events in files, without limits.
+   * `@default {false}`
+   */
   readonly createStream?: boolean;
   /**
-   * Maximum bytes of queued events: those that NATS has yet to acknowledge, and without a stream those of each subscriber.
-   * All subscribers together may have 16 times as many.
-   * `@default {16_777_216}`
+   * Maximum bytes of queued events: those that NATS has yet to acknowledge, and without a stream those of each
+   * subscriber. All subscribers together may have 16 times as many. `@default {16_777_216}`
    */
   readonly maxQueueBytes?: number;
 }

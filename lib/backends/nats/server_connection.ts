@@ -1,6 +1,6 @@
 /**
- * The connection of a bus to NATS. All parts of the bus share it. If it is lost, it reconnects for as long as that takes, and notifies its
- * listeners.
+ * The connection of a bus to NATS. All parts of the bus share it. If it is lost, it reconnects for as long as that
+ * takes, and notifies its listeners.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Converts topics and filters to NATS subjects. Both are segments joined by dots, and `*` and `>` have the same meaning. So most need no
- * escapes: the topic `session.abc123.state` is the subject `PREFIX.session.abc123.state`.
+ * Converts topics and filters to NATS subjects. Both are segments joined by dots, and `*` and `>` have the same
+ * meaning. So most need no escapes: the topic `session.abc123.state` is the subject `PREFIX.session.abc123.state`.
  *
  * @see https://docs.nats.io/nats-concepts/subjects
  * @module
@@ -13,7 +13,10 @@ const NOT_IN_SUBJECT = /[%*>\s\0-\x1f\x7f-\x9f]/g;
 /** The pattern of nearly all topics. They need no escapes. */
 const PLAIN = /^[\w.:-]+$/;
 
-/** Maximum length of a subject to subscribe to, in bytes. A server closes the connection after a line of more than 4096 bytes. */
+/**
+ * Maximum length of a subject to subscribe to, in bytes. A server closes the connection after a line of more than 4096
+ * bytes.
+ */
 const MAX_SUBJECT_BYTES = 1000;
 
 /** Maximum number of subjects of a subscription. A server compares each event with each of them. */

@@ -1,8 +1,9 @@
 /**
  * Connects the NATS client to a server over TCP, and TLS if the server or the address requires it.
  *
- * The client's own transport for Node checks the certificate of a server with an IP address against the name `localhost`.
- * So it refuses the right certificate, and accepts a wrong one. A cluster announces its servers by such addresses.
+ * The client's own transport for Node checks the certificate of a server with an IP address against the name
+ * `localhost`. So it refuses the right certificate, and accepts a wrong one. A cluster announces its servers by such
+ * addresses.
  *
  * @module
  */
@@ -192,8 +193,8 @@ export class DenoTransport implements Transport {
  * @throws {Error} If no server can be reached.
  */
 export async function connect(options: ConnectionOptions, newTransport: () => Transport): Promise<NatsConnection> {
-  // The constructor is private, since the client chooses the transport itself. With `resolve: false`, the transport looks up host names.
-  // The process may have set a function for that, which is not for this connection.
+  // The constructor is private, since the client chooses the transport itself. With `resolve: false`, the transport
+  // looks up host names. The process may have set a function for that, which is not for this connection.
   const connection: NatsConnectionImpl = Reflect.construct(NatsConnectionImpl, [{ ...options, resolve: false }]);
   const handler = new ProtocolHandler(connection.options, connection);
   Object.defineProperty(handler, "prepare", { value: () => prepare(handler, newTransport()) });

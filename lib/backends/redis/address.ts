@@ -29,7 +29,10 @@ const ADDRESS = /^(rediss?):\/\/(?:(.*)@)?([\w.-]+|\[[0-9a-f:.]+\])(?::(\d+))?(?
 
 const DEFAULT_PORT = 6379;
 
-/** Keys that need no quotes in a shell or in `redis-cli`. Braces would choose the server of a cluster by a part of the key. */
+/**
+ * Keys that need no quotes in a shell or in `redis-cli`. Braces would choose the server of a cluster by a part of the
+ * key.
+ */
 const KEY = /^[\w.:-]{1,200}$/;
 
 /**

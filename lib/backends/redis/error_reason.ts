@@ -8,8 +8,8 @@ import type { RedisAddress } from "./address.ts";
 import type { RedisError } from "./resp.ts";
 
 /**
- * Errors of a server that is starting, stopping or busy, waits for its replicas, or is moving the key to another server.
- * The same command succeeds later, or at another server.
+ * Errors of a server that is starting, stopping or busy, waits for its replicas, or is moving the key to another
+ * server. The same command succeeds later, or at another server.
  */
 const TRANSIENT = new Set([
   "LOADING",
@@ -27,7 +27,10 @@ export function isTransient({ code, message }: RedisError): boolean {
   return TRANSIENT.has(code) || message.startsWith("ERR max number of clients");
 }
 
-/** Whether the user has no right to a command. A script does not report this error by its code, and Valkey has another text. */
+/**
+ * Whether the user has no right to a command. A script does not report this error by its code, and Valkey has another
+ * text.
+ */
 export function isForbidden({ code, message }: Pick<RedisError, "code" | "message">): boolean {
   return code === "NOPERM" || /^ERR (The user executing the script can't|ACL failure in script)/.test(message);
 }

@@ -1,7 +1,8 @@
 /**
  * The protocol of Redis, version 2: commands to bytes, and bytes to replies.
  *
- * A package would do this, too. `@redis/client` has 12.8 MB, of which an executable would hold all, and takes 150 ms to load.
+ * A package would do this, too. `@redis/client` has 12.8 MB, of which an executable would hold all, and takes 150 ms to
+ * load.
  *
  * @see https://redis.io/docs/latest/develop/reference/protocol-spec/
  * @module

@@ -15,7 +15,10 @@ export const MAX_PAYLOAD_BYTES = 10 * 1024 * 1024;
 
 /** The parts of an event. */
 export interface EventParts {
-  /** Unique within its bus and otherwise opaque. To subscribe with `{ from: { after: id } }` is to resume after this event. */
+  /**
+   * Unique within its bus and otherwise opaque. To subscribe with `{ from: { after: id } }` is to resume after this
+   * event.
+   */
   readonly id: string;
   /** Time of publication: ISO 8601, UTC, nanoseconds, such as `2026-05-08T12:34:56.123456789Z`. */
   readonly time: string;
@@ -25,7 +28,9 @@ export interface EventParts {
   readonly topic: string;
   /** The bytes that were published. */
   readonly payload: Uint8Array;
-  /** If a link has copied the event here: the identities of the buses that it has been on before, the first one first. */
+  /**
+   * If a link has copied the event here: the identities of the buses that it has been on before, the first one first.
+   */
   readonly via?: readonly string[];
   /** Facts about the payload, by names in lower case, such as `content-type`. */
   readonly headers?: EventHeaders;
@@ -94,8 +99,8 @@ export class BusEvent implements EventParts {
   }
 
   /**
-   * Records that the event has been handled, where its subscription has a {@linkcode SubscribeOptions.cursor}. Without a cursor there
-   * is nothing to record.
+   * Records that the event has been handled, where its subscription has a {@linkcode SubscribeOptions.cursor}. Without
+   * a cursor there is nothing to record.
    *
    * @returns once the cursor has it
    * @throws {BusError} If the cursor cannot be written, or the subscription has been cancelled.

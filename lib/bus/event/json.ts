@@ -8,7 +8,10 @@ import type { BusEvent, EventHeaders } from "./event.ts";
 import { payloadOfJson, readPayload } from "./readable_payload.ts";
 
 const DEL = 0x7f;
-/** DEL, C1 control characters, and those that set the direction of text. JSON allows them in strings, but terminals obey them. */
+/**
+ * DEL, C1 control characters, and those that set the direction of text. JSON allows them in strings, but terminals obey
+ * them.
+ */
 const UNSAFE_IN_JSON = /[\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
 /** White space that a payload loses on a line, and characters that are escaped there. */
 const CHANGED_ON_LINE = new RegExp(`^\\s|\\s$|[\\r\\n]|${UNSAFE_IN_JSON.source}`);
@@ -52,7 +55,8 @@ function jsonWith({ id, time, topic, headers, originalTime }: BusEvent, members:
  */
 export function safeJson(json: string): Uint8Array {
   const bytes = utf8.encode(json);
-  // DEL is the only one of them in ASCII. Searching the bytes takes half of the time that the expression takes on the text.
+  // DEL is the only one of them in ASCII. Searching the bytes takes half of the time that the expression takes on the
+  // text.
   if (bytes.length === json.length && !bytes.includes(DEL)) return bytes;
   return utf8.encode(json.replace(UNSAFE_IN_JSON, escaped));
 }
@@ -88,7 +92,8 @@ function isKeptByLine(text: string, value: unknown): boolean {
 }
 
 /**
- * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 is not a number of JavaScript.
+ * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 is not a
+ * number of JavaScript.
  *
  * @param json any JSON text
  */

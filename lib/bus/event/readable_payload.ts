@@ -36,7 +36,8 @@ export function readPayload(payload: Uint8Array): ReadablePayload | undefined {
 }
 
 /**
- * Converts a JSON value to a payload. A string that is not JSON itself becomes that string, any other value its JSON text.
+ * Converts a JSON value to a payload. A string that is not JSON itself becomes that string, any other value its JSON
+ * text.
  *
  * @param value a JSON value, or a {@linkcode JsonText}
  */

@@ -22,8 +22,9 @@ let origin = performance.timeOrigin;
 /**
  * Returns the present time.
  *
- * `Date.now()` follows the system's clock but counts whole milliseconds. `performance.now()` is finer, but stops while the machine sleeps
- * and ignores changes of the system's clock. So the fine clock provides the digits, and is set by the coarse one when they differ.
+ * `Date.now()` follows the system's clock but counts whole milliseconds. `performance.now()` is finer, but stops while
+ * the machine sleeps and ignores changes of the system's clock. So the fine clock provides the digits, and is set by
+ * the coarse one when they differ.
  *
  * @returns nanoseconds since 1970-01-01T00:00:00Z, with a resolution of about a microsecond
  *
@@ -47,7 +48,8 @@ export function systemClock(): bigint {
 }
 
 /**
- * Makes a clock that never repeats a time and never goes back. Where the given one does, it returns the next nanosecond.
+ * Makes a clock that never repeats a time and never goes back. Where the given one does, it returns the next
+ * nanosecond.
  *
  * @param clock the clock to read
  */
@@ -131,11 +133,12 @@ function digits(number: number, width: number): string {
 }
 
 /**
- * Returns the date so many days after 1970-01-01. The first use of `Date` would take a third of a millisecond, more than a process that
- * publishes one event spends on writing it.
+ * Returns the date so many days after 1970-01-01. The first use of `Date` would take a third of a millisecond, more
+ * than a process that publishes one event spends on writing it.
  */
 function civilDate(days: number): [year: number, month: number, day: number] {
-  // Years begin in March here, so that the leap day is the last day of its year. They are grouped by 400, since such groups are equal.
+  // Years begin in March here, so that the leap day is the last day of its year. They are grouped by 400, since such
+  // groups are equal.
   const shifted = days + 719_468;
   const era = Math.floor(shifted / 146_097);
   const dayOfEra = shifted - era * 146_097;

@@ -38,9 +38,10 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /**
  * Checks a topic.
  *
- * A topic is made of segments joined by `.`. No segment is empty, and none holds a space or a control character. No segment is
- * `*` or `>` or ends with `:*`: such a topic would be a filter, and a subscription to it would match other topics. The whole
- * is at most {@linkcode MAX_TOPIC_BYTES} bytes long, and does not start with {@linkcode RESERVED_PREFIX}.
+ * A topic is made of segments joined by `.`. No segment is empty, and none holds a space or a control character. No
+ * segment is `*` or `>` or ends with `:*`: such a topic would be a filter, and a subscription to it would match other
+ * topics. The whole is at most {@linkcode MAX_TOPIC_BYTES} bytes long, and does not start with
+ * {@linkcode RESERVED_PREFIX}.
  *
  * @param topic the topic to publish under
  * @throws {TopicError} If it breaks a rule, which the message names.
@@ -104,8 +105,9 @@ export function encodeTopic(topic: string): string {
 }
 
 /**
- * Converts the topic of a file in a directory to one for other buses and interfaces: one word that is not empty or reserved. White space and
- * control characters become `%XX`, as does the first character of a reserved topic. A topic that keeps the rules is unchanged.
+ * Converts the topic of a file in a directory to one for other buses and interfaces: one word that is not empty or
+ * reserved. White space and control characters become `%XX`, as does the first character of a reserved topic. A topic
+ * that keeps the rules is unchanged.
  *
  * @param topic any string
  */

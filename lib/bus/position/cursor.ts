@@ -7,8 +7,8 @@
  * before the moment. The events that were recorded before it then move from the second group to the first. Of the first
  * group the cursor holds that moment and a digest of the ids ({@linkcode Settled}), so that the next run finds the
  * events that arrived since, with any name. For a bus that reports no such moment, the cursor holds the ids of the last
- * seconds, the window. Such a bus has one order, so the next run resumes after the newest event if all have been handled.
- * A gap is reported once, so the cursor also holds the last removed event that has been reported.
+ * seconds, the window. Such a bus has one order, so the next run resumes after the newest event if all have been
+ * handled. A gap is reported once, so the cursor also holds the last removed event that has been reported.
  *
  * @module
  */
@@ -86,13 +86,13 @@ const RECORDING_MARGIN_MS = CLOCK_TOLERANCE_MS + 1000;
 const MAX_LISTED = 1000;
 
 /**
- * A record that a cursor stores, as one JSON object. The first record has `after`. Others have `seen` or `gone`.
- * Each `settled` replaces the `settled` before it. `recorded` is when the event in `seen` was recorded, in milliseconds
+ * A record that a cursor stores, as one JSON object. The first record has `after`. Others have `seen` or `gone`. Each
+ * `settled` replaces the `settled` before it. `recorded` is when the event in `seen` was recorded, in milliseconds
  * since 1970. An appended record lacks it, and the time of the store's last change replaces it. `at` is when the gap up
- * to `gone` was reported, if it was. `next` is set if the next run can resume right after the handled events. `listed` is
- * set if the subscriber has handled the event and all before it in a listing. Where the bus makes no digest, `count` is the
- * number of unhandled events, and none of them is dated before `left`. Older versions wrote no `count`. `late` adds events to
- * {@linkcode Position.late}.
+ * to `gone` was reported, if it was. `next` is set if the next run can resume right after the handled events. `listed`
+ * is set if the subscriber has handled the event and all before it in a listing. Where the bus makes no digest, `count`
+ * is the number of unhandled events, and none of them is dated before `left`. Older versions wrote no `count`. `late`
+ * adds events to {@linkcode Position.late}.
  */
 export interface CursorRecord {
   readonly after?: string | null;
@@ -133,7 +133,10 @@ export class CursorState {
   #newestId = "";
   /** The time of the oldest event that earlier runs have left unhandled. */
   #leftSince: string | undefined;
-  /** Number of such events. The bus returns them first. So once this run has handled as many events, it knows all of them. */
+  /**
+   * Number of such events. The bus returns them first. So once this run has handled as many events, it knows all of
+   * them.
+   */
   #left = 0;
   /** If that number is unknown, it is infinite until this run has handled an event after this time. */
   #leftUntil = "";
@@ -172,7 +175,10 @@ export class CursorState {
     return this.#seen.size;
   }
 
-  /** Whether {@linkcode compact} can forget more than half of the events. It seldom looks at them, since that takes long. */
+  /**
+   * Whether {@linkcode compact} can forget more than half of the events. It seldom looks at them, since that takes
+   * long.
+   */
   canForgetMost(): boolean {
     if (this.#settled === undefined) return false;
     if (this.#settled === this.#looked && this.#seen.size < this.#lookAgainAt) return false;
@@ -331,8 +337,8 @@ export class CursorState {
   #settledRecord(): Settled {
     const time = this.#settled ?? "";
     if (this.#digest !== undefined) {
-      // If the clock has been set back since, the moment does not show which events have arrived since. The digest does,
-      // so the next run finds them, and possibly some others of the same time.
+      // If the clock has been set back since, the moment does not show which events have arrived since. The digest
+      // does, so the next run finds them, and possibly some others of the same time.
       const isAhead = millisecondsOf(time) > Date.now() + CLOCK_TOLERANCE_MS;
       return { time: isAhead ? timeAt(0) : time, digest: this.#digest.toString() };
     }
@@ -359,8 +365,8 @@ export class CursorState {
   }
 
   /**
-   * Records that all events of a listing up to this one have been handled. A bus that makes no digests is given only the
-   * position, so it must not lie before them. The bus could not tell those that are removed from missed ones.
+   * Records that all events of a listing up to this one have been handled. A bus that makes no digests is given only
+   * the position, so it must not lie before them. The bus could not tell those that are removed from missed ones.
    */
   #passed(event: EventKey): void {
     const isSettled = event.time < startOfMillisecond(millisecondsOf(this.#settled ?? "") - SETTLING_MS);
@@ -373,7 +379,9 @@ export class CursorState {
     for (const event of this.#settledEvents(this.#settled)) this.#leaveBehind(event);
   }
 
-  /** The events that need no record of their own, since every event that had arrived before a moment has been handled. */
+  /**
+   * The events that need no record of their own, since every event that had arrived before a moment has been handled.
+   */
   *#settledEvents(moment: string): Generator<EventKey> {
     const latest = millisecondsOf(moment) - (this.#digest === undefined ? SETTLING_MS : RECORDING_MARGIN_MS);
     const edge = this.#bounded(startOfMillisecond(latest));

@@ -118,7 +118,8 @@ export class CursorFile implements Cursor {
       else if (this.#file !== undefined) writeAllSync(this.#file, this.#line(JSON.stringify(record)));
       this.#appended++;
     } catch (error) {
-      // The file may have a part of the line, and the next checksum counts all of it. So the next change replaces the file.
+      // The file may have a part of the line, and the next checksum counts all of it. So the next change replaces the
+      // file.
       this.#appended = Infinity;
       throw this.#failure(error);
     }

@@ -125,8 +125,8 @@ function addTo(span: Span, count: number, sum: number, otherSum: number): void {
 }
 
 /**
- * Returns two 32-bit hashes of a text. Multiplications spread each character, and `mixed` makes each bit depend on all others, as in
- * MurmurHash3.
+ * Returns two 32-bit hashes of a text. Multiplications spread each character, and `mixed` makes each bit depend on all
+ * others, as in MurmurHash3.
  *
  * @param id the text
  * @param seed 32 bits

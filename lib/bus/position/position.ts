@@ -5,9 +5,15 @@
  */
 import type { EventKey } from "../event/event.ts";
 
-/** A position in the order of events. It takes more than one id: an event may arrive late, with a time before that of others. */
+/**
+ * A position in the order of events. It takes more than one id: an event may arrive late, with a time before that of
+ * others.
+ */
 export interface Position {
-  /** All events up to this one have been handled. `undefined` stands for the position before the first event that there ever was. */
+  /**
+   * All events up to this one have been handled. `undefined` stands for the position before the first event that there
+   * ever was.
+   */
   readonly after: EventKey | undefined;
   /** The later events that have been handled, too. */
   readonly seen: readonly EventKey[];
@@ -17,8 +23,8 @@ export interface Position {
    */
   readonly late?: readonly string[];
   /**
-   * If an event was returned and not handled, a time: each event dated before it has been handled. It is empty if no such
-   * time is known. A bus with a digest in {@linkcode Settled} does not need it.
+   * If an event was returned and not handled, a time: each event dated before it has been handled. It is empty if no
+   * such time is known. A bus with a digest in {@linkcode Settled} does not need it.
    */
   readonly unhandled?: string;
   /** Removed events up to this one have been reported. No {@linkcode GapError} reports them again. */
@@ -48,15 +54,16 @@ export type StartPosition =
  */
 export interface Settled {
   /**
-   * Every event that had arrived on the bus before this moment has been handled: ISO 8601, UTC. The clocks of the machines that share the
-   * bus may differ by two seconds.
+   * Every event that had arrived on the bus before this moment has been handled: ISO 8601, UTC. The clocks of the
+   * machines that share the bus may differ by two seconds.
    */
   readonly time: string;
   /** A digest of the handled events up to `after`, where the bus makes one: opaque text. */
   readonly digest?: string;
   /**
-   * The id of the last event that was delivered, where events were delivered in the order in which they arrived. Where it is given, `time`
-   * holds for every event, not only for those up to `after`. A bus that knows when this event arrived resumes right after it.
+   * The id of the last event that was delivered, where events were delivered in the order in which they arrived. Where
+   * it is given, `time` holds for every event, not only for those up to `after`. A bus that knows when this event
+   * arrived resumes right after it.
    */
   readonly last?: string;
 }
@@ -67,7 +74,10 @@ interface Moments {
   readonly listed: string | undefined;
 }
 
-/** Maximum difference between the clocks of the machines that share a bus, in milliseconds. Within it, a {@linkcode Position} is exact. */
+/**
+ * Maximum difference between the clocks of the machines that share a bus, in milliseconds. Within it, a
+ * {@linkcode Position} is exact.
+ */
 export const CLOCK_TOLERANCE_MS = 2000;
 
 /**
@@ -127,7 +137,8 @@ export function isAfter(event: EventKey, other: EventKey): boolean {
  *
  * @param event the event
  * @param moments what the subscription reports with it
- * @returns `undefined` if the subscription does not report which events it has returned; the position before the event then still holds
+ * @returns `undefined` if the subscription does not report which events it has returned; the position before the event
+ * then still holds
  */
 export function positionAfter(
   { id, time }: EventKey,
@@ -141,7 +152,8 @@ export function positionAfter(
 /**
  * Returns the position where a client of a server resumes.
  *
- * @param id the last event that the client received; `undefined` stands for the position before the first event that there ever was
+ * @param id the last event that the client received; `undefined` stands for the position before the first event that
+ * there ever was
  * @param moments what the server reported with that event: `settled` or `listed` of the subscription
  */
 export function resumeAfter(

@@ -6,10 +6,10 @@
  * and skips the events that it has received. A hub that still runs sends none of them again. One that was restarted
  * may repeat the events that arrived since that moment, and those dated in the seconds before it.
  *
- * Other buses report no moments, and deliver all events in the order of their arrival. There the client resumes after the
- * last event. So a gap is news: the client has received each event up to the last one. If the client has added filters
- * later, a connection may deliver their events in another order. Then, and while the hub has yet to answer a request,
- * the client resumes one window before the newest event.
+ * Other buses report no moments, and deliver all events in the order of their arrival. There the client resumes after
+ * the last event. So a gap is news: the client has received each event up to the last one. If the client has added
+ * filters later, a connection may deliver their events in another order. Then, and while the hub has yet to answer a
+ * request, the client resumes one window before the newest event.
  *
  * A cursor (`CursorState`) keeps every handled event until the bus reports it settled, and events may be handled in any
  * order. A resume point has a bounded size, so an old event may come again. It also relies on the order in which one
@@ -25,19 +25,22 @@ import { millisecondsOf, startOfMillisecond } from "../event/time.ts";
 const WINDOW_MS = 5000;
 
 /**
- * Maximum events in the window, and maximum bytes of their envelopes: the hub sends them again at each reconnect. If more were received,
- * the window is shorter.
+ * Maximum events in the window, and maximum bytes of their envelopes: the hub sends them again at each reconnect. If
+ * more were received, the window is shorter.
  */
 const MAX_EVENTS = 2000;
 const MAX_BYTES = 4 * 1024 * 1024;
 
 /**
- * Number of remembered events where the bus reports moments; for a while there may be twice as many, some 5 MB. If more were received
- * since the last moment and the hub is restarted, the client may receive the forgotten ones twice. None is lost.
+ * Number of remembered events where the bus reports moments; for a while there may be twice as many, some 5 MB. If more
+ * were received since the last moment and the hub is restarted, the client may receive the forgotten ones twice. None
+ * is lost.
  */
 const MAX_SETTLING_EVENTS = 20_000;
 
-/** The position after a received event, as members of a `__subscribe`. `null` is the position before the first event. */
+/**
+ * The position after a received event, as members of a `__subscribe`. `null` is the position before the first event.
+ */
 export interface ResumeFrom {
   readonly after: string | null;
   readonly settled?: string;
@@ -61,13 +64,19 @@ interface Seen extends EventKey {
 
 /** The events that a client has received, and where it resumes. */
 export class ResumePoint {
-  /** All events up to this one have been received. `null` stands for the start of the bus, `undefined` for an unknown position. */
+  /**
+   * All events up to this one have been received. `null` stands for the start of the bus, `undefined` for an unknown
+   * position.
+   */
   #base: EventKey | null | undefined;
   /** Of the events before this one, only late ones can still arrive. */
   #behind: EventKey | null | undefined;
   /** The client has last asked the hub for the events after this one. */
   #asked: EventKey | null | undefined;
-  /** When the replay was listed, if the base is part of one. Events that arrived later are still to come, even if they precede the base. */
+  /**
+   * When the replay was listed, if the base is part of one. Events that arrived later are still to come, even if they
+   * precede the base.
+   */
   #listed: string | undefined;
   /** An event of the replay that is dated before this time becomes `#behind`. */
   #listedEdge = "";
@@ -162,8 +171,8 @@ export class ResumePoint {
   }
 
   /**
-   * Records that every event that had arrived before a moment has been received. The following ones are received in the order of their
-   * arrival.
+   * Records that every event that had arrived before a moment has been received. The following ones are received in the
+   * order of their arrival.
    *
    * @param time the moment
    * @param last the last event that had arrived; the last one received, if not given

@@ -1,6 +1,6 @@
 /**
- * A subscription with a cursor: it resumes where the last one with the same cursor stopped. Each event is delivered at least once, and
- * again only if it was not acknowledged.
+ * A subscription with a cursor: it resumes where the last one with the same cursor stopped. Each event is delivered at
+ * least once, and again only if it was not acknowledged.
  *
  * @module
  */
@@ -14,7 +14,10 @@ import type { Position, StartPosition } from "../position/position.ts";
 import { REJECT, warn } from "./subscription.ts";
 import { timeAt } from "../event/time.ts";
 
-/** How far back a cursor remembers events one by one, in milliseconds, where the bus does not report when events arrived. */
+/**
+ * How far back a cursor remembers events one by one, in milliseconds, where the bus does not report when events
+ * arrived.
+ */
 const WINDOW_MS = 5000;
 
 /** Options of a {@linkcode DurableSubscription}. */
@@ -65,8 +68,8 @@ export class DurableSubscription implements Subscription {
   /** The events that have been returned, beginning with the oldest that has not been handled. */
   readonly #returned = new Queue<Returned>();
   /**
-   * Those of them that are dated before all that follow, so the first is the oldest. That may be a handled event from a clock
-   * that is behind. A client of a hub on NATS must not resume after it, since it would miss an unhandled one.
+   * Those of them that are dated before all that follow, so the first is the oldest. That may be a handled event from a
+   * clock that is behind. A client of a hub on NATS must not resume after it, since it would miss an unhandled one.
    */
   readonly #oldest: EventKey[] = [];
   readonly #unhandled = new Map<string, Returned>();
@@ -232,7 +235,10 @@ export class DurableSubscription implements Subscription {
     await (this.#saved = change(this.#cursor));
   }
 
-  /** Closes the cursor once every event is handled. A `for await` does not call `return()` after the last event or an error. */
+  /**
+   * Closes the cursor once every event is handled. A `for await` does not call `return()` after the last event or an
+   * error.
+   */
   async #end(): Promise<void> {
     this.#hasEnded = true;
     if (this.#unhandled.size === 0) await this.#close();

@@ -1,6 +1,6 @@
 /**
- * A subscription to a bus that keeps no events. Each subscriber has a queue. If it overflows, the subscription fails, so that no event is
- * lost silently.
+ * A subscription to a bus that keeps no events. Each subscriber has a queue. If it overflows, the subscription fails,
+ * so that no event is lost silently.
  *
  * @module
  */

@@ -89,7 +89,10 @@ export abstract class RemoteSubscription extends PulledSubscription {
     this.#ahead.push(moment);
   }
 
-  /** Records that the next event comes from another connection, in another order. So the last moment does not go with it. */
+  /**
+   * Records that the next event comes from another connection, in another order. So the last moment does not go with
+   * it.
+   */
   protected reconnected(): void {
     this.#ahead.push({});
   }

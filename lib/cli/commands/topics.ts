@@ -117,7 +117,8 @@ type Topics = readonly (readonly [topic: string, count: EventCount])[];
  * Formats topics as lines.
  *
  * @param topics in the order of the lines
- * @param isShown whether a person sees them on a terminal: in columns, with headings. Otherwise, tabs separate the values.
+ * @param isShown whether a person sees them on a terminal: in columns, with headings. Otherwise, tabs separate the
+ * values.
  */
 function topicTable(topics: Topics, isShown: boolean): string {
   const rows = topics.map(([topic, { events, last, bytes }]) => [wordOfTopic(topic), `${events}`, last, `${bytes}`]);

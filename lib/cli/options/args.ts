@@ -31,7 +31,8 @@ export interface ParsedArgs<Table extends OptionTable> {
  * @param table the subcommand's own options
  * @param args the arguments
  * @param others options of backends
- * @throws {UsageError} If an option is unknown, or has a value too many or too few. The error suggests the nearest option.
+ * @throws {UsageError} If an option is unknown, or has a value too many or too few. The error suggests the nearest
+ * option.
  */
 export function parseArgs<const Table extends OptionTable>(
   table: Table,

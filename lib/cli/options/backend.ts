@@ -85,8 +85,8 @@ export async function readBusOptions(address: string, given: GivenOptions): Prom
 }
 
 /**
- * Reads the options of the two buses of `ollie link`. Each option is for the bus that can have it. If both can, it is for TO, and FROM has
- * flags of its own.
+ * Reads the options of the two buses of `ollie link`. Each option is for the bus that can have it. If both can, it is
+ * for TO, and FROM has flags of its own.
  *
  * @param from address of the bus to copy from
  * @param to address of the bus to copy to

@@ -5,7 +5,8 @@
  */
 
 /**
- * Reads an optional variable. Call it before the process drops its `env` permission. A variable that it may not read counts as unset.
+ * Reads an optional variable. Call it before the process drops its `env` permission. A variable that it may not read
+ * counts as unset.
  *
  * @param name name of the variable
  * @returns `undefined` if it is unset or empty
@@ -19,7 +20,8 @@ export function optionalVariable(name: string): string | undefined {
  * Checks the trace that a process or an event belongs to.
  *
  * @param text the value of `$TRACEPARENT` or of the header `traceparent`
- * @returns the text, if it has the form of W3C's Trace Context, such as `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`
+ * @returns the text, if it has the form of W3C's Trace Context, such as
+ * `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`
  */
 export function traceOf(text: string | undefined): string | undefined {
   return /^[\da-f]{2}-[\da-f]{32}-[\da-f]{16}-[\da-f]{2}$/.test(text ?? "") ? text : undefined;

@@ -43,8 +43,8 @@ export interface EventTemplate {
 /**
  * Parses a template.
  *
- * `{id}`, `{time}`, `{topic}`, `{payload}` and `{headers.NAME}` stand for the members of an event. A header that an event lacks is empty. The
- * escapes are `\n`, `\t`, `\0`, `\\` and `\{`.
+ * `{id}`, `{time}`, `{topic}`, `{payload}` and `{headers.NAME}` stand for the members of an event. A header that an
+ * event lacks is empty. The escapes are `\n`, `\t`, `\0`, `\\` and `\{`.
  *
  * @param text the template
  * @param option the option, for the error

@@ -35,7 +35,8 @@ export function readyDescriptor(text: string, option: string): () => void {
   }
   const symbols = openLibrary(option);
   const descriptor = /^\d{1,9}$/.test(text) ? Number(text) : -1;
-  // Deno's own descriptors have the flag that closes them in programs that it starts. Those that a shell opened do not have it.
+  // Deno's own descriptors have the flag that closes them in programs that it starts. Those that a shell opened do not
+  // have it.
   if (descriptor <= STDERR || symbols.fcntl(descriptor, F_GETFD) !== 0) {
     throw new UsageError(
       `${option} takes the number of an open file descriptor from 3 on, such as 3 if the command has 3>FILE, not ${

@@ -107,7 +107,8 @@ export async function printAnswer(content: Uint8Array | string): Promise<void> {
 }
 
 /**
- * Writes all bytes to a standard stream. It waits while the stream is full: another process may have made the pipe non-blocking.
+ * Writes all bytes to a standard stream. It waits while the stream is full: another process may have made the pipe
+ * non-blocking.
  *
  * @param stream standard output or standard error
  * @param bytes any bytes

@@ -21,7 +21,8 @@ const HUNG_UP = 129;
  *
  * @param who the program and subcommand, for standard error
  * @param paths the files; they need not exist
- * @param reload reads the files, if there are any. If it throws, the error is logged, and the server keeps the old contents
+ * @param reload reads the files, if there are any. If it throws, the error is logged, and the server keeps the old
+ * contents
  */
 export function reloadOnChange(who: string, paths: readonly string[], reload: () => void | Promise<void>): Disposable {
   let known = versionsOf(paths);

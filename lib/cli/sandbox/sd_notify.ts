@@ -55,7 +55,10 @@ async function notify(manager: string, message: string): Promise<void> {
   }
 }
 
-/** Makes a socket to send from. Deno sends only from a socket with a path. The manager never answers, so the path is removed at once. */
+/**
+ * Makes a socket to send from. Deno sends only from a socket with a path. The manager never answers, so the path is
+ * removed at once.
+ */
 function temporarySocket(): Deno.DatagramConn {
   let directory;
   try {

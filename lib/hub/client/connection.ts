@@ -1,6 +1,6 @@
 /**
- * One connection to a hub, from the attempt to connect until it closes. It reports the end once, for any cause: the hub, the
- * network, or silence. A broken network reports nothing, so an idle connection is checked with a `__ping`.
+ * One connection to a hub, from the attempt to connect until it closes. It reports the end once, for any cause: the
+ * hub, the network, or silence. A broken network reports nothing, so an idle connection is checked with a `__ping`.
  *
  * @module
  */
@@ -26,7 +26,10 @@ export interface ConnectionHandlers {
   opened(): void;
   /** An envelope has been received. */
   received(text: string): void;
-  /** The connection has closed or could not be made. Called once, last, and not after {@linkcode ClientConnection.close}. */
+  /**
+   * The connection has closed or could not be made. Called once, last, and not after
+   * {@linkcode ClientConnection.close}.
+   */
   ended(ending: Ending): void;
 }
 

@@ -1,5 +1,6 @@
 /**
- * A hub as a bus. Each subscription has a connection of its own, and so its own order, position and pace. Publishing takes one more.
+ * A hub as a bus. Each subscription has a connection of its own, and so its own order, position and pace. Publishing
+ * takes one more.
  *
  * @module
  */
@@ -49,11 +50,11 @@ export interface HubBusOptions {
 /**
  * A bus at a hub, such as `ollie hub` serves.
  *
- * Published events are queued while the hub is away. An event that the hub had not acknowledged is sent again. It may be on the bus
- * twice, but is never lost.
+ * Published events are queued while the hub is away. An event that the hub had not acknowledged is sent again. It may
+ * be on the bus twice, but is never lost.
  *
- * A subscription reconnects and resumes without an error. On a hub whose bus stores no events (`mem:`) it cannot resume, and fails with a
- * {@linkcode BusError}. A slow subscriber loses no event and has some MiB in memory at most.
+ * A subscription reconnects and resumes without an error. On a hub whose bus stores no events (`mem:`) it cannot
+ * resume, and fails with a {@linkcode BusError}. A slow subscriber loses no event and has some MiB in memory at most.
  *
  * @example
  * ```ts
@@ -95,8 +96,8 @@ export class HubBus extends AbstractBus {
   /**
    * Creates the bus. It connects when it is first used.
    *
-   * @param hub `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a transport that can reconnect, such as that
-   * of `irohTransport`
+   * @param hub `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a transport that can
+   * reconnect, such as that of `irohTransport`
    * @param options token and queue
    * @throws {BusError} If it is not such an address, or the token cannot be sent.
    */
@@ -156,8 +157,8 @@ export class HubBus extends AbstractBus {
   }
 
   /**
-   * Adds a worker to a work group. If its connection closes, the hub gives its jobs to other workers, and the worker joins the group again.
-   * The `signal` of each job is then aborted, and an answer to it is rejected.
+   * Adds a worker to a work group. If its connection closes, the hub gives its jobs to other workers, and the worker
+   * joins the group again. The `signal` of each job is then aborted, and an answer to it is rejected.
    */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     if (this.#closed) throw this.#closedError();

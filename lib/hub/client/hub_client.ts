@@ -31,8 +31,9 @@ const TOO_MANY_ERRORS = 1008;
 /**
  * A client of a hub. It connects at once.
  *
- * {@linkcode add} and {@linkcode remove} change its filters. After a reconnect its subscriptions resume: no event is missed, and none
- * is received twice. Where the hub's bus stores no events the client cannot resume, and calls {@linkcode HubClientHandlers.missed}.
+ * {@linkcode add} and {@linkcode remove} change its filters. After a reconnect its subscriptions resume: no event is
+ * missed, and none is received twice. Where the hub's bus stores no events the client cannot resume, and calls
+ * {@linkcode HubClientHandlers.missed}.
  */
 export class HubClient {
   readonly #transport: Transport;
@@ -103,8 +104,8 @@ export class HubClient {
   }
 
   /**
-   * Publishes an event. The client sends events in the order of these calls. It sends an event again if the connection closed before
-   * the hub acknowledged it. Such an event may be on the bus twice, but none is lost.
+   * Publishes an event. The client sends events in the order of these calls. It sends an event again if the connection
+   * closed before the hub acknowledged it. Such an event may be on the bus twice, but none is lost.
    *
    * @param topic topic of the event
    * @param envelope envelope of the event, without a `ref`
@@ -243,7 +244,8 @@ export class HubClient {
   }
 
   /**
-   * Sends published events, once every filter has been asked for: a program that subscribes and then publishes receives its own event.
+   * Sends published events, once every filter has been asked for: a program that subscribes and then publishes receives
+   * its own event.
    */
   #send(): void {
     const connection = this.#connection;

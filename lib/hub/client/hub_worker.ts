@@ -1,5 +1,6 @@
 /**
- * A worker of a group on a hub's bus. It has a connection of its own: when that closes, the hub gives its jobs to other workers at once.
+ * A worker of a group on a hub's bus. It has a connection of its own: when that closes, the hub gives its jobs to other
+ * workers at once.
  *
  * @module
  */
@@ -19,7 +20,10 @@ import type { Transport } from "./transport.ts";
 /** `ref` of the `__work` that joins the group. */
 const JOIN = "join";
 
-/** Maximum time for the hub to record that the worker leaves, in milliseconds. The end of the connection has the same effect. */
+/**
+ * Maximum time for the hub to record that the worker leaves, in milliseconds. The end of the connection has the same
+ * effect.
+ */
 const LEAVE_MS = 5000;
 
 /** The group that a worker joins, and the transport to its hub. */

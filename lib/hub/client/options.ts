@@ -19,7 +19,8 @@ export interface HubClientHandlers {
    * The filters of the first `__subscribe` are in force.
    *
    * @param position where they begin
-   * @param settled a moment: every event that had arrived before it has been received. `undefined` if the hub reports none
+   * @param settled a moment: every event that had arrived before it has been received. `undefined` if the hub reports
+   * none
    */
   began?(position: EventKey | null | undefined, settled: string | undefined): void;
   /**

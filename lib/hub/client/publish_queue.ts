@@ -1,5 +1,6 @@
 /**
- * The events that a client has published and the hub has not acknowledged. The client sends them again if the connection closes.
+ * The events that a client has published and the hub has not acknowledged. The client sends them again if the
+ * connection closes.
  *
  * @module
  */
@@ -118,7 +119,8 @@ export class PublishQueue {
   /**
    * The connection has closed. All events are to be sent again.
    *
-   * @param wasTooLarge whether the hub closed it for a frame that is too large. To find the event, the queue then sends one at a time
+   * @param wasTooLarge whether the hub closed it for a frame that is too large. To find the event, the queue then sends
+   * one at a time
    */
   reset(wasTooLarge: boolean): void {
     const [first] = this.#events.keys();

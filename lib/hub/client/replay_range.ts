@@ -1,5 +1,6 @@
 /**
- * Which events of a bus a client asks its hub for, as members of a `__subscribe`: where the subscriptions begin, and where they end.
+ * Which events of a bus a client asks its hub for, as members of a `__subscribe`: where the subscriptions begin, and
+ * where they end.
  *
  * @module
  */
@@ -43,7 +44,8 @@ export class ReplayRange {
     if (typeof this.#until === "object") return this.#until.before;
     const listed = this.#listed;
     if (this.#until === undefined || listed === undefined || now - listed.at < SETTLING_MS) return this.#until;
-    // After a reconnect, "now" would be a later moment. A client that reads more slowly than events come would never reach it.
+    // After a reconnect, "now" would be a later moment. A client that reads more slowly than events come would never
+    // reach it.
     return timeAt(millisecondsOf(listed.time) + SETTLING_MS);
   }
 

@@ -1,9 +1,10 @@
 /**
  * The subscriptions of a client, which outlive its connections.
  *
- * Filters that are added in one turn of the event loop share one `__subscribe`, and one `__subscribe` is in flight at a time. After a
- * reconnect the client asks for all filters in one list, from its resume point: no event is missed, and none is received twice. If the
- * hub cannot resume, the subscriptions begin again from now, and the client reports that events may have been missed.
+ * Filters that are added in one turn of the event loop share one `__subscribe`, and one `__subscribe` is in flight at a
+ * time. After a reconnect the client asks for all filters in one list, from its resume point: no event is missed, and
+ * none is received twice. If the hub cannot resume, the subscriptions begin again from now, and the client reports that
+ * events may have been missed.
  *
  * @module
  */
@@ -51,7 +52,10 @@ interface Ask {
   readonly filters: readonly string[];
   /** The filters as a set. */
   readonly has: ReadonlySet<string>;
-  /** `first`: from the client's start position; `again`: from its resume point; `anew`: from now, since the hub cannot resume. */
+  /**
+   * `first`: from the client's start position; `again`: from its resume point; `anew`: from now, since the hub cannot
+   * resume.
+   */
   readonly kind: "first" | "again" | "anew";
   /** Whether it replays nothing. */
   readonly isFromNow: boolean;
@@ -85,8 +89,8 @@ export class ClientSubscriptions {
   /**
    * @param client the client
    * @param range where the first subscriptions begin, and where all end
-   * @param options whether the hub sends `via` with each event, whether the subscriptions begin again after a reconnect,
-   * and the texts that an event must contain
+   * @param options whether the hub sends `via` with each event, whether the subscriptions begin again after a
+   * reconnect, and the texts that an event must contain
    */
   constructor(
     client: SubscriptionsClient,

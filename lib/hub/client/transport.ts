@@ -13,7 +13,10 @@ import { type HubResponse, requestTo } from "./http_request.ts";
 /** A socket between a client and a hub. */
 export type ClientSocket = WebSocket | OtherWebSocket | MessagePort | Worker;
 
-/** A client's end of a WebSocket that is not the platform's own. It dispatches `open`, `message`, `error` and `close`, as any does. */
+/**
+ * A client's end of a WebSocket that is not the platform's own. It dispatches `open`, `message`, `error` and `close`,
+ * as any does.
+ */
 export interface OtherWebSocket extends EventTarget {
   /** 0 while it connects, 1 while it is open, 2 while it closes, 3 once it has closed. */
   readonly readyState: number;

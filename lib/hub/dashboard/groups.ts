@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The work groups: how many jobs each has, in which state, and how old the oldest is. A click on a group shows its dead jobs.
+ * The work groups: how many jobs each has, in which state, and how old the oldest is. A click on a group shows its dead
+ * jobs.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The dashboard of a hub, which shows the events of its bus as they are published. This module connects the parts of the page.
+ * The dashboard of a hub, which shows the events of its bus as they are published. This module connects the parts of
+ * the page.
  *
  * @module
  */

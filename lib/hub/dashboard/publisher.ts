@@ -29,7 +29,9 @@ export function startPublisher(connection: Connection): void {
   });
 }
 
-/** Marks the button as usable or not. It can have the focus either way, and a click on it reports why nothing happens. */
+/**
+ * Marks the button as usable or not. It can have the focus either way, and a click on it reports why nothing happens.
+ */
 export function enablePublisher(isConnected: boolean): void {
   button.setAttribute("aria-disabled", String(!isConnected));
 }

@@ -55,7 +55,10 @@ export class Seconds {
     this.#counts[this.#index(second)]++;
   }
 
-  /** Returns the counts, the oldest first. Seconds without a connection are `undefined`, unless their events have come since. */
+  /**
+   * Returns the counts, the oldest first. Seconds without a connection are `undefined`, unless their events have come
+   * since.
+   */
   list(): (number | undefined)[] {
     const length = this.#counts.length - 1;
     return Array.from({ length }, (_, i) => {

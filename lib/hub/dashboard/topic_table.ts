@@ -1,7 +1,8 @@
 /// <reference lib="dom" />
 /// <reference lib="dom.iterable" />
 /**
- * The table of topics, with the last event of each, in the order that the user has chosen. A click on a topic shows its events alone.
+ * The table of topics, with the last event of each, in the order that the user has chosen. A click on a topic shows its
+ * events alone.
  *
  * @module
  */

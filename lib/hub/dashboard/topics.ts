@@ -1,5 +1,6 @@
 /**
- * The state of each topic: its last event, and its rate. The number of topics is unbounded, so the page keeps the latest.
+ * The state of each topic: its last event, and its rate. The number of topics is unbounded, so the page keeps the
+ * latest.
  *
  * @module
  */
@@ -11,7 +12,10 @@ import type { Search } from "./events/search.ts";
 /** Number of seconds over which a rate is taken. */
 const WINDOW = 10;
 
-/** Maximum length of a topic's envelope. Of a longer one, the start of the payload is kept, so that 20,000 of them fit in a tab. */
+/**
+ * Maximum length of a topic's envelope. Of a longer one, the start of the payload is kept, so that 20,000 of them fit
+ * in a tab.
+ */
 const MAX_CHARACTERS = 4000;
 const START_CHARACTERS = 2000;
 

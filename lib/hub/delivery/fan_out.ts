@@ -1,8 +1,8 @@
 /**
  * Reads the events that clients want from the bus, each once, and gives them to the sessions that subscribed to them.
  *
- * Events in a row that have the same receivers are gathered and delivered together: when the {@linkcode Scheduler} flushes, or when a
- * control message must come after them.
+ * Events in a row that have the same receivers are gathered and delivered together: when the {@linkcode Scheduler}
+ * flushes, or when a control message must come after them.
  *
  * @module
  */
@@ -21,14 +21,14 @@ import { ReadablePositions, type ResumePosition } from "./readable_positions.ts"
 import { SubscriptionIndex } from "./subscription_index.ts";
 
 /**
- * Maximum bytes that were published through the hub and that it has yet to read from the bus. Each event counts as its payload and
- * {@linkcode EVENT_BYTES}.
+ * Maximum bytes that were published through the hub and that it has yet to read from the bus. Each event counts as its
+ * payload and {@linkcode EVENT_BYTES}.
  */
 const MAX_AHEAD_BYTES = 4 * 1024 * 1024;
 
 /**
- * Maximum bytes of events that the bus has yet to take, counted likewise. A short queue keeps one client from delaying the events of the others
- * for long.
+ * Maximum bytes of events that the bus has yet to take, counted likewise. A short queue keeps one client from delaying
+ * the events of the others for long.
  */
 const MAX_UNTAKEN_BYTES = 1024 * 1024;
 
@@ -269,7 +269,9 @@ export class FanOut {
 
   // To the bus.
 
-  /** Resolves when there may be room for one more event; `undefined` if there is. The last event may exceed the limits. */
+  /**
+   * Resolves when there may be room for one more event; `undefined` if there is. The last event may exceed the limits.
+   */
   get room(): Promise<void> | undefined {
     // A bus in another process cannot report that the hub is behind. It has a limit of its own.
     const isBehind = !this.#isClosing && this.#aheadBytes >= MAX_AHEAD_BYTES && this.caughtUp === false;
@@ -278,7 +280,10 @@ export class FanOut {
     return this.#room.promise;
   }
 
-  /** Publishes an event, as {@linkcode Hub.publish} does. If there is {@linkcode room}, the bus has the event when the call returns its promise. */
+  /**
+   * Publishes an event, as {@linkcode Hub.publish} does. If there is {@linkcode room}, the bus has the event when the
+   * call returns its promise.
+   */
   async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     const content = checkedPayload(topic, payload);
     const bytes = content.length + EVENT_BYTES;

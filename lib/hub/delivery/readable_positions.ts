@@ -1,12 +1,13 @@
 /**
- * Positions for clients that may not read every event. An id can name a topic, so such a client is told the newest event that it may read.
- * It misses nothing if it resumes after that event, since it may not read the later ones.
+ * Positions for clients that may not read every event. An id can name a topic, so such a client is told the newest
+ * event that it may read. It misses nothing if it resumes after that event, since it may not read the later ones.
  *
- * The hub looks up the newest event on the bus when a client first needs a position. From then on each event that the client may read becomes
- * its position. To search the last events when a client asks would take milliseconds, and a thousand clients can ask at the same moment.
+ * The hub looks up the newest event on the bus when a client first needs a position. From then on each event that the
+ * client may read becomes its position. To search the last events when a client asks would take milliseconds, and a
+ * thousand clients can ask at the same moment.
  *
- * Clients whose tokens have the same filters share their position, so that an event does not cost work for each of them. Only the
- * position among the events for one client alone is its own.
+ * Clients whose tokens have the same filters share their position, so that an event does not cost work for each of
+ * them. Only the position among the events for one client alone is its own.
  *
  * @module
  */

@@ -6,7 +6,8 @@
  * events, it waits for as many new ones, as long as they keep coming. After a flush of one event, it does not wait. It
  * flushes in slices, since a socket sends only when the event loop has its turn.
  *
- * A `WebSocket` does not report that it has room again, so the scheduler looks at full sockets until they have sent something.
+ * A `WebSocket` does not report that it has room again, so the scheduler looks at full sockets until they have sent
+ * something.
  *
  * @module
  */
@@ -143,8 +144,8 @@ export class Scheduler {
     this.#turnBytes += bytes;
     if (this.#turnBytes >= TURN_BYTES) return this.#letClientsRead(this.#turnBytes);
     if (++this.#eventsSince < LIVE_EVENTS && performance.now() - this.#resumedAt < LIVE_MS) return undefined;
-    // This does not wait for `yieldToEventLoop`, since all clients wait for these events, and `yieldToEventLoop` comes after the long
-    // work of single clients.
+    // This does not wait for `yieldToEventLoop`, since all clients wait for these events, and `yieldToEventLoop` comes
+    // after the long work of single clients.
     return isTurnOver() ? this.turn() : undefined;
   }
 

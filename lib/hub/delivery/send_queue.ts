@@ -1,6 +1,6 @@
 /**
- * Frames queued for one client. The queue hands only a little to the socket at a time: the hub can drop what is queued here, but what a
- * socket holds stays in memory for as long as its peer likes.
+ * Frames queued for one client. The queue hands only a little to the socket at a time: the hub can drop what is queued
+ * here, but what a socket holds stays in memory for as long as its peer likes.
  *
  * @module
  */
@@ -21,7 +21,10 @@ export interface SendQueueOptions {
    * was published.
    */
   readonly onSent?: (time: string) => void;
-  /** Is called when the client reads too slowly, by the {@linkcode Scheduler} that flushes the queue. It disconnects the client. */
+  /**
+   * Is called when the client reads too slowly, by the {@linkcode Scheduler} that flushes the queue. It disconnects the
+   * client.
+   */
   readonly onStall: (reason: string) => void;
 }
 
@@ -240,8 +243,8 @@ export class SendQueue implements BudgetedQueue {
 }
 
 /**
- * Bytes that each slow client may have in any case. After a restart of the hub, thousands of clients replay events at once, and a replay queues
- * less than this, unless its events are long.
+ * Bytes that each slow client may have in any case. After a restart of the hub, thousands of clients replay events at
+ * once, and a replay queues less than this, unless its events are long.
  */
 const QUEUE_BYTES = 2 * MAX_SOCKET_BYTES;
 

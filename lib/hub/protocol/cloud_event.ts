@@ -1,6 +1,7 @@
 /**
- * CloudEvents 1.0 as JSON: the structured mode of their HTTP binding. On the bus, the attributes of a CloudEvent are headers of the event,
- * with the names and values that the binary mode gives them: `ce-id`, `ce-source` and so on, and `content-type`.
+ * CloudEvents 1.0 as JSON: the structured mode of their HTTP binding. On the bus, the attributes of a CloudEvent are
+ * headers of the event, with the names and values that the binary mode gives them: `ce-id`, `ce-source` and so on, and
+ * `content-type`.
  *
  * @see https://github.com/cloudevents/spec
  * @module
@@ -134,8 +135,8 @@ export async function cloudEventSource(bus: Bus): Promise<string> {
 }
 
 /**
- * Formats an event as a CloudEvent. An event that was not published as one gets its attributes from the bus. `ollietopic` is its topic, if
- * that is not its type.
+ * Formats an event as a CloudEvent. An event that was not published as one gets its attributes from the bus.
+ * `ollietopic` is its topic, if that is not its type.
  *
  * @param event any event
  * @param source of events that do not name theirs

@@ -5,9 +5,9 @@
  * { "type": "message.sent", "id": "conv-123", "payload": { "text": "hello" } }
  * ```
  *
- * An event's topic is its `type` if `id` is empty, else `type:id`. So an id is the end of a topic's last segment. A payload is a JSON
- * value. {@linkcode payloadOf} makes bytes of it and {@linkcode envelopeOf} reads them, so that every JSON value and every byte string
- * passes every interface unchanged.
+ * An event's topic is its `type` if `id` is empty, else `type:id`. So an id is the end of a topic's last segment. A
+ * payload is a JSON value. {@linkcode payloadOf} makes bytes of it and {@linkcode envelopeOf} reads them, so that every
+ * JSON value and every byte string passes every interface unchanged.
  *
  * @module
  */

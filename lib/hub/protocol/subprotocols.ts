@@ -14,5 +14,8 @@ export const BATCH_PROTOCOL = "ollie.batch.v1";
  */
 export const PLAIN_PROTOCOL = "ollie.v1";
 
-/** Close code for a client whose token does not allow the connection any more. It has to reconnect with another token, if at all. */
+/**
+ * Close code for a client whose token does not allow the connection any more. It has to reconnect with another token,
+ * if at all.
+ */
 export const UNAUTHORIZED = 4401;

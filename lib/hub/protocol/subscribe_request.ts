@@ -37,9 +37,8 @@ export interface SubscribeRequest {
 }
 
 /**
- * Reads the payload of a `__subscribe`: `{ "topic": FILTER or [FILTER...], "after"?: ID or null, "settled"?: TIME or true,
- * "listed"?: TIME, "replay"?: "all", "latest" or N, "since"?: TIME, "until"?: "now" or TIME, "text"?: TEXT or [TEXT...],
- * "via"?: true }`.
+ * Reads the payload of a `__subscribe`:
+ * `{ "topic": FILTER or [FILTER...], "after"?: ID or null, "settled"?: TIME or true, "listed"?: TIME, "replay"?: "all", "latest" or N, "since"?: TIME, "until"?: "now" or TIME, "text"?: TEXT or [TEXT...], "via"?: true }`.
  *
  * @param payload a JSON value
  * @param ref the `ref` of the envelope

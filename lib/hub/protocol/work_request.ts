@@ -25,8 +25,8 @@ export interface WorkRequest {
 }
 
 /**
- * Reads the payload of a `__work`: `{ "group", "topic"?: FILTER or [FILTER...], "jobs"?: N, "from"?, "retries"?, "backoff_ms"?, "order"?,
- * "worker"?, "sync"? }`.
+ * Reads the payload of a `__work`:
+ * `{ "group", "topic"?: FILTER or [FILTER...], "jobs"?: N, "from"?, "retries"?, "backoff_ms"?, "order"?, "worker"?, "sync"? }`.
  *
  * @param payload a JSON value
  * @throws {EnvelopeError} If a member is missing or wrong.

@@ -1,5 +1,6 @@
 /**
- * Jobs for workers that have only HTTP: `POST /work/GROUP` waits for one, and the client answers it by a request of its own.
+ * Jobs for workers that have only HTTP: `POST /work/GROUP` waits for one, and the client answers it by a request of its
+ * own.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
  * `GET /last/TOPIC`: the last event of a topic. A client that has it already can wait for the next one.
  *
- * A payload may be a web page that a stranger has published. So no browser runs its scripts, and no page of another site can load it.
+ * A payload may be a web page that a stranger has published. So no browser runs its scripts, and no page of another
+ * site can load it.
  *
  * @module
  */
@@ -21,8 +22,9 @@ import { CLOUD_EVENT_TYPE, cloudEventOf, cloudEventSource } from "../protocol/cl
 import { formatOf, MAX_WAIT_SECONDS, parametersOf, type RequestContext } from "./stream.ts";
 
 /**
- * The types that a payload must not have in a browser. The dashboard may load scripts from its own origin, and an event must not be one of
- * them. The parts of a `multipart/x-mixed-replace` have headers of their own, by which Firefox sets cookies.
+ * The types that a payload must not have in a browser. The dashboard may load scripts from its own origin, and an event
+ * must not be one of them. The parts of a `multipart/x-mixed-replace` have headers of their own, by which Firefox sets
+ * cookies.
  */
 const UNSAFE_TYPE = /(?:java|ecma|j|live)script|x-mixed-replace/i;
 

@@ -1,5 +1,6 @@
 /**
- * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and the name by which the bus finds repetitions.
+ * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and the name by which the bus finds
+ * repetitions.
  *
  * @module
  */

@@ -76,7 +76,9 @@ export interface HubServerOptions {
 const INCOMPLETE_BYTES = 256 * 1024 * 1024;
 const INCOMPLETE_MESSAGES = 4;
 
-/** Maximum bytes of the long events that WebSockets have yet to send. An event that many clients receive counts once. */
+/**
+ * Maximum bytes of the long events that WebSockets have yet to send. An event that many clients receive counts once.
+ */
 const UNREAD_BYTES = 1024 * 1024 * 1024;
 
 /** Maximum bytes of the events that wait until the bus takes them. Beyond that, the hub refuses large ones. */
@@ -159,7 +161,8 @@ export class HubServer {
   }
 
   /**
-   * Closes the WebSockets and event streams one after another, so that their clients do not reconnect at the same moment.
+   * Closes the WebSockets and event streams one after another, so that their clients do not reconnect at the same
+   * moment.
    *
    * @param milliseconds how long that takes
    */
@@ -179,7 +182,10 @@ export class HubServer {
     }
   }
 
-  /** Closes every WebSocket and event stream. Resolves once all sockets have closed, which a client that does not read may delay. */
+  /**
+   * Closes every WebSocket and event stream. Resolves once all sockets have closed, which a client that does not read
+   * may delay.
+   */
   async close(): Promise<void> {
     this.#closed = true;
     this.#responses.endAll();

@@ -102,7 +102,8 @@ export async function streamResponse(
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
     if (lastId === undefined) throw new HttpError(400, error.message);
-    // An EventSource does not reconnect after a refusal. So begin with the live events, and report that some may be missing.
+    // An EventSource does not reconnect after a refusal. So begin with the live events, and report that some may be
+    // missing.
     return await open("now", `events may have been missed: ${error.message}`);
   }
 }

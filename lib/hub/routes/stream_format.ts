@@ -14,8 +14,8 @@ import { cloudEventOf } from "../protocol/cloud_event.ts";
 import { envelopeOf, withPosition } from "../protocol/envelope.ts";
 
 /**
- * Returns a function that remembers its last result. Thousands of streams can send the same event one after another, and
- * to format one of a megabyte takes 20 ms.
+ * Returns a function that remembers its last result. Thousands of streams can send the same event one after another,
+ * and to format one of a megabyte takes 20 ms.
  */
 function once<Text, Options extends readonly unknown[]>(
   format: (event: BusEvent, ...options: Options) => Text,
@@ -37,7 +37,10 @@ const RETRY_MS = 1000;
 
 const utf8 = new TextEncoder();
 
-/** Server-Sent Events. The data of each is an envelope. An `EventSource` sends the id of the last one when it reconnects. */
+/**
+ * Server-Sent Events. The data of each is an envelope. An `EventSource` sends the id of the last one when it
+ * reconnects.
+ */
 export const SERVER_SENT_EVENTS: StreamFormat = {
   contentType: "text/event-stream",
   heartbeat: (position) => utf8.encode(position === undefined ? ":\n\n" : `${idField(position)}\n`),
@@ -68,8 +71,8 @@ function idField(id: string | undefined): string {
 const NEWLINE = utf8.encode("\n");
 
 /**
- * A JSON object on each line. One with a `gap` or an `error` is not an event, and has no `payload`. The position is its last member: an id
- * alone does not tell which late events the client has received.
+ * A JSON object on each line. One with a `gap` or an `error` is not an event, and has no `payload`. The position is its
+ * last member: an id alone does not tell which late events the client has received.
  */
 export class JsonLines implements StreamFormat {
   readonly contentType = "application/x-ndjson";

@@ -1,5 +1,6 @@
 /**
- * The work groups that one client works in, and the jobs that it has. When its connection closes, the hub gives them back.
+ * The work groups that one client works in, and the jobs that it has. When its connection closes, the hub gives them
+ * back.
  *
  * @module
  */

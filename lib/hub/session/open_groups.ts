@@ -1,6 +1,7 @@
 /**
- * The work groups that clients of a hub work in. If a group had no worker for a moment, the bus would have to open it again for the next one,
- * and find the events that have no job yet. So when the last worker leaves, the hub takes its place for a while, and takes no jobs.
+ * The work groups that clients of a hub work in. If a group had no worker for a moment, the bus would have to open it
+ * again for the next one, and find the events that have no job yet. So when the last worker leaves, the hub takes its
+ * place for a while, and takes no jobs.
  *
  * @module
  */

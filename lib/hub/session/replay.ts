@@ -1,10 +1,10 @@
 /**
- * Stored events for one client: a subscription of its own to the bus. It is read no faster than the client reads, so a slow client costs
- * a position on the bus and no memory.
+ * Stored events for one client: a subscription of its own to the bus. It is read no faster than the client reads, so a
+ * slow client costs a position on the bus and no memory.
  *
- * While a client has a replay, a live event that matches could reach it twice, or too early. So the session leaves such events to the
- * replay, which returns them in their place. {@linkcode SessionReplays} ends the replay once it and the hub have
- * received the same events.
+ * While a client has a replay, a live event that matches could reach it twice, or too early. So the session leaves such
+ * events to the replay, which returns them in their place. {@linkcode SessionReplays} ends the replay once it and the
+ * hub have received the same events.
  *
  * @module
  */
@@ -16,8 +16,8 @@ import type { Work } from "../../internal/async/event_loop.ts";
 import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
 
 /**
- * Maximum number of live events that a replay remembers. A client can read for hours, and a million ids would take 100 MB. Beyond the limit, the
- * client also gets the events of filters that it cancels while the replay is under way.
+ * Maximum number of live events that a replay remembers. A client can read for hours, and a million ids would take 100
+ * MB. Beyond the limit, the client also gets the events of filters that it cancels while the replay is under way.
  */
 const MAX_OWED = 10_000;
 
@@ -95,7 +95,10 @@ export class Replay {
     return this.#subscription.caughtUp;
   }
 
-  /** As {@linkcode Subscription.settled}; `undefined` while the client has yet to be sent an event that the replay has returned. */
+  /**
+   * As {@linkcode Subscription.settled}; `undefined` while the client has yet to be sent an event that the replay has
+   * returned.
+   */
   get settled(): string | undefined {
     return this.#isHolding ? undefined : this.#subscription.settled;
   }
@@ -149,7 +152,10 @@ export class Replay {
     return value;
   }
 
-  /** Whether an event that it has returned is for the client: a live one that was left to it, or one that matches a filter. */
+  /**
+   * Whether an event that it has returned is for the client: a live one that was left to it, or one that matches a
+   * filter.
+   */
   isFor({ id, topic }: EventHead): boolean {
     return this.#owed.delete(id) || this.#owesAll || this.#isWanted(topic);
   }

@@ -1,8 +1,9 @@
 /**
  * The replays of one client: begins them, sends their events, and makes their filters live.
  *
- * A client has one replay at a time, so that an event that matches two requests is sent once. A replay whose request has an end is an
- * exception. It never becomes live, and does not change other subscriptions of the client, even to the same filters.
+ * A client has one replay at a time, so that an event that matches two requests is sent once. A replay whose request
+ * has an end is an exception. It never becomes live, and does not change other subscriptions of the client, even to the
+ * same filters.
  *
  * @module
  */
@@ -187,8 +188,8 @@ export class SessionReplays {
   }
 
   /**
-   * Sends the next event of a replay. This is a function of its own, since a function that waits keeps its variables: the event would stay in
-   * memory until the next one comes.
+   * Sends the next event of a replay. This is a function of its own, since a function that waits keeps its variables:
+   * the event would stay in memory until the next one comes.
    */
   async #sendNext(replay: Replay, search: ReplaySearch | undefined): Promise<void> {
     const next = replay.next();
@@ -307,8 +308,8 @@ export class SessionReplays {
     if (replay.hasEnded) return;
     replay.end();
     this.#session.tell("__ended", { topic, ref });
-    // If the hub is behind, it is yet to receive events that this replay has returned. The session recognises them while
-    // it has the replay. So the client does not get them twice.
+    // If the hub is behind, it is yet to receive events that this replay has returned. The session recognises them
+    // while it has the replay. So the client does not get them twice.
     const isBehind = this.#fanOut.caughtUp === false;
     if (isBehind) this.#fanOut.whenCaughtUp(this.#onCaughtUp);
     this.#forgetEnded(isBehind ? replay : undefined);

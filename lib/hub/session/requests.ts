@@ -1,6 +1,6 @@
 /**
- * What one client sends to the hub: events to publish, and control messages. Messages are handled one after another. One that asks for
- * much is done in slices, and those behind it wait, so that other clients have their turn.
+ * What one client sends to the hub: events to publish, and control messages. Messages are handled one after another.
+ * One that asks for much is done in slices, and those behind it wait, so that other clients have their turn.
  *
  * @module
  */
@@ -143,7 +143,9 @@ export class ClientRequests implements FilterOwner {
     this.session.close(1013, MOST_FILTERS);
   }
 
-  /** Closes the connection and drops the messages that wait, since those of all clients together take too much memory. */
+  /**
+   * Closes the connection and drops the messages that wait, since those of all clients together take too much memory.
+   */
   dropMessages(): void {
     this.session.close(1013, "messages are sent faster than the hub and its bus take them, and most by this client");
     this.#dropWaiting();
@@ -370,8 +372,8 @@ function subjectOf(envelope: Envelope): unknown {
 }
 
 /**
- * The `ref` of a message that cannot be read, if it is a number and comes last. The client waits for an answer with it. A message that is
- * too large is not worth more than a look at its end.
+ * The `ref` of a message that cannot be read, if it is a number and comes last. The client waits for an answer with it.
+ * A message that is too large is not worth more than a look at its end.
  */
 function refAtEnd(data: unknown): number | undefined {
   const [, ref] = /"ref":\s*(\d{1,15})\s*\}\s*$/.exec(typeof data === "string" ? data.slice(-100) : "") ?? [];

@@ -58,7 +58,10 @@ export class ClientSession implements HubConnection {
   readonly since: string = timeAt(Date.now());
   /** What the client may do now. Without it, the client may do everything. */
   access: Access | undefined;
-  /** Whether `access` allows every filter of the client. After a change of the permissions, it takes a while to check thousands of filters. */
+  /**
+   * Whether `access` allows every filter of the client. After a change of the permissions, it takes a while to check
+   * thousands of filters.
+   */
   isChecked = true;
   /** The filters, each with the replay that returns its events. Without one they are live. */
   readonly subscriptions = new Map<string, Replay | undefined>();
@@ -111,7 +114,9 @@ export class ClientSession implements HubConnection {
     return this.subscriptions.keys();
   }
 
-  /** Whether the client depends on the hub's own subscription. A replay reads the bus by itself, and has its own gaps. */
+  /**
+   * Whether the client depends on the hub's own subscription. A replay reads the bus by itself, and has its own gaps.
+   */
   get hasLiveFilter(): boolean {
     for (const replay of this.subscriptions.values()) if (replay === undefined) return true;
     return false;

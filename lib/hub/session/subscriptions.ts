@@ -1,7 +1,7 @@
 /**
- * What one client has subscribed to. Filters that it asks for without stored events are live: the {@linkcode FanOut} delivers their
- * events. Others begin with a {@linkcode Replay}. Once the replay and the hub have received the same events, its filters become live, and
- * the replay ends.
+ * What one client has subscribed to. Filters that it asks for without stored events are live: the {@linkcode FanOut}
+ * delivers their events. Others begin with a {@linkcode Replay}. Once the replay and the hub have received the same
+ * events, its filters become live, and the replay ends.
  *
  * @module
  */

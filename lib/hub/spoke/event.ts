@@ -17,8 +17,8 @@ export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
 }
 
 /**
- * An event from a hub. Its `type` is the topic or filter that the listener was added for. Its `detail` is the payload as a JSON
- * value, or `null` for bytes that are not text.
+ * An event from a hub. Its `type` is the topic or filter that the listener was added for. Its `detail` is the payload
+ * as a JSON value, or `null` for bytes that are not text.
  *
  * @typeParam Detail type of the payload
  *

@@ -1,6 +1,6 @@
 /**
- * One connection to a hub for several clients, such as the tabs of a page. An event crosses the network once, however many of them
- * subscribed to it.
+ * One connection to a hub for several clients, such as the tabs of a page. An event crosses the network once, however
+ * many of them subscribed to it.
  *
  * @module
  */
@@ -18,8 +18,9 @@ import { transportTo } from "../client/transport.ts";
  * A connection to a hub that several {@linkcode Spoke}s share, each over a `MessagePort`. In a browser it belongs in a
  * `SharedWorker`, which all tabs of a site can reach.
  *
- * Each `Spoke` has its own subscriptions and receives the events that match them. The relay reconnects, and the subscriptions resume, as
- * those of a `Spoke` with a URL. Its clients receive an `__error` when the connection to the hub closes, and a `__missed` after a gap.
+ * Each `Spoke` has its own subscriptions and receives the events that match them. The relay reconnects, and the
+ * subscriptions resume, as those of a `Spoke` with a URL. Its clients receive an `__error` when the connection to the
+ * hub closes, and a `__missed` after a gap.
  *
  * @example
  * ```ts

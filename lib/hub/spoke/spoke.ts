@@ -1,5 +1,6 @@
 /**
- * The client of a hub as an `EventTarget`, for browsers and for code that takes one, such as GraphQL Yoga's `createPubSub`.
+ * The client of a hub as an `EventTarget`, for browsers and for code that takes one, such as GraphQL Yoga's
+ * `createPubSub`.
  *
  * It uses only what browsers have, so Deno, Node and Bun run it unchanged.
  *
@@ -51,7 +52,10 @@ export interface SpokeOptions {
   readonly maxQueueBytes?: number;
 }
 
-/** Types of a {@linkcode Spoke}'s status events. No topic can have these names, and listening to them subscribes to nothing. */
+/**
+ * Types of a {@linkcode Spoke}'s status events. No topic can have these names, and listening to them subscribes to
+ * nothing.
+ */
 export type SpokeStatusType = "__connected" | "__disconnected" | "__missed" | "__error";
 
 /** A listener for events with any `detail`. */
@@ -71,10 +75,10 @@ interface Registered {
 /**
  * A client of a hub, as an `EventTarget`.
  *
- * - `addEventListener(topicOrFilter, listener)` subscribes. Removing the last listener unsubscribes. An event is dispatched as a
- *   {@linkcode SpokeEvent}, once for each filter with a listener that matches its topic.
- * - `dispatchEvent(new CustomEvent(topic, { detail }))` publishes `detail`. The event is not dispatched locally: the hub sends it to
- *   every subscriber, this `Spoke` included if it has a listener for it.
+ * - `addEventListener(topicOrFilter, listener)` subscribes. Removing the last listener unsubscribes. An event is
+ *   dispatched as a {@linkcode SpokeEvent}, once for each filter with a listener that matches its topic.
+ * - `dispatchEvent(new CustomEvent(topic, { detail }))` publishes `detail`. The event is not dispatched locally: the
+ *   hub sends it to every subscriber, this `Spoke` included if it has a listener for it.
  *
  * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
  * resume. If the bus stores its events, none is missed, and none is received twice. Events that are published without a
@@ -83,8 +87,8 @@ interface Registered {
  *
  * If the token expires or is revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
  *
- * With an open socket, a port or a worker ({@linkcode SpokeTransport}) there is one connection. When that closes, the `Spoke`
- * dispatches `__disconnected` and is closed: `ready` rejects, and publishing throws a {@linkcode BusError}.
+ * With an open socket, a port or a worker ({@linkcode SpokeTransport}) there is one connection. When that closes, the
+ * `Spoke` dispatches `__disconnected` and is closed: `ready` rejects, and publishing throws a {@linkcode BusError}.
  *
  * Status events are `CustomEvent`s with a {@linkcode SpokeStatus}:
  *
@@ -136,7 +140,8 @@ export class Spoke extends EventTarget {
   /**
    * Starts to connect.
    *
-   * @param transport URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or an open channel
+   * @param transport URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or an
+   * open channel
    * @param options token and queue
    * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
    */
@@ -158,7 +163,8 @@ export class Spoke extends EventTarget {
         if (type === PRESENCE_TOPIC) super.dispatchEvent(new SpokeEvent(type, { detail, topic: type }));
       },
     }, { maxQueueBytes: options.maxQueueBytes });
-    // A port does not report that the page at its other end has closed. So the page unsubscribes, unless the user may come back to it.
+    // A port does not report that the page at its other end has closed. So the page unsubscribes, unless the user may
+    // come back to it.
     if (!this.#transport.canReconnect && "onpagehide" in globalThis) {
       addEventListener("pagehide", (event) => {
         if (!("persisted" in event && event.persisted)) this.close();
@@ -166,7 +172,10 @@ export class Spoke extends EventTarget {
     }
   }
 
-  /** URL of the hub, without a token, or the name of the transport. Empty if the `Spoke` was given an open socket, a port or a worker. */
+  /**
+   * URL of the hub, without a token, or the name of the transport. Empty if the `Spoke` was given an open socket, a
+   * port or a worker.
+   */
   get url(): string {
     return this.#transport.canReconnect ? this.#transport.name : "";
   }
@@ -177,8 +186,9 @@ export class Spoke extends EventTarget {
   }
 
   /**
-   * Resolves when the `Spoke` is connected and subscribed for all of its present listeners: they receive every event that is published
-   * from then on. Rejects with a {@linkcode BusError} if the hub refuses one of the filters, or the `Spoke` is closed.
+   * Resolves when the `Spoke` is connected and subscribed for all of its present listeners: they receive every event
+   * that is published from then on. Rejects with a {@linkcode BusError} if the hub refuses one of the filters, or the
+   * `Spoke` is closed.
    */
   get ready(): Promise<void> {
     return this.#client.settled();
@@ -274,8 +284,8 @@ export class Spoke extends EventTarget {
   }
 
   /**
-   * Publishes an event. Its `type` is the topic. Its `detail` is the payload, as JSON, with `null` for `undefined`. If the hub refuses
-   * it, an `__error` follows.
+   * Publishes an event. Its `type` is the topic. Its `detail` is the payload, as JSON, with `null` for `undefined`. If
+   * the hub refuses it, an `__error` follows.
    *
    * @param event such as `new CustomEvent("color", { detail: "red" })`
    * @returns `true`
@@ -301,7 +311,8 @@ export class Spoke extends EventTarget {
   }
 
   /**
-   * Follows the last event of each topic that matches a filter. The state has a connection of its own, which closes with the `Spoke`.
+   * Follows the last event of each topic that matches a filter. The state has a connection of its own, which closes
+   * with the `Spoke`.
    *
    * @param filter a topic or a filter, such as `light.>`
    * @throws {FilterError} If it is neither.
@@ -318,11 +329,13 @@ export class Spoke extends EventTarget {
   }
 
   /**
-   * Handles events as a worker of a group: each event is a job for one worker. The worker has a connection of its own, which closes with the
-   * `Spoke`. If that is lost, the worker connects and joins the group again, and the `signal` of each job that it had is aborted.
+   * Handles events as a worker of a group: each event is a job for one worker. The worker has a connection of its own,
+   * which closes with the `Spoke`. If that is lost, the worker connects and joins the group again, and the `signal` of
+   * each job that it had is aborted.
    *
    * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
-   * @param filter the events of the group, the same for all its workers `@default those that the group has, and ">" if it is new`
+   * @param filter the events of the group, the same for all its workers
+   * `@default those that the group has, and ">" if it is new`
    * @param options of the worker
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the name of the group is invalid, or the `Spoke` cannot reconnect.
@@ -401,7 +414,10 @@ function isOwn(type: string): boolean {
   return type.startsWith(RESERVED_PREFIX) && type !== PRESENCE_TOPIC;
 }
 
-/** An `EventTarget` is typed for listeners that take any `Event`. This one dispatches to each listener the event that it expects. */
+/**
+ * An `EventTarget` is typed for listeners that take any `Event`. This one dispatches to each listener the event that it
+ * expects.
+ */
 function asListener(listener: AnyListener): EventListenerOrEventListenerObject {
   return listener as EventListenerOrEventListenerObject;
 }

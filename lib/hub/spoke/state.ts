@@ -22,10 +22,11 @@ export interface SpokeStateOptions {
 /**
  * The last event of each topic that matches a filter, by topics, kept up to date. `Spoke.state` makes one, too.
  *
- * It dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus has stored, then for those
- * that follow. It reconnects whenever its connection closes, and then dispatches a `change` for each topic that has changed meanwhile.
- * A `CustomEvent` of the type `error` reports that the hub refuses the filter, for example because its bus stores no
- * events. It also reports that the token is not valid any more. Then the state receives no more events.
+ * It dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus has
+ * stored, then for those that follow. It reconnects whenever its connection closes, and then dispatches a `change` for
+ * each topic that has changed meanwhile. A `CustomEvent` of the type `error` reports that the hub refuses the filter,
+ * for example because its bus stores no events. It also reports that the token is not valid any more. Then the state
+ * receives no more events.
  *
  * @typeParam Detail type of the payloads
  *
@@ -65,8 +66,8 @@ export class SpokeState<Detail = unknown> extends EventTarget
   /**
    * Starts to connect.
    *
-   * @param hub URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a transport that can
-   * reconnect
+   * @param hub URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a
+   * transport that can reconnect
    * @param filter a topic or a filter, such as `light.>`
    * @param options token and signal
    * @throws {FilterError} If it is neither a topic nor a filter.
@@ -97,8 +98,8 @@ export class SpokeState<Detail = unknown> extends EventTarget
   }
 
   /**
-   * Resolves when the last event of each topic has been received. If the bus of the hub is in another process, some may follow.
-   * Rejects with a {@linkcode BusError} if the hub refuses the filter, or the state is closed.
+   * Resolves when the last event of each topic has been received. If the bus of the hub is in another process, some may
+   * follow. Rejects with a {@linkcode BusError} if the hub refuses the filter, or the state is closed.
    */
   get ready(): Promise<void> {
     return this.#client.settled();

@@ -1,6 +1,6 @@
 /**
- * The sockets that a hub accepts: a `WebSocket` of Deno, Node, a browser or npm `ws`, a `ServerWebSocket` of Bun, the `WSContext` of
- * Hono, or a `MessagePort`.
+ * The sockets that a hub accepts: a `WebSocket` of Deno, Node, a browser or npm `ws`, a `ServerWebSocket` of Bun, the
+ * `WSContext` of Hono, or a `MessagePort`.
  *
  * @module
  */
@@ -25,7 +25,10 @@ export interface TextSocket {
   addEventListener?: TellsEvents;
 }
 
-/** A port of a `MessageChannel`. It does not report what it has yet to send, so the hub does not notice a slow reader at its other end. */
+/**
+ * A port of a `MessageChannel`. It does not report what it has yet to send, so the hub does not notice a slow reader at
+ * its other end.
+ */
 export interface MessagePortSocket {
   /** Sends one frame. */
   postMessage(text: string): unknown;

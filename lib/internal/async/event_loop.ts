@@ -30,7 +30,10 @@ import { Queue } from "./queue.ts";
 /** Browsers have no `setImmediate`. */
 const platform: { setImmediate?(callback: () => void): unknown } = globalThis as object;
 
-/** Calls back in the next turn. `setTimeout` would wait a millisecond longer, in which a hub can serve a thousand sockets. */
+/**
+ * Calls back in the next turn. `setTimeout` would wait a millisecond longer, in which a hub can serve a thousand
+ * sockets.
+ */
 function immediately(callback: () => void): void {
   if (platform.setImmediate !== undefined) return void platform.setImmediate(callback);
   if (channel === undefined) {
@@ -45,8 +48,8 @@ let channel: MessageChannel | undefined;
 const posted = new Queue<() => void>();
 
 /**
- * Callbacks for the next turn, in order. While one turn follows another, Deno looks for input only in every 61st. Before a
- * timer, it looks at once. So a timer ends each long row of turns.
+ * Callbacks for the next turn, in order. While one turn follows another, Deno looks for input only in every 61st.
+ * Before a timer, it looks at once. So a timer ends each long row of turns.
  */
 class MacrotaskQueue {
   readonly #rowMs: number;
@@ -118,9 +121,9 @@ let end = 0;
 let isScheduled = false;
 
 /**
- * Whether the time of this turn is over. If so, wait for {@linkcode yieldToEventLoop}, then do one step without asking again:
- * while much work waits, there is only time for one step. The question takes 0.1 µs, so very short steps are done
- * several at a time.
+ * Whether the time of this turn is over. If so, wait for {@linkcode yieldToEventLoop}, then do one step without asking
+ * again: while much work waits, there is only time for one step. The question takes 0.1 µs, so very short steps are
+ * done several at a time.
  */
 export function isTurnOver(): boolean {
   const now = performance.now();
@@ -142,8 +145,8 @@ export function yieldToEventLoop(): Promise<void> {
 }
 
 /**
- * Waits for a turn with time for a step of several milliseconds. Such steps wait in a queue of their own, and take half of
- * the time at most while other work waits. So a short request does not wait for the long steps of all other clients.
+ * Waits for a turn with time for a step of several milliseconds. Such steps wait in a queue of their own, and take half
+ * of the time at most while other work waits. So a short request does not wait for the long steps of all other clients.
  */
 export function yieldForLongStep(): Promise<void> {
   return new Promise((resolve) => {
@@ -211,8 +214,8 @@ export type Work<Result = void> = Generator<undefined, Result>;
 export const LONG_BYTES = 32 * 1024;
 
 /**
- * Waits for a turn with time to encode an event, if it is long. Thousands of clients may get room for their next event at
- * the same moment. So after each wait, call this again until it returns `undefined`. Then encode the event at once.
+ * Waits for a turn with time to encode an event, if it is long. Thousands of clients may get room for their next event
+ * at the same moment. So after each wait, call this again until it returns `undefined`. Then encode the event at once.
  *
  * @param bytes length of its payload
  * @returns `undefined` if there is time now

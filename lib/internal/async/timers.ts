@@ -5,7 +5,8 @@
  */
 
 /**
- * Waits for a promise, up to a maximum time. Does not return its value, so the caller cannot tell which of the two came first.
+ * Waits for a promise, up to a maximum time. Does not return its value, so the caller cannot tell which of the two came
+ * first.
  *
  * @param milliseconds maximum time to wait
  * @param promise the promise to wait for
@@ -26,8 +27,8 @@ export const RETRY_MS = 100;
 export const MAX_RETRY_MS = 5000;
 
 /**
- * Returns the wait before the next attempt. It doubles with each failure. A random part keeps the clients of one server from reconnecting at
- * the same moment.
+ * Returns the wait before the next attempt. It doubles with each failure. A random part keeps the clients of one server
+ * from reconnecting at the same moment.
  *
  * @param failures number of failures since the last success, before this one
  * @param firstMs the first wait, in milliseconds

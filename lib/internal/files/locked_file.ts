@@ -104,8 +104,8 @@ export interface Replacement {
 }
 
 /**
- * Creates a file that will replace another. It gives no user more permissions than the other file. If there is none, only
- * this user may use the new file: another one who may read it could lock it for ever.
+ * Creates a file that will replace another. It gives no user more permissions than the other file. If there is none,
+ * only this user may use the new file: another one who may read it could lock it for ever.
  *
  * @param path the file to replace
  * @param text the new content
@@ -153,8 +153,8 @@ function inUse(): Error {
 /**
  * Locks a file, and retries while another process has locked it.
  *
- * A wait in the system's queue cannot be cancelled. It also takes longer: the lock would go to a process that has yet to be
- * woken, while others that run could use it.
+ * A wait in the system's queue cannot be cancelled. It also takes longer: the lock would go to a process that has yet
+ * to be woken, while others that run could use it.
  *
  * @param file the file
  * @param waitMs maximum time to wait, in milliseconds

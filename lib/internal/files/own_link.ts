@@ -26,8 +26,8 @@ export function followOwnLink(path: string): string {
 }
 
 /**
- * Refuses a link below a shared directory, unless it belongs to root or to the owner of its target. Below such a directory, another user
- * may have created every directory.
+ * Refuses a link below a shared directory, unless it belongs to root or to the owner of its target. Below such a
+ * directory, another user may have created every directory.
  *
  * @param path the file
  * @param isShared whether the path begins below a shared directory

@@ -12,11 +12,10 @@ const MAX_PATH_BYTES = 4095;
 /**
  * Watches a directory, but not those in it.
  *
- * After each change of a file, Deno opens the file. If it is a named pipe, the thread that watches waits for ever, and so
- * does the whole process when it next begins or ends a watch. As a protection where other users can create pipes, this
- * function begins the path of the directory with thousands of slashes. The paths in the watch events are then too long
- * to be opened. With such paths, a
- * subscriber receives a third fewer events a second.
+ * After each change of a file, Deno opens the file. If it is a named pipe, the thread that watches waits for ever, and
+ * so does the whole process when it next begins or ends a watch. As a protection where other users can create pipes,
+ * this function begins the path of the directory with thousands of slashes. The paths in the watch events are then too
+ * long to be opened. With such paths, a subscriber receives a third fewer events a second.
  *
  * @param path the directory
  * @returns the watch, and the path of the directory in its events

@@ -93,8 +93,8 @@ export class Input {
   }
 
   /**
-   * Moves the unconsumed bytes to the front. A read that fills the buffer doubles it. A quiet connection gets a small one
-   * again, even if a client leaves a byte in a large one.
+   * Moves the unconsumed bytes to the front. A read that fills the buffer doubles it. A quiet connection gets a small
+   * one again, even if a client leaves a byte in a large one.
    */
   #makeRoom(): void {
     const left = this.size;

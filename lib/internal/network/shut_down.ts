@@ -23,8 +23,8 @@ const NR_OPEN = 1024 * 1024;
 let delegate: MessagePort | undefined;
 
 /**
- * Shuts down both directions of some connections. Their reads and writes then end, and Deno closes them. The search takes
- * one system call for each open file of the process. It needs Linux, and the permission to load a library.
+ * Shuts down both directions of some connections. Their reads and writes then end, and Deno closes them. The search
+ * takes one system call for each open file of the process. It needs Linux, and the permission to load a library.
  *
  * @param connections connections of this process; closed ones are ignored
  */
@@ -37,8 +37,8 @@ export function shutDown(connections: readonly Endpoints[]): void {
 }
 
 /**
- * Offers {@linkcode shutDown} to a sandboxed worker. With the C library itself, an attacker who controls the worker could do
- * anything. Call this before the process drops the permission to load a library.
+ * Offers {@linkcode shutDown} to a sandboxed worker. With the C library itself, an attacker who controls the worker
+ * could do anything. Call this before the process drops the permission to load a library.
  *
  * @returns the port for {@linkcode delegateShutDown}
  */

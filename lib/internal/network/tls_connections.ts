@@ -1,9 +1,10 @@
 /**
  * Lets a server close its TLS connections, even if their clients do nothing.
  *
- * After `close()`, Deno keeps a TLS connection open until the handshake has ended and all written bytes are sent. It sets
- * no time limit to either (https://github.com/denoland/rustls-tokio-stream). So clients that send nothing, or read nothing,
- * could take all file descriptors for ever. This module shuts such connections down with a system call, where it can.
+ * After `close()`, Deno keeps a TLS connection open until the handshake has ended and all written bytes are sent. It
+ * sets no time limit to either (https://github.com/denoland/rustls-tokio-stream). So clients that send nothing, or read
+ * nothing, could take all file descriptors for ever. This module shuts such connections down with a system call, where
+ * it can.
  *
  * `node:tls` needs no such call, but each write takes three times as long.
  *
@@ -17,14 +18,16 @@ import { type Endpoints, shutDown } from "./shut_down.ts";
 const LINGER_MS = 5000;
 
 /**
- * Time for which unfinished handshakes wait for a common search among the open files, in milliseconds. With thousands of
- * files, a search takes milliseconds.
+ * Time for which unfinished handshakes wait for a common search among the open files, in milliseconds. With thousands
+ * of files, a search takes milliseconds.
  */
 const GATHER_MS = 100;
 
 /** The TLS connections of one server. */
 export class TlsConnections {
-  /** The last connection between each two addresses. A client may use a port again before the server has closed its end. */
+  /**
+   * The last connection between each two addresses. A client may use a port again before the server has closed its end.
+   */
   readonly #newest = new Map<string, Endpoints>();
   /** Closed connections whose handshakes have not ended. */
   readonly #abandoned = new Set<Endpoints>();
@@ -81,7 +84,10 @@ export class TlsConnections {
     else if (count === MAX_CLOSING) queueMicrotask(search);
   }
 
-  /** Deno does not report whether it has closed a connection. Most of these are closed, and the system call ignores them. */
+  /**
+   * Deno does not report whether it has closed a connection. Most of these are closed, and the system call ignores
+   * them.
+   */
   #linger(endpoints: Endpoints): void {
     if (this.#lingering.push(endpoints) > 1) return;
     after(LINGER_MS, () => {

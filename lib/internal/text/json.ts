@@ -68,7 +68,8 @@ export function parsePlainJson(text: string): unknown {
 }
 
 /**
- * A JSON value as text, since JavaScript would write one of its numbers in another way. {@linkcode writeJson} writes it.
+ * A JSON value as text, since JavaScript would write one of its numbers in another way. {@linkcode writeJson} writes
+ * it.
  */
 export class JsonText {
   /** The text, without white space. */
@@ -89,7 +90,9 @@ export function writeJson(value: unknown): string {
   return value instanceof JsonText ? value.text : JSON.stringify(value);
 }
 
-/** Maximum characters outside of strings in a file of Ollie's. A hundred thousand names in a list need as many commas. */
+/**
+ * Maximum characters outside of strings in a file of Ollie's. A hundred thousand names in a list need as many commas.
+ */
 const MAX_MARKS = 200_000;
 
 /**
@@ -129,8 +132,8 @@ export class ExactJson {
    * @param part the part, as {@linkcode value} has it
    * @param name the name of the member that leads to it
    * @param inner the names of further members, if it is not a member of the value itself
-   * @returns the part; a {@linkcode JsonText} if the text has numbers that JavaScript would write in another way, and the
-   * part may have them
+   * @returns the part; a {@linkcode JsonText} if the text has numbers that JavaScript would write in another way, and
+   * the part may have them
    */
   exact(part: unknown, name: string, ...inner: readonly string[]): unknown {
     const mayChange = typeof part === "number" || (typeof part === "object" && part !== null);

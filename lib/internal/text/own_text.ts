@@ -1,6 +1,6 @@
 /**
- * Copies texts that are kept for long. An engine can store a part of a text as a reference to the whole text, which then
- * stays in memory as long as the part.
+ * Copies texts that are kept for long. An engine can store a part of a text as a reference to the whole text, which
+ * then stays in memory as long as the part.
  *
  * @module
  */

@@ -30,8 +30,8 @@ export function printable(text: string): string {
 }
 
 /**
- * Escapes tabs and line breaks, so that a text stays in its line, or in its cell of a table. Another user can put them into the
- * id of an event.
+ * Escapes tabs and line breaks, so that a text stays in its line, or in its cell of a table. Another user can put them
+ * into the id of an event.
  *
  * @param text any string
  */
@@ -40,8 +40,8 @@ export function inOneLine(text: string): string {
 }
 
 /**
- * Does what {@linkcode printable} does, for bytes. Bytes that are not UTF-8 become U+FFFD. Otherwise, a terminal could join
- * them into an unsafe character.
+ * Does what {@linkcode printable} does, for bytes. Bytes that are not UTF-8 become U+FFFD. Otherwise, a terminal could
+ * join them into an unsafe character.
  *
  * @param bytes any bytes
  */

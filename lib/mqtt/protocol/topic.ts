@@ -28,8 +28,8 @@ const WILDCARD = /^[*>]$|:\*$/;
 const EMPTY = "%";
 
 /**
- * Maximum characters of a topic name or a topic filter: as many as a filter of a bus may have. To convert the 64 KB that a field can have
- * would take up to 0.1 s.
+ * Maximum characters of a topic name or a topic filter: as many as a filter of a bus may have. To convert the 64 KB
+ * that a field can have would take up to 0.1 s.
  */
 const MAX_CHARACTERS = 1000;
 
@@ -38,7 +38,8 @@ const MAX_CHARACTERS = 1000;
  *
  * @param name such as `home/kitchen`
  * @returns the topic, which may be too long for a bus
- * @throws {MqttError} If the name is empty, much too long, has a wildcard, or begins with `$`. Such names are the server's own.
+ * @throws {MqttError} If the name is empty, much too long, has a wildcard, or begins with `$`. Such names are the
+ * server's own.
  */
 export function topicOfName(name: string): string {
   checkLength(name, Reason.topicNameInvalid);

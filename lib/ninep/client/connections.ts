@@ -45,7 +45,8 @@ export class Connections {
   /**
    * Returns the connection, or connects. If the server was reached before, retries until it is back.
    *
-   * @throws {BusError} If the server was never reached and cannot be, if it is not a 9P server, or if the bus is closed.
+   * @throws {BusError} If the server was never reached and cannot be, if it is not a 9P server, or if the bus is
+   * closed.
    */
   async get(): Promise<NinepConnection> {
     this.#signal.throwIfAborted();

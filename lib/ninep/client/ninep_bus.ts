@@ -26,8 +26,8 @@ import { isOption } from "../protocol/request.ts";
 import { NinepWorker } from "./worker.ts";
 
 /**
- * Number of reads of a subscription that wait at the server, so that it can send the next events at once. A connection has at most 65,535
- * unanswered requests. So where there are many subscriptions, each has fewer reads.
+ * Number of reads of a subscription that wait at the server, so that it can send the next events at once. A connection
+ * has at most 65,535 unanswered requests. So where there are many subscriptions, each has fewer reads.
  */
 const READS = 16;
 const FEW_READS = 2;
@@ -45,8 +45,8 @@ const utf8 = new TextEncoder();
  * event is delivered once. If the bus keeps no events (`mem:`), the subscription cannot resume, and fails with a
  * {@linkcode BusError}.
  *
- * While a known server is away, published events wait. If the connection closes before the server has answered, the event is published
- * again. So it may be on the bus twice, but it is never lost.
+ * While a known server is away, published events wait. If the connection closes before the server has answered, the
+ * event is published again. So it may be on the bus twice, but it is never lost.
  *
  * @example
  * ```ts
@@ -94,12 +94,14 @@ export class NinepBus extends AbstractBus {
   }
 
   /**
-   * Publishes one event. Resolves when the server has answered. If the server was reached before and is away, waits for it.
+   * Publishes one event. Resolves when the server has answered. If the server was reached before and is away, waits for
+   * it.
    *
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {RefusedEventError} If the payload is longer than 10 MiB, or than the server accepts.
-   * @throws {BusError} If the server refuses the event, if it was never reached and cannot be, or if too many bytes wait for it.
+   * @throws {BusError} If the server refuses the event, if it was never reached and cannot be, or if too many bytes
+   * wait for it.
    */
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
     checkTopic(topic);
@@ -158,8 +160,8 @@ export class NinepBus extends AbstractBus {
   }
 
   /**
-   * Adds a worker to a work group. If the connection closes, the server gives back the jobs of the worker. Once the server is back, the worker
-   * continues.
+   * Adds a worker to a work group. If the connection closes, the server gives back the jobs of the worker. Once the
+   * server is back, the worker continues.
    */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     const { jobs } = new NinepWorker({

@@ -81,7 +81,8 @@ export class NinepResumePoint {
   resume(): string[] | undefined {
     if (this.#keepsNone) return undefined;
     this.#isResumed = true;
-    // A subscription that has received no event begins again. Events that were removed before the first stored one are no gap for it.
+    // A subscription that has received no event begins again. Events that were removed before the first stored one are
+    // no gap for it.
     if (!this.#hasReceived && (this.#isPeriod || startPosition(this.#from) !== undefined)) return this.beginning;
     this.#received.disconnected();
     const position = this.#received.resumeBehind(!this.#isOldServer);

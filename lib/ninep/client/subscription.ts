@@ -176,7 +176,9 @@ export class NinepSubscription extends RemoteSubscription {
     return this.#options.wantsPosition && position !== "none" ? position : undefined;
   }
 
-  /** Begins now, and returns that position; `undefined` if the server is too old to report it. Then nothing has begun. */
+  /**
+   * Begins now, and returns that position; `undefined` if the server is too old to report it. Then nothing has begun.
+   */
   async #askPosition(file: RemoteFile, request: string): Promise<Position | "none" | undefined> {
     try {
       await ask(file, `${request} tell=position`);

@@ -1,8 +1,8 @@
 /**
  * The errors of a 9P server: a text for people, and for 9P2000.u a number for mounts.
  *
- * Over plain 9P2000, Linux's client knows a fixed list of texts and maps any other to errno 526. So the common errors use the texts of that
- * list.
+ * Over plain 9P2000, Linux's client knows a fixed list of texts and maps any other to errno 526. So the common errors
+ * use the texts of that list.
  *
  * @module
  */

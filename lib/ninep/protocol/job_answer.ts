@@ -1,6 +1,6 @@
 /**
- * The answers to a job, as a client writes them into a file of `work`: `done`, `retry [MS] [REASON]`, `fail [REASON]` and `release [MS]`. With
- * `extend`, it keeps the job for longer.
+ * The answers to a job, as a client writes them into a file of `work`: `done`, `retry [MS] [REASON]`, `fail [REASON]`
+ * and `release [MS]`. With `extend`, it keeps the job for longer.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * The messages of 9P2000 and 9P2000.u as data. One table lists the fields of each. The types come from it, and `codec.ts` encodes and
- * decodes by it. The names are those of the Plan 9 manual, whose section 5 has a page for each message.
+ * The messages of 9P2000 and 9P2000.u as data. One table lists the fields of each. The types come from it, and
+ * `codec.ts` encodes and decodes by it. The names are those of the Plan 9 manual, whose section 5 has a page for each
+ * message.
  *
  * A message on the wire is `size[4] type[1] tag[2]` and its fields, numbers with their least significant byte first.
  *

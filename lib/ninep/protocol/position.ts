@@ -1,8 +1,8 @@
 /**
  * The record of `event.json` with the position where a subscription begins, which `tell=position` requests:
  * `{"after":{"id","time"},"gone":{"id","time"},"listed":TIME}`. `after` is `null` if the bus has had no event yet, and
- * missing if the bus keeps none. `gone` is the last removed event, if there is one. `listed` is the moment of the position,
- * if the bus reports one. Older servers send neither.
+ * missing if the bus keeps none. `gone` is the last removed event, if there is one. `listed` is the moment of the
+ * position, if the bus reports one. Older servers send neither.
  *
  * @module
  */

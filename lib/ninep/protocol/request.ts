@@ -50,9 +50,10 @@ export function isOption(word: string): boolean {
 type Options = Partial<EventRequest>;
 
 /**
- * Parses a request: `FILTER... [replay=all | replay=latest | replay=N | since=TIME | after=ID [settled=TIME | listed=TIME]] [until=now | until=TIME]
- * [payload=base64] [tell=position]`. Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's
- * events are names of files, which may have white space. An empty id is the position before the first event ever.
+ * Parses a request:
+ * `FILTER... [replay=all | replay=latest | replay=N | since=TIME | after=ID [settled=TIME | listed=TIME]] [until=now | until=TIME] [payload=base64] [tell=position]`.
+ * Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's events are names
+ * of files, which may have white space. An empty id is the position before the first event ever.
  *
  * @param text words separated by white space
  * @throws {FilterError} If one of the filters is invalid.

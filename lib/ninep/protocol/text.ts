@@ -12,7 +12,8 @@ const MOST_DATA = 200;
 /**
  * Formats a message as a line.
  *
- * A qid is `(path version d)` for a directory and `(path version -)` for a file, a mode is octal, and data are text in quotes.
+ * A qid is `(path version d)` for a directory and `(path version -)` for a file, a mode is octal, and data are text in
+ * quotes.
  *
  * @param message any message
  *

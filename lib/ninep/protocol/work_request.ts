@@ -27,7 +27,8 @@ const BACKOFF = /^(\d{1,13})\.\.(\d{1,13})$/;
 const MOST = 1e13 - 1;
 
 /**
- * Parses a request: `[FILTER...] [retries=N] [backoff=MS..MS] [order=topic] [from=start | from=now] [worker=NAME] [payload=base64]`.
+ * Parses a request:
+ * `[FILTER...] [retries=N] [backoff=MS..MS] [order=topic] [from=start | from=now] [worker=NAME] [payload=base64]`.
  *
  * @param text words separated by white space
  * @throws {FilterError} If one of the filters is invalid.
@@ -94,8 +95,8 @@ function numberOf(value: number): number {
   return Math.min(MOST, Math.max(0, Math.ceil(value)));
 }
 
-// The words that a client writes into `groups` and the files in `work`. White space separates them. A word with white space, or one that would
-// have another meaning, is written as a JSON string.
+// The words that a client writes into `groups` and the files in `work`. White space separates them. A word with white
+// space, or one that would have another meaning, is written as a JSON string.
 
 const WORDS = /(?:[a-z]+=)?"(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
 

@@ -16,12 +16,14 @@ import type { Stat } from "../protocol/message.ts";
 /** Memory of an unfinished listing, and of each entry that it holds, in bytes. */
 const LISTING_BYTES = 128 * 1024;
 const ENTRY_BYTES = 1024;
-/** Bytes of entries after which a read is answered, even if it has room for more. They take three times as much memory. */
+/**
+ * Bytes of entries after which a read is answered, even if it has room for more. They take three times as much memory.
+ */
 const PAGE_BYTES = 64 * 1024;
 
 /**
- * Lets one directory of a connection be listed at a time. If 16,384 fids had a page each, that would take gigabytes, and
- * no listing would end much earlier than the last one.
+ * Lets one directory of a connection be listed at a time. If 16,384 fids had a page each, that would take gigabytes,
+ * and no listing would end much earlier than the last one.
  */
 export class Listings {
   #last = Promise.resolve();

@@ -103,7 +103,8 @@ export class FidTable {
   }
 
   /**
-   * Adds a fid where a walk has ended. If both numbers are the same, it moves the fid. A walk that failed on the way adds none.
+   * Adds a fid where a walk has ended. If both numbers are the same, it moves the fid. A walk that failed on the way
+   * adds none.
    *
    * @throws {NinepError} If the new fid cannot be added.
    */

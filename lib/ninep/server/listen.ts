@@ -18,7 +18,8 @@ export interface Listening extends Disposable {
 }
 
 /**
- * Listens at an address. A socket in the file system appears with its mode set, and disposing of the listener removes it.
+ * Listens at an address. A socket in the file system appears with its mode set, and disposing of the listener removes
+ * it.
  *
  * @param address where to listen
  * @param mode permissions of a socket in the file system, as `chmod` takes them

@@ -72,7 +72,10 @@ const MAX_UNWRITTEN_BYTES = 4 * 1024 * 1024;
 const MAX_ALL_UNWRITTEN_BYTES = 256 * 1024 * 1024;
 /** Maximum bytes of an incomplete message that takes nothing from the shared memory. It fits in the usual buffer. */
 const LONG_MESSAGE_BYTES = 64 * 1024;
-/** Minimum bytes that an unfinished write counts as. A write of two bytes can publish an event, which takes a directory 0.1 ms. */
+/**
+ * Minimum bytes that an unfinished write counts as. A write of two bytes can publish an event, which takes a directory
+ * 0.1 ms.
+ */
 const MIN_WRITE_BYTES = 64 * 1024;
 /** Maximum characters of an error, each of up to three bytes, and the bytes of an Rerror besides them. */
 const MAX_ERROR_CHARACTERS = 300;

@@ -66,7 +66,8 @@ export class SocketFile implements Disposable {
   }
 
   /**
-   * Links the socket to its path, once a server listens on it. This replaces a socket that a killed server has left behind, and no other.
+   * Links the socket to its path, once a server listens on it. This replaces a socket that a killed server has left
+   * behind, and no other.
    *
    * @throws {BusError} If another server has taken the path since, or the link cannot be made.
    */

@@ -104,7 +104,10 @@ export class ReplyContent {
     return this.#bytes.length;
   }
 
-  /** Returns the bytes that a read asks for; none at the end. A client that seeks back to before the start reads from the start. */
+  /**
+   * Returns the bytes that a read asks for; none at the end. A client that seeks back to before the start reads from
+   * the start.
+   */
   at({ offset, count }: Pick<ReadRequest, "offset" | "count">): Uint8Array {
     if (this.#start === undefined || offset < this.#start) this.#start = offset;
     const begin = Number(offset - this.#start);

@@ -1,6 +1,6 @@
 /**
- * The files `event` and `event.json`. Each fid has a subscription. A read returns one event as a record. A write replaces the filter, and
- * with it the subscription.
+ * The files `event` and `event.json`. Each fid has a subscription. A read returns one event as a record. A write
+ * replaces the filter, and with it the subscription.
  *
  * @module
  */
@@ -77,8 +77,8 @@ export class EventStream implements OpenFile {
   }
 
   /**
-   * Opens the file. A file opened read-only subscribes at once, and the promise resolves when it can miss no event. Otherwise the
-   * subscription begins with the first read.
+   * Opens the file. A file opened read-only subscribes at once, and the promise resolves when it can miss no event.
+   * Otherwise the subscription begins with the first read.
    *
    * @param source the bus
    * @param format the format of the events
@@ -199,7 +199,9 @@ export class EventStream implements OpenFile {
     }, fail);
   }
 
-  /** Subscribes, and returns the record of its position; `undefined` if the client has replaced the request meanwhile. */
+  /**
+   * Subscribes, and returns the record of its position; `undefined` if the client has replaced the request meanwhile.
+   */
   async #position(): Promise<Uint8Array | undefined> {
     const request = this.#request;
     try {

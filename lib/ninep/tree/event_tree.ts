@@ -78,8 +78,8 @@ const JSON_LINES: EventFormat = {
 };
 
 /**
- * Formats an event once for all fids that read it, which saves time and memory. This works where a bus delivers the same object to all
- * subscribers, as `mem:` does.
+ * Formats an event once for all fids that read it, which saves time and memory. This works where a bus delivers the
+ * same object to all subscribers, as `mem:` does.
  */
 function once(record: (event: BusEvent) => Uint8Array): (event: BusEvent) => Uint8Array {
   const records = new WeakMap<BusEvent, Uint8Array>();

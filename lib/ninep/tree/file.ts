@@ -1,6 +1,6 @@
 /**
- * The tree of directories and files that a 9P server serves. The server knows the protocol but not the content of the files. The files do
- * not know connections, tags and fids.
+ * The tree of directories and files that a 9P server serves. The server knows the protocol but not the content of the
+ * files. The files do not know connections, tags and fids.
  *
  * @module
  */
@@ -18,7 +18,10 @@ export interface Directory {
 /** The files and directories in a directory that does not change, by name. */
 export type FixedEntries = ReadonlyMap<string, File | Directory>;
 
-/** The files and directories in a directory that changes. The methods reject with the {@linkcode NinepError} for the client. */
+/**
+ * The files and directories in a directory that changes. The methods reject with the {@linkcode NinepError} for the
+ * client.
+ */
 export interface ChangingEntries {
   /** Finds an entry; `undefined` if there is none of that name. */
   get(name: string): Promise<File | Directory | undefined>;

@@ -1,6 +1,7 @@
 /**
- * The file `groups`: the work groups as an operator sees them. Without a request, a client reads the list of groups. It can write a command
- * and read the result: `list`, `jobs GROUP [STATE...]`, `retry GROUP [ID...]`, `drop GROUP [ID...]` or `delete GROUP`.
+ * The file `groups`: the work groups as an operator sees them. Without a request, a client reads the list of groups. It
+ * can write a command and read the result: `list`, `jobs GROUP [STATE...]`, `retry GROUP [ID...]`, `drop GROUP [ID...]`
+ * or `delete GROUP`.
  *
  * @module
  */

@@ -171,7 +171,9 @@ export class LinePublisher implements OpenFile {
     return publishing;
   }
 
-  /** Checks all lines, then publishes them in order. Stops at the first failure, whose error counts the events before. */
+  /**
+   * Checks all lines, then publishes them in order. Stops at the first failure, whose error counts the events before.
+   */
   async #publishAfter(before: Promise<void>, lines: Iterable<Uint8Array>): Promise<void> {
     const events: EventLine[] = [];
     let count = 0;

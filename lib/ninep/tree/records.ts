@@ -80,8 +80,8 @@ export class RecordReads {
 
   /**
    * @param how the mode of the file
-   * @param next returns the next record, an empty one after the last, or `undefined` to be called again. An error is the answer to the
-   * oldest read
+   * @param next returns the next record, an empty one after the last, or `undefined` to be called again. An error is
+   * the answer to the oldest read
    */
   constructor(how: OpenMode, next: () => Promise<Uint8Array | undefined>) {
     this.#how = how;
@@ -147,8 +147,8 @@ export class RecordReads {
   }
 
   /**
-   * Answers the waiting reads as far as there are records. This is not an async function, nor are those that it calls: ten thousand fids
-   * may wait, and a suspended call takes half a kilobyte.
+   * Answers the waiting reads as far as there are records. This is not an async function, nor are those that it calls:
+   * ten thousand fids may wait, and a suspended call takes half a kilobyte.
    */
   #serve(): void {
     for (let request; !this.#asking && (request = first(this.#waiting)) !== undefined;) {

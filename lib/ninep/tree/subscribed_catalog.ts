@@ -85,7 +85,10 @@ function entryOf(event: BusEvent): CatalogEntry {
   return { id, time, topic, name: nameOf(event), bytes: payload.length };
 }
 
-/** Returns the id of an event if it begins with the time, as that of a directory does. Other ids need the time and topic before them. */
+/**
+ * Returns the id of an event if it begins with the time, as that of a directory does. Other ids need the time and topic
+ * before them.
+ */
 function nameOf({ id, time, topic }: BusEvent): string {
   if (id.startsWith(time.slice(0, SECOND_LENGTH)) && id.includes("_") && !id.includes("/")) return id;
   return `${time}_${encodeTopic(topic)}_${encodeTopic(id)}`;

@@ -44,7 +44,10 @@ export function topicsDirectory(latest: LatestEvents, catalog: EventCatalog, sta
   };
 }
 
-/** Time until the events are looked up anew, in milliseconds. Until then, topics whose events were all removed are still listed. */
+/**
+ * Time until the events are looked up anew, in milliseconds. Until then, topics whose events were all removed are still
+ * listed.
+ */
 const KEEP_MS = 60_000;
 
 /** An event, or the attributes that a directory shows of it. */

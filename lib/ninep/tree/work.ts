@@ -35,7 +35,8 @@ const toJson: JobFormat = (event, attempt, { base64 }) => {
 };
 
 /**
- * Returns the directory. It has a file for each name that a group can have. A group is created when its file is first used.
+ * Returns the directory. It has a file for each name that a group can have. A group is created when its file is first
+ * used.
  *
  * @param bus the bus
  * @param stat the attributes of the directory
@@ -140,7 +141,10 @@ class WorkerFile implements OpenFile, MemoryOwner {
     }
   }
 
-  /** Drops a read. If no other one waits, the client wants no job now. So the worker leaves, and the next read joins again. */
+  /**
+   * Drops a read. If no other one waits, the client wants no job now. So the worker leaves, and the next read joins
+   * again.
+   */
   flush(request: ReadRequest): void {
     this.#waiting.delete(request);
     if (this.#waiting.size === 0 && this.#job === undefined) this.#leave().catch(() => {});

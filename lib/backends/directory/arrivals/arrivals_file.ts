@@ -1,12 +1,13 @@
 /**
- * The files in `DIR/arrivals/`: the names of the events that a server has found, in the order in which its clients received them.
+ * The files in `DIR/arrivals/`: the names of the events that a server has found, in the order in which its clients
+ * received them.
  *
- * A client of a server resumes after the last event that it received. While the server runs, it knows which events came before that one
- * (`recent_arrivals.ts`). After a restart, only these files show it (`past_arrivals.ts`). So the client receives no event twice, and
- * learns exactly which ones were removed before it received them.
+ * A client of a server resumes after the last event that it received. While the server runs, it knows which events came
+ * before that one (`recent_arrivals.ts`). After a restart, only these files show it (`past_arrivals.ts`). So the client
+ * receives no event twice, and learns exactly which ones were removed before it received them.
  *
- * No subscription depends on these files. Without them, a client receives the events of the last seconds again. They can be removed at any
- * time, and errors are ignored.
+ * No subscription depends on these files. Without them, a client receives the events of the last seconds again. They
+ * can be removed at any time, and errors are ignored.
  *
  * @module
  */

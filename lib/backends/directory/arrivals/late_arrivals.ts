@@ -1,9 +1,11 @@
 /**
- * Remembers which events arrived late in a directory, and when. A late event arrives more than two seconds after the date in its name.
- * All others arrived about when they are dated. So the events since a moment are found without a look at each file.
+ * Remembers which events arrived late in a directory, and when. A late event arrives more than two seconds after the
+ * date in its name. All others arrived about when they are dated. So the events since a moment are found without a look
+ * at each file.
  *
  * Late events are recorded while the directory is followed. For older events, their files show when they arrived: see
- * {@linkcode changeTimeOf}. These are read once, when a subscriber first resumes from so long ago. A million files take 4 s, in slices.
+ * {@linkcode changeTimeOf}. These are read once, when a subscriber first resumes from so long ago. A million files take
+ * 4 s, in slices.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Finds the events that have arrived in a directory after a subscriber had passed their place in the order. Their publisher was slow, its
- * clock is behind, or a program has copied them in.
+ * Finds the events that have arrived in a directory after a subscriber had passed their place in the order. Their
+ * publisher was slow, its clock is behind, or a program has copied them in.
  *
  * A digest of the events that the subscriber has handled shows in which spans of time there are others. Only for the
  * events in those spans, the change time of the file (ctime) is read. It shows when the event arrived: a rename, a link
@@ -30,7 +30,8 @@ export interface EventsUpToPosition {
  * Finds the late events among all events up to a position.
  *
  * @param directory the directory of the event files
- * @param names the names of the matching events up to the position, in order, without those that the position names one by one
+ * @param names the names of the matching events up to the position, in order, without those that the position names one
+ * by one
  * @param position the position; without `settled`, all events up to it have been handled
  */
 export async function findLateEvents(
@@ -74,7 +75,9 @@ export async function findLateEvents(
   return { late: [...late], digest };
 }
 
-/** Returns when a file was last changed, renamed or linked, in milliseconds since 1970; `undefined` if it is missing. */
+/**
+ * Returns when a file was last changed, renamed or linked, in milliseconds since 1970; `undefined` if it is missing.
+ */
 export function changeTimeOf(path: string): number | undefined {
   const info = unlessMissing(() => Deno.lstatSync(path));
   // Some systems lack that time, but have the time of creation.

@@ -1,9 +1,9 @@
 /**
- * The names of the events that have arrived and that a subscription has yet to read. All subscriptions to a directory read the same
- * log, each from a position of its own.
+ * The names of the events that have arrived and that a subscription has yet to read. All subscriptions to a directory
+ * read the same log, each from a position of its own.
  *
- * While a subscription is not read, the log keeps all names that arrive. So it packs them. A string takes more memory than its
- * characters, and often keeps the path that it was cut from.
+ * While a subscription is not read, the log keeps all names that arrive. So it packs them. A string takes more memory
+ * than its characters, and often keeps the path that it was cut from.
  *
  * @module
  */
@@ -24,7 +24,10 @@ export interface LogReader {
   readonly position: number;
 }
 
-/** Names in order of arrival. A position counts all names that were ever added, so it stays valid when the log drops old ones. */
+/**
+ * Names in order of arrival. A position counts all names that were ever added, so it stays valid when the log drops old
+ * ones.
+ */
 export class ArrivalLog {
   /** Each has {@linkcode PACK} names. */
   #packs: string[] = [];
@@ -63,8 +66,8 @@ export class ArrivalLog {
   }
 
   /**
-   * Returns the position of a name in the log. That takes some microseconds if the name is among others of about the same
-   * date. Otherwise, the search takes a millisecond for about 30,000 names.
+   * Returns the position of a name in the log. That takes some microseconds if the name is among others of about the
+   * same date. Otherwise, the search takes a millisecond for about 30,000 names.
    *
    * @param name the name
    * @param most number of names to search, from the last one on; some more may be searched

@@ -35,8 +35,8 @@ const REST_MS = 50;
 const KEEP_MS = 10_000;
 
 /**
- * Time before the moment at which a client resumes, in milliseconds. The arrivals of this time are indexed, too, so that
- * the client does not receive them again.
+ * Time before the moment at which a client resumes, in milliseconds. The arrivals of this time are indexed, too, so
+ * that the client does not receive them again.
  */
 const MARGIN_MS = SETTLING_MS + 2 * CLOCK_TOLERANCE_MS;
 
@@ -51,7 +51,9 @@ export interface PastArrivals {
   readonly last: string | undefined;
   /** Whether the servers still have the records of all events that they have found since. */
   readonly isComplete: boolean;
-  /** Selects some of the removed events that any server has found since, and that the client wants and has not received. */
+  /**
+   * Selects some of the removed events that any server has found since, and that the client wants and has not received.
+   */
   unread(searcher: Searcher, isSelected: (name: string) => boolean): Promise<readonly string[]>;
 }
 

@@ -35,8 +35,8 @@ export class RecentArrivals {
   #begun = Infinity;
   #isWhole = true;
   /**
-   * The moments that this process has reported, each with the position of the next arrival. Those of other processes may be by another
-   * clock.
+   * The moments that this process has reported, each with the position of the next arrival. Those of other processes
+   * may be by another clock.
    */
   readonly #moments = new Map<string, number>();
 
@@ -101,7 +101,8 @@ export class RecentArrivals {
   }
 
   /**
-   * Finds the events that have arrived since a moment, and possibly some that arrived shortly before, in order of arrival.
+   * Finds the events that have arrived since a moment, and possibly some that arrived shortly before, in order of
+   * arrival.
    *
    * @param moment ISO 8601, as this process or another one reported it
    * @param searcher the subscription that wants them

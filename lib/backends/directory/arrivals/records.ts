@@ -15,7 +15,10 @@ import { TombstonesReader } from "../prune/tombstones_file.ts";
 
 /** The recorded arrivals since a subscriber's position. */
 export interface ArrivalsSince {
-  /** The events that it wants and that have arrived here since, if this process reported the position. Some of them may have been removed. */
+  /**
+   * The events that it wants and that have arrived here since, if this process reported the position. Some of them may
+   * have been removed.
+   */
   readonly arrived: readonly string[] | undefined;
   /** The arrivals at the servers of the bus, if another process reported the position. */
   readonly past: PastArrivals | undefined;
@@ -55,7 +58,10 @@ export class DirectoryRecords {
     this.tombstones = new TombstonesReader(path);
   }
 
-  /** Each event that arrived before this moment was added, or was there when the follower started; `undefined` before the first listing. */
+  /**
+   * Each event that arrived before this moment was added, or was there when the follower started; `undefined` before
+   * the first listing.
+   */
   get settled(): string | undefined {
     return this.#settled;
   }
@@ -67,8 +73,8 @@ export class DirectoryRecords {
   }
 
   /**
-   * Records which events were there when the follower started. A client that resumes at a moment soon after that would otherwise receive them
-   * again, or a gap for those that have been removed.
+   * Records which events were there when the follower started. A client that resumes at a moment soon after that would
+   * otherwise receive them again, or a gap for those that have been removed.
    *
    * @param names the events that are dated since a time shortly before the start
    * @param since that time: ISO 8601, UTC

@@ -1,6 +1,6 @@
 /**
- * The delayed events of a directory, in `DIR/later/`. It is laid out as a bus, whose events are dated when they are due. So the payload,
- * the headers and all rules for files are those of any event.
+ * The delayed events of a directory, in `DIR/later/`. It is laid out as a bus, whose events are dated when they are
+ * due. So the payload, the headers and all rules for files are those of any event.
  *
  * @module
  */

@@ -1,13 +1,14 @@
 /**
  * Follows a directory of events: reports each event that arrives, once, in the order of arrival.
  *
- * A watch event reports an event at once, but `Deno.watchFs` may drop it. A listing finds every event, but takes seconds in a large
- * directory. So each change also leads to a listing soon. Ollie's publishers add the names of events to `DIR/recent/`, which is read a few
- * milliseconds after each watch event. So if watch events were dropped, only the events of other publishers, such as a
- * shell script, wait for a listing.
+ * A watch event reports an event at once, but `Deno.watchFs` may drop it. A listing finds every event, but takes
+ * seconds in a large directory. So each change also leads to a listing soon. Ollie's publishers add the names of events
+ * to `DIR/recent/`, which is read a few milliseconds after each watch event. So if watch events were dropped, only the
+ * events of other publishers, such as a shell script, wait for a listing.
  *
- * If a watch event was dropped, the next one would overtake it. So the follower then holds events back until the recent names or a
- * listing have shown which events come before them. It holds them for two seconds at most, and for 30 ms in a large directory.
+ * If a watch event was dropped, the next one would overtake it. So the follower then holds events back until the recent
+ * names or a listing have shown which events come before them. It holds them for two seconds at most, and for 30 ms in
+ * a large directory.
  *
  * What happens to an event in each state (`tests/backends/directory/follow/follower_states_test.ts` walks this table):
  *
@@ -19,9 +20,10 @@
  * | in doubt | hold        | report, but hold the newest           | hold        | after 5 ms: report the recent names         |
  * | stopped  | ignore      | ignore                                | none comes  | none                                        |
  *
- * - Missing: `events/` does not exist. Starting: the first listing has not ended. An event dated during it counts as new.
- * - In doubt: a watch event may have been dropped. The first watch event after that begins this state. It ends when the queue of watch
- *   events is empty, and a listing or the recent names have made up for the dropped ones.
+ * - Missing: `events/` does not exist. Starting: the first listing has not ended. An event dated during it counts as
+ *   new.
+ * - In doubt: a watch event may have been dropped. The first watch event after that begins this state. It ends when the
+ *   queue of watch events is empty, and a listing or the recent names have made up for the dropped ones.
  * - The newest: an event dated less than 20 ms before the listing or during it. The listing may miss an earlier one.
  *
  * @module
@@ -133,8 +135,8 @@ export class DirectoryFollower {
   }
 
   /**
-   * Starts to follow the directory. Events that are in it already do not count as arrived. If the directory is missing, the follower
-   * waits for it, and all events in it count.
+   * Starts to follow the directory. Events that are in it already do not count as arrived. If the directory is missing,
+   * the follower waits for it, and all events in it count.
    *
    * @returns once no event that arrives can be missed
    * @throws {BusError} If the directory cannot be read.
@@ -165,8 +167,8 @@ export class DirectoryFollower {
   }
 
   /**
-   * Lists the events in the directory. Each of them was there from the start, or has been reported when this resolves. So it waits for
-   * those that are held back.
+   * Lists the events in the directory. Each of them was there from the start, or has been reported when this resolves.
+   * So it waits for those that are held back.
    *
    * @throws {BusError} If the directory cannot be read.
    */
@@ -183,7 +185,8 @@ export class DirectoryFollower {
   /**
    * Waits for the watch events of the events that have been published so far.
    *
-   * @returns whether each event in the directory has been reported, or was there from the start. If not, a listing finds the others
+   * @returns whether each event in the directory has been reported, or was there from the start. If not, a listing
+   * finds the others
    */
   async catchUp(): Promise<boolean> {
     const { time } = this.#directory.modificationTime();
@@ -196,8 +199,8 @@ export class DirectoryFollower {
   }
 
   /**
-   * Reports an event that this process has published, without waiting for its watch event. So it may come before an event that another
-   * process published a moment earlier.
+   * Reports an event that this process has published, without waiting for its watch event. So it may come before an
+   * event that another process published a moment earlier.
    */
   published(name: string): void {
     if (this.#hasReported(name)) return;
@@ -248,7 +251,10 @@ export class DirectoryFollower {
     return this.#isSmall ? HOLD_MS : SHORT_HOLD_MS;
   }
 
-  /** Reports all held events, unless the current listing will soon show their order. The events that follow are still held back. */
+  /**
+   * Reports all held events, unless the current listing will soon show their order. The events that follow are still
+   * held back.
+   */
   #heldForLong(): void {
     if (this.#reportedMeanwhile !== undefined && this.#isSmall) return;
     for (const name of this.#held.names()) this.#report(name);
@@ -429,7 +435,8 @@ export class DirectoryFollower {
    *
    * @param news the new events
    * @param held those of them that were held back before
-   * @param times when the listing began, on the clock of `performance.now()`, and the date before which all events had been written
+   * @param times when the listing began, on the clock of `performance.now()`, and the date before which all events had
+   * been written
    */
   #selectArrived(
     news: ReadonlySet<string>,

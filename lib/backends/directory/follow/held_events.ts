@@ -8,7 +8,10 @@ import { isNameAfter, sortNames } from "../names/name.ts";
 
 /** Facts about an event that is held back. */
 export interface HeldEvent {
-  /** Whether a watch event reported it. If only a listing did, an earlier event that the listing missed may still arrive. */
+  /**
+   * Whether a watch event reported it. If only a listing did, an earlier event that the listing missed may still
+   * arrive.
+   */
   readonly isWatched: boolean;
   /** When it was found first, on the clock of `performance.now()`. */
   readonly since: number;

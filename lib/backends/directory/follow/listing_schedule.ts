@@ -1,20 +1,22 @@
 /**
- * When a follower lists its directory: one listing at a time, and so seldom that all of them take a small share of the time.
+ * When a follower lists its directory: one listing at a time, and so seldom that all of them take a small share of the
+ * time.
  *
  * @module
  */
 import type { Timer } from "../../../bus/event/time.ts";
 
 /**
- * Time between two listings, as a multiple of the time that one takes. It is shorter while events may be missing: a subscriber then
- * spends up to half of a core to find those of other publishers. `docs/reference/files.md` states these shares.
+ * Time between two listings, as a multiple of the time that one takes. It is shorter while events may be missing: a
+ * subscriber then spends up to half of a core to find those of other publishers. `docs/reference/files.md` states these
+ * shares.
  */
 const REST_FACTOR = 30;
 const URGENT_REST_FACTOR = 1;
 
 /**
- * Maximum time between two listings, in milliseconds. A process may have been stopped in the middle of a listing, which then seems to
- * have taken long.
+ * Maximum time between two listings, in milliseconds. A process may have been stopped in the middle of a listing, which
+ * then seems to have taken long.
  */
 const MAX_REST_MS = 30_000;
 const MAX_URGENT_REST_MS = 5000;
@@ -65,7 +67,10 @@ export class ListingSchedule {
     this.#onDue = onDue;
   }
 
-  /** Lists the directory after the current listing, which may have missed events that the caller knows. Callers share the listing. */
+  /**
+   * Lists the directory after the current listing, which may have missed events that the caller knows. Callers share
+   * the listing.
+   */
   now(isCollecting: boolean): Promise<ListedNames> {
     if (this.#next !== undefined) {
       this.#next.isCollecting ||= isCollecting;

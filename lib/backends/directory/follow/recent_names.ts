@@ -29,7 +29,10 @@ const MAX_GATHERED = 32;
 /** Time after a write in which further names are collected, in milliseconds. */
 const GATHER_MS = 2;
 
-/** Time after its last change until a file is removed, in milliseconds. Subscribers read on within a fraction of a second. */
+/**
+ * Time after its last change until a file is removed, in milliseconds. Subscribers read on within a fraction of a
+ * second.
+ */
 const KEEP_MS = 150_000;
 
 /**
@@ -58,7 +61,8 @@ export class RecentNamesWriter {
    * Adds the name of an event. The first one is written at once. Others that follow soon are written together.
    *
    * @param name the name
-   * @param minute text that begins with the present minute, such as the name of an event that is not a copy of an old one
+   * @param minute text that begins with the present minute, such as the name of an event that is not a copy of an old
+   * one
    */
   add(name: string, minute = name): void {
     if (!minute.startsWith(this.#minute) || this.#minute === "") this.#begin(minute.slice(0, MINUTE_LENGTH));

@@ -24,7 +24,10 @@ const CHUNK_BYTES = 64 * 1024;
 /** Maximum number of reads before other work has its turn. They return about 4,000 names. */
 const MAX_CHUNKS = 4;
 
-/** Maximum bytes of the files that {@linkcode recentNamesSince} reads: some 100,000 names, which take a tenth of a second. */
+/**
+ * Maximum bytes of the files that {@linkcode recentNamesSince} reads: some 100,000 names, which take a tenth of a
+ * second.
+ */
 const MAX_BYTES = 8 * 1024 * 1024;
 
 /** Maximum length of a line in characters. A file name has 255 bytes at most. */
@@ -200,8 +203,8 @@ export class RecentNamesPoll {
   }
 
   /**
-   * Whether publishers have added the names of all watch events since the last {@linkcode reset}. Then they have also added those of
-   * dropped ones.
+   * Whether publishers have added the names of all watch events since the last {@linkcode reset}. Then they have also
+   * added those of dropped ones.
    */
   get isMatched(): boolean {
     return this.#unmatched.size === 0;

@@ -1,8 +1,8 @@
 /**
  * Watches a directory with `Deno.watchFs`, and knows whether that may have dropped watch events.
  *
- * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. So it may have
- * dropped some once it has received as many watch events as it holds, unless it was empty in between.
+ * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. So it may
+ * have dropped some once it has received as many watch events as it holds, unless it was empty in between.
  *
  * @module
  */
@@ -11,8 +11,8 @@ import { watchDirectory } from "../../../internal/files/watch_directory.ts";
 import { ownText } from "../../../internal/text/own_text.ts";
 
 /**
- * Number of watch events after which the kernel's queue may have overflowed. That queue also holds notifications that Deno
- * filters out, so this is only a part of its length.
+ * Number of watch events after which the kernel's queue may have overflowed. That queue also holds notifications that
+ * Deno filters out, so this is only a part of its length.
  */
 const KERNEL_QUEUE = 4096;
 
@@ -25,9 +25,15 @@ export interface WatchListener {
   appeared(name: string): void;
   /** Something in the directory has changed. Follows {@linkcode appeared} if both apply. */
   changed(): void;
-  /** The queue is empty, but may have dropped watch events. Returns whether the listener knows the files that they were about. */
+  /**
+   * The queue is empty, but may have dropped watch events. Returns whether the listener knows the files that they were
+   * about.
+   */
   knowsDropped(): boolean;
-  /** The queue is empty, and each file that has appeared is known: from a watch event, a listing or {@linkcode knowsDropped}. */
+  /**
+   * The queue is empty, and each file that has appeared is known: from a watch event, a listing or
+   * {@linkcode knowsDropped}.
+   */
   caughtUp(): void;
   /** No more watch events follow. */
   ended(): void;
@@ -81,7 +87,10 @@ export class DirectoryWatcher {
     this.awaitIdle();
   }
 
-  /** Waits until the queue is empty. Then calls {@linkcode WatchListener.caughtUp}, unless a watch event may have been dropped. */
+  /**
+   * Waits until the queue is empty. Then calls {@linkcode WatchListener.caughtUp}, unless a watch event may have been
+   * dropped.
+   */
   awaitIdle(): void {
     if (this.#idleTimer === undefined && !this.#closed) this.#countIdleTurns(0);
   }

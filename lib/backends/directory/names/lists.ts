@@ -82,7 +82,10 @@ export function withName(range: NameRange | undefined, name: string): NameRange 
 /** Number of names that are sorted at once. It takes some milliseconds. */
 const SORTED_AT_ONCE = 4096;
 
-/** Filters a list, as `Array.prototype.filter` does. If it selects all, it returns the same list, so that many subscriptions share it. */
+/**
+ * Filters a list, as `Array.prototype.filter` does. If it selects all, it returns the same list, so that many
+ * subscriptions share it.
+ */
 export async function filterInSlices(
   names: readonly string[],
   isSelected: (name: string) => boolean,

@@ -1,6 +1,6 @@
 /**
- * The names of event files in a directory: `<time>_<topic>`, as the shell pair `inotify-pub` and `inotify-sub` writes them. A name is
- * the event's id and determines its place in the order of events.
+ * The names of event files in a directory: `<time>_<topic>`, as the shell pair `inotify-pub` and `inotify-sub` writes
+ * them. A name is the event's id and determines its place in the order of events.
  *
  * @module
  */

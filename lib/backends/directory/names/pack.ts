@@ -1,6 +1,6 @@
 /**
- * Packs many names of events into little text: of each name, only the difference from the previous one is stored. Successive names of
- * one topic differ in a few digits, so a name takes about ten bytes in place of sixty.
+ * Packs many names of events into little text: of each name, only the difference from the previous one is stored.
+ * Successive names of one topic differ in a few digits, so a name takes about ten bytes in place of sixty.
  *
  * @module
  */
@@ -8,7 +8,10 @@
 /** Separates names. No file name contains it. */
 const SEPARATOR = "/";
 
-/** Maximum length of a name in characters. A file name has 255 bytes at most, but in damaged text each name could double the one before. */
+/**
+ * Maximum length of a name in characters. A file name has 255 bytes at most, but in damaged text each name could double
+ * the one before.
+ */
 const MAX_NAME = 1000;
 
 /**

@@ -1,9 +1,9 @@
 /**
  * A set of names that takes little memory, so that a subscriber can remember a million of them.
  *
- * A JavaScript `Set` of a million names takes well over 100 MB. Here a name is 96 bits of a hash. The chance that any two of a million
- * names have the same hash is less than one in 10^16. A publisher cannot search for such names in advance, since the hash has a random seed in
- * each process.
+ * A JavaScript `Set` of a million names takes well over 100 MB. Here a name is 96 bits of a hash. The chance that any
+ * two of a million names have the same hash is less than one in 10^16. A publisher cannot search for such names in
+ * advance, since the hash has a random seed in each process.
  *
  * @module
  */

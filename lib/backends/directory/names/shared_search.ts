@@ -17,8 +17,8 @@ const FEW_NAMES = 32;
 const MANY_NAMES = 4096;
 
 /**
- * Subscriptions with more filters than this search one after another. With thousands of filters, it can take a minute to
- * look through a long list.
+ * Subscriptions with more filters than this search one after another. With thousands of filters, it can take a minute
+ * to look through a long list.
  */
 const MANY_FILTERS = 100;
 

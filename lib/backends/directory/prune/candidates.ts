@@ -14,8 +14,8 @@ import { LatestNames } from "../subscribe/latest_names.ts";
 /** Limits of a directory. An event over any of them is removed. */
 export interface PruneLimits {
   /**
-   * Maximum age of an event in milliseconds. Both the date in its name and the time of the last write to its file must be older. So a new
-   * event of a publisher whose clock is behind stays.
+   * Maximum age of an event in milliseconds. Both the date in its name and the time of the last write to its file must
+   * be older. So a new event of a publisher whose clock is behind stays.
    */
   readonly olderThanMs?: number;
   /** Maximum number of events. The newest stay. */
@@ -69,8 +69,8 @@ export class PruneCandidates {
   }
 
   /**
-   * Number of events that are dated in the future. They are not selected before their time has come. Their publisher's clock is ahead. If
-   * they counted as the newest, the events of all other publishers would be removed in their place.
+   * Number of events that are dated in the future. They are not selected before their time has come. Their publisher's
+   * clock is ahead. If they counted as the newest, the events of all other publishers would be removed in their place.
    */
   get ahead(): number {
     return this.#ahead;
@@ -87,7 +87,8 @@ export class PruneCandidates {
    * @param turn is called and awaited for each file
    * @param waiting is called with each promise that is not work of this process, so that the caller can measure the
    * work
-   * @returns the names of their files, in the order of events; {@linkcode check} excludes files that are younger than their names
+   * @returns the names of their files, in the order of events; {@linkcode check} excludes files that are younger than
+   * their names
    */
   async find(turn: Turn, waiting: Waiting): Promise<readonly string[]> {
     let names: readonly string[] | undefined;
@@ -110,7 +111,9 @@ export class PruneCandidates {
     return await waiting(this.#select(found, oldest));
   }
 
-  /** Selects the events that are over a limit, and sorts them. A publisher can date a million events in the same second. */
+  /**
+   * Selects the events that are over a limit, and sorts them. A publisher can date a million events in the same second.
+   */
   async #select(names: readonly string[], oldest: string): Promise<readonly string[]> {
     for (const overLimit of this.#overLimits) await overLimit.looked();
     return await sortInSlices(
@@ -177,7 +180,8 @@ export class PruneCandidates {
   /**
    * Reads the names of possible events, each once. Keeps up to one more than {@linkcode MAX_KEPT_NAMES} of them.
    *
-   * A disk in memory can list its files twice while another process removes some. Events that count twice would push others over the limit.
+   * A disk in memory can list its files twice while another process removes some. Events that count twice would push
+   * others over the limit.
    */
   async *#read(waiting: Waiting, kept?: string[]): AsyncIterable<string> {
     const listed = new NameSet();

@@ -1,8 +1,8 @@
 /**
  * Removes old events from a directory, so that it can be used for years.
  *
- * Before an event is removed, `DIR/pruned` records it. So a subscriber that resumes from before the event learns of the gap, even if this
- * process is killed in between. Subscribers that keep up notice nothing.
+ * Before an event is removed, `DIR/pruned` records it. So a subscriber that resumes from before the event learns of the
+ * gap, even if this process is killed in between. Subscribers that keep up notice nothing.
  *
  * @module
  */
@@ -85,8 +85,8 @@ const ORPHAN_MS = 3_600_000;
  * @param directory the path of the bus
  * @param options the limits; without any, all events stay
  * @returns what has been removed
- * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before. If another process
- * prunes the directory, the cause is a `Deno.errors.Busy`.
+ * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before. If
+ * another process prunes the directory, the cause is a `Deno.errors.Busy`.
  *
  * @example
  * ```ts
@@ -169,7 +169,10 @@ class Pruning {
     return this.#timeSlice.worked - this.#removing;
   }
 
-  /** Removes the files that killed writers have left, old keys, and files that accompanied events which were removed by hand. */
+  /**
+   * Removes the files that killed writers have left, old keys, and files that accompanied events which were removed by
+   * hand.
+   */
   async removeOrphans(): Promise<void> {
     this.removed.orphans = await this.#removeOrphansIn("tmp", () => true);
     await this.#removeOrphansIn("keys", () => true);

@@ -1,9 +1,10 @@
 /**
  * Prunes a directory again and again while a server runs.
  *
- * The time until the next run depends on the rate of new events, so that few are over the limits. It also depends on the duration of a
- * run, so that all runs together take a small share of the time. With a larger limit, a run takes longer, but the next
- * one may also begin later. So each run can list the directory anew, and no index of the names has to stay in memory.
+ * The time until the next run depends on the rate of new events, so that few are over the limits. It also depends on
+ * the duration of a run, so that all runs together take a small share of the time. With a larger limit, a run takes
+ * longer, but the next one may also begin later. So each run can list the directory anew, and no index of the names has
+ * to stay in memory.
  *
  * @module
  */
@@ -38,8 +39,8 @@ const URGENT_SHARE = 4;
 const DEARER = 1.1;
 
 /**
- * The first estimate of that cost in milliseconds, several times the usual one. Other programs may interrupt the first run for a second,
- * which must not delay the next one by half a minute.
+ * The first estimate of that cost in milliseconds, several times the usual one. Other programs may interrupt the first
+ * run for a second, which must not delay the next one by half a minute.
  */
 const FIRST_COST_MS = 0.05;
 
@@ -47,7 +48,10 @@ const FIRST_COST_MS = 0.05;
 const MIN_WAIT_MS = 100;
 const MAX_WAIT_MS = 600_000;
 
-/** Time until the next try in milliseconds: if the bus is missing, if another process prunes it, and after another error. */
+/**
+ * Time until the next try in milliseconds: if the bus is missing, if another process prunes it, and after another
+ * error.
+ */
 const MISSING_WAIT_MS = 1000;
 const BUSY_WAIT_MS = 5000;
 const FAILURE_WAIT_MS = 60_000;
@@ -71,8 +75,8 @@ export interface Retention extends AsyncDisposable {
 }
 
 /**
- * Keeps a directory within limits until it is closed, as `--retain` of `ollie hub` does. It removes events when somewhat more are there
- * than the limits allow, and waits for a directory that does not exist yet.
+ * Keeps a directory within limits until it is closed, as `--retain` of `ollie hub` does. It removes events when
+ * somewhat more are there than the limits allow, and waits for a directory that does not exist yet.
  *
  * @param directory the path of the bus
  * @param options the limits; without any, all events stay
@@ -184,8 +188,8 @@ class DirectoryRetention implements Retention {
   }
 
   /**
-   * Returns the time until too many events are over a limit, in milliseconds, if their rate does not change. `latest` is
-   * the time until there are as many as in a burst.
+   * Returns the time until too many events are over a limit, in milliseconds, if their rate does not change. `latest`
+   * is the time until there are as many as in a burst.
    */
   #untilTooMany({ events, left }: PruneRun, began: number): { planned: number; latest: number } {
     const { keep, maxBytes } = this.#limits;

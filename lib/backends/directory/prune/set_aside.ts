@@ -1,7 +1,7 @@
 /**
- * Removes events while the disk is full. There is no room for a record in `DIR/pruned`, so the record is the event file itself, which
- * is renamed to `DIR/pruned.<time>_<topic>`. A new name takes neither a block nor an inode. The file is then truncated, and the new
- * `DIR/pruned` is written into it, which takes no inode either.
+ * Removes events while the disk is full. There is no room for a record in `DIR/pruned`, so the record is the event file
+ * itself, which is renamed to `DIR/pruned.<time>_<topic>`. A new name takes neither a block nor an inode. The file is
+ * then truncated, and the new `DIR/pruned` is written into it, which takes no inode either.
  *
  * @module
  */
@@ -48,7 +48,8 @@ function move(event: string, aside: string): void {
   try {
     Deno.linkSync(event, aside);
   } catch {
-    // A disk in memory counts a second name as an inode. Renaming is the second choice: a watch takes it for a new event.
+    // A disk in memory counts a second name as an inode. Renaming is the second choice: a watch takes it for a new
+    // event.
     return Deno.renameSync(event, aside);
   }
   try {

@@ -1,5 +1,6 @@
 /**
- * Tombstones: the record of the events that were removed from a directory. It shows whether a subscriber that resumes has missed any.
+ * Tombstones: the record of the events that were removed from a directory. It shows whether a subscriber that resumes
+ * has missed any.
  *
  * The last fifty thousand removed events are recorded by name, or fewer if their topics are long and all differ. So a
  * subscriber that has received exactly those gets no gap error. Of earlier events, only the last two of each topic are

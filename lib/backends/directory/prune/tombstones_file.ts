@@ -1,10 +1,12 @@
 /**
- * The file `DIR/pruned`, which holds the tombstones of a directory. Shell scripts ignore it. If it is missing, no event has been removed.
+ * The file `DIR/pruned`, which holds the tombstones of a directory. Shell scripts ignore it. If it is missing, no event
+ * has been removed.
  *
- * It is written before events are removed. If the disk is too full for that, the first events make room for it: see `set_aside.ts`.
+ * It is written before events are removed. If the disk is too full for that, the first events make room for it: see
+ * `set_aside.ts`.
  *
- * One process at a time writes it. That process locks another file, `DIR/pruning`. If it locked `DIR/pruned` itself, each
- * user who may read that file could lock it, too, and keep all others from pruning.
+ * One process at a time writes it. That process locks another file, `DIR/pruning`. If it locked `DIR/pruned` itself,
+ * each user who may read that file could lock it, too, and keep all others from pruning.
  *
  * @module
  */
@@ -135,7 +137,8 @@ export class TombstonesWriter implements Disposable {
    *
    * @param names the events, in order
    * @param timeSlice does not count waiting for the disk as work
-   * @returns the number of events that were recorded, from the first on, and those of them that were already removed to make room
+   * @returns the number of events that were recorded, from the first on, and those of them that were already removed to
+   * make room
    */
   async announce(
     names: readonly string[],

@@ -18,7 +18,10 @@ const MAX_NAMES = 2000;
 const PACK = 1000;
 const MAX_PACKS = 48;
 
-/** Maximum number of names in a list of the file. Earlier releases wrote up to 10,000. Another user may have written more. */
+/**
+ * Maximum number of names in a list of the file. Earlier releases wrote up to 10,000. Another user may have written
+ * more.
+ */
 const MAX_LISTED = 20_000;
 
 /** Maximum number of topics whose last two events are recorded. */

@@ -1,6 +1,6 @@
 /**
- * Publishes into a directory with all options of an event: headers, the time of a copy, and a deduplication id. `ollie pub` loads it only
- * for these.
+ * Publishes into a directory with all options of an event: headers, the time of a copy, and a deduplication id.
+ * `ollie pub` loads it only for these.
  *
  * @module
  */
@@ -85,7 +85,8 @@ export class CompletePublisher extends DirectoryPublisher {
         `cannot publish ${JSON.stringify(topic)}: ${JSON.stringify(time)} is not a time ${expected}`,
       );
     }
-    // The directory may have the event from elsewhere: `ollie pub --json` may have copied it before a link does, or the reverse.
+    // The directory may have the event from elsewhere: `ollie pub --json` may have copied it before a link does, or the
+    // reverse.
     const unlinked = options.headers === undefined ? "published" : "headed";
     const [origin, other] = options.via === undefined ? [unlinked, "linked"] as const : ["linked", unlinked] as const;
     return await this.attempt(async () => {

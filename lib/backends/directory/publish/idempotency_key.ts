@@ -1,8 +1,10 @@
 /**
- * The files in `DIR/keys/`: one for each deduplication id of the last minutes, with the name of the event that was published with it.
+ * The files in `DIR/keys/`: one for each deduplication id of the last minutes, with the name of the event that was
+ * published with it.
  *
- * A process locks the file while it publishes, so another one with the same id waits. The system unlocks the file of a killed process. The
- * name gets a newline once the event is published. Without one, `events/` shows how far the killed process came.
+ * A process locks the file while it publishes, so another one with the same id waits. The system unlocks the file of a
+ * killed process. The name gets a newline once the event is published. Without one, `events/` shows how far the killed
+ * process came.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Publishes into a directory. An event is written in `tmp/`, then renamed into `events/`, so that no reader sees a part of it. A program
- * that only publishes loads nothing else of the bus.
+ * Publishes into a directory. An event is written in `tmp/`, then renamed into `events/`, so that no reader sees a part
+ * of it. A program that only publishes loads nothing else of the bus.
  *
  * All calls are synchronous. To publish an event takes five short system calls, about 50 µs. Asynchronous ones each go
  * through another thread and take several
@@ -37,8 +37,8 @@ export interface DelayedFile {
 }
 
 /**
- * Publishes new events into one directory. Missing directories are created. {@linkcode CompletePublisher} takes the other options of an
- * event, too.
+ * Publishes new events into one directory. Missing directories are created. {@linkcode CompletePublisher} takes the
+ * other options of an event, too.
  */
 export class DirectoryPublisher implements Publisher {
   /** The directory. */
@@ -190,8 +190,8 @@ export function publishFile(
       if (via !== undefined) unlessMissing(() => Deno.removeSync(`${directory}/via/${name}`));
       if (headers !== undefined) unlessMissing(() => Deno.removeSync(`${directory}/headers/${name}`));
     } catch {
-      // The caller needs the first error. If the temporary file is missing, another process has published the same copy.
-      // Then the files that accompany it must stay.
+      // The caller needs the first error. If the temporary file is missing, another process has published the same
+      // copy. Then the files that accompany it must stay.
     }
     throw error;
   }
@@ -200,7 +200,10 @@ export function publishFile(
   return true;
 }
 
-/** Writes a file that accompanies an event, before the event itself exists. Replaces a file that a killed publisher has left. */
+/**
+ * Writes a file that accompanies an event, before the event itself exists. Replaces a file that a killed publisher has
+ * left.
+ */
 function writeBeside(directory: string, part: "via" | "headers", name: string, text: string): void {
   // Trying to create what exists takes ten times as long as a look at it.
   if (unlessMissing(() => checkPart(directory, part)) === undefined) makePart(directory, part);
@@ -247,7 +250,10 @@ function move(temporary: string, published: string, directory: string): void {
   }
 }
 
-/** Opens the directories whose entries must survive a power cut: `events/`, the bus's directory and the one that it is in. */
+/**
+ * Opens the directories whose entries must survive a power cut: `events/`, the bus's directory and the one that it is
+ * in.
+ */
 function directoriesOf(directory: string): Deno.FsFile[] {
   makePart(directory, "events");
   const opened: Deno.FsFile[] = [];

@@ -1,6 +1,7 @@
 /**
- * The files in `DIR/cursors/`: the paths of the cursors that subscribers have used with this bus. A cursor can be anywhere on the machine.
- * `ollie stat` shows them, so that an operator knows which subscribers may still need old events.
+ * The files in `DIR/cursors/`: the paths of the cursors that subscribers have used with this bus. A cursor can be
+ * anywhere on the machine. `ollie stat` shows them, so that an operator knows which subscribers may still need old
+ * events.
  *
  * No subscription depends on these files. They can be removed at any time, and errors are ignored.
  *

@@ -1,12 +1,15 @@
 /**
- * Begins subscriptions with the last event of each topic, mostly without a listing, which takes seconds in a large directory.
+ * Begins subscriptions with the last event of each topic, mostly without a listing, which takes seconds in a large
+ * directory.
  *
- * - The first listing for such a subscription stays in memory, as long as the directory is followed. Each arrival is added.
- * - `DIR/latest` keeps it for other processes. It may lack events of programs other than Ollie. So the subscription begins with the events
- *   in the file, and a listing then finds the others. These follow as live events do.
+ * - The first listing for such a subscription stays in memory, as long as the directory is followed. Each arrival is
+ *   added.
+ * - `DIR/latest` keeps it for other processes. It may lack events of programs other than Ollie. So the subscription
+ *   begins with the events in the file, and a listing then finds the others. These follow as live events do.
  * - A removed event may have been the last of its topic. Then a listing finds the one before it.
  *
- * A subscription that ends with the stored events must be exact. So it uses the names in memory or in the file only if none is missing.
+ * A subscription that ends with the stored events must be exact. So it uses the names in memory or in the file only if
+ * none is missing.
  *
  * @module
  */
@@ -21,7 +24,10 @@ import type { DirectorySubscription } from "./subscription.ts";
 /** Maximum number of topics whose last events stay in memory and in the file: 25 MB, and 8 MB. */
 const MAX_TOPICS = 100_000;
 
-/** Minimum number of events in a directory for the file to be worth writing. A listing of fewer takes less than a tenth of a second. */
+/**
+ * Minimum number of events in a directory for the file to be worth writing. A listing of fewer takes less than a tenth
+ * of a second.
+ */
 const LARGE_DIRECTORY = 20_000;
 
 /**
@@ -36,7 +42,10 @@ export class LatestEvents {
   readonly #follow: () => DirectoryFollower;
   /** All last events; `undefined` until a listing has shown them. */
   #kept: LatestNames | undefined;
-  /** Number of subscriptions that are beginning. For them, the next two fields record what has arrived since the first of them began. */
+  /**
+   * Number of subscriptions that are beginning. For them, the next two fields record what has arrived since the first
+   * of them began.
+   */
   #beginning = 0;
   #arrived = new LatestNames();
   #overtaken: string[] = [];
@@ -70,7 +79,10 @@ export class LatestEvents {
     if (this.#beginning > 0) this.#overtaken.push(name);
   }
 
-  /** Records that all events that arrived before a moment have been added. Resolves when the file is written, if it is time for that. */
+  /**
+   * Records that all events that arrived before a moment have been added. Resolves when the file is written, if it is
+   * time for that.
+   */
   async settled(moment: string): Promise<void> {
     if (this.#kept === undefined || performance.now() < this.#writeAt) return;
     this.#writeAt = performance.now() + WRITE_PERIOD_MS;

@@ -1,9 +1,10 @@
 /**
- * The file `DIR/latest`: the last event of each topic when a large directory was last listed. With it, a new process knows them at once.
- * A listing of a million events takes seconds.
+ * The file `DIR/latest`: the last event of each topic when a large directory was last listed. With it, a new process
+ * knows them at once. A listing of a million events takes seconds.
  *
- * The file is a cache. It can be removed at any time, and is not used if it is damaged. It is exact while `events/` has not changed. Ollie's
- * publishers add the names of later events to `DIR/recent/`. Only a listing finds the events of other programs.
+ * The file is a cache. It can be removed at any time, and is not used if it is damaged. It is exact while `events/` has
+ * not changed. Ollie's publishers add the names of later events to `DIR/recent/`. Only a listing finds the events of
+ * other programs.
  *
  * @module
  */
@@ -30,7 +31,10 @@ interface LatestRecord {
   readonly format: typeof FORMAT;
   /** Each event that arrived before this moment is considered: ISO 8601, UTC. */
   readonly began: string;
-  /** Inode and modification time of `events/` when the file was written; empty if the last event of a topic had been removed by then. */
+  /**
+   * Inode and modification time of `events/` when the file was written; empty if the last event of a topic had been
+   * removed by then.
+   */
   readonly events: string;
   /** The names of the events. */
   readonly names: readonly string[];
@@ -108,7 +112,9 @@ export async function writeLatest(bus: string, began: string, names: readonly st
   }
 }
 
-/** Returns what changes with each change of `events/`: its inode and its modification time, in milliseconds since 1970. */
+/**
+ * Returns what changes with each change of `events/`: its inode and its modification time, in milliseconds since 1970.
+ */
 function versionOf(bus: string): { readonly text: string; readonly time: number } {
   const { ino, mtime } = checkPart(bus, "events");
   const time = mtime?.getTime() ?? Infinity;

@@ -1,8 +1,8 @@
 /**
  * Selects the stored events with which a subscription to a directory begins, and finds its position before them.
  *
- * A listing shows the events in the directory, and the log those that arrive meanwhile. A subscription that resumes has received some of
- * both.
+ * A listing shows the events in the directory, and the log those that arrive meanwhile. A subscription that resumes has
+ * received some of both.
  *
  * @module
  */
@@ -58,8 +58,8 @@ export class StoredSelection {
   }
 
   /**
-   * Selects the events for a subscriber that resumes, without a listing: those that arrived after the last one that it received. A client
-   * that polls resumes every few seconds, and a listing takes seconds in a large directory.
+   * Selects the events for a subscriber that resumes, without a listing: those that arrived after the last one that it
+   * received. A client that polls resumes every few seconds, and a listing takes seconds in a large directory.
    *
    * @returns `undefined` if only a listing shows the events
    */
@@ -107,8 +107,8 @@ export class StoredSelection {
     // Events that arrive from here on are in the log after its present end.
     const arrived = this.#arrived;
     const end = { log: log.end, settled: this.#records.settled };
-    // Read the tombstones after the listing. Prune writes one before it removes an event, so each pruned event that the listing missed has
-    // one.
+    // Read the tombstones after the listing. Prune writes one before it removes an event, so each pruned event that the
+    // listing missed has one.
     const removed = start === undefined || "arrived" in remaining ? undefined : tombstones.read();
     const { late, rest } = await this.#withArrived(remaining, arrived);
     const stored = { late, rest: await this.#untilEnd(rest), ...end };
@@ -141,7 +141,9 @@ export class StoredSelection {
     return typeof until === "object" ? await filterInSlices(names, (name) => isDatedBefore(name, until.before)) : names;
   }
 
-  /** The events that have arrived since the subscription was created, in order of arrival. Unwanted ones may be missing. */
+  /**
+   * The events that have arrived since the subscription was created, in order of arrival. Unwanted ones may be missing.
+   */
   get #arrived(): ReadonlySet<string> {
     return new Set(this.#subscription.unread);
   }
@@ -153,8 +155,8 @@ export class StoredSelection {
   }
 
   /**
-   * Selects the listed events that the subscription has yet to receive. If it may resume later, also returns a digest of those that it has
-   * received.
+   * Selects the listed events that the subscription has yet to receive. If it may resume later, also returns a digest
+   * of those that it has received.
    */
   async #remaining(
     listing: Listing,

@@ -1,7 +1,8 @@
 /**
  * A subscription to a directory. It first replays a list of stored events, then follows the log of arrivals.
  *
- * An event is read from its file when the subscriber asks for it. If the file has been removed by then, a gap is reported in its place.
+ * An event is read from its file when the subscriber asks for it. If the file has been removed by then, a gap is
+ * reported in its place.
  *
  * @module
  */
@@ -53,7 +54,9 @@ export interface StoredEvents {
   readonly rest: readonly string[];
   /** If `rest` is in order of arrival: the subscriber has received all events that arrived before this moment. */
   readonly arrivedSince?: string;
-  /** The position in the log from which the subscription continues. `@default {the first event that it has yet to read}` */
+  /**
+   * The position in the log from which the subscription continues. `@default {the first event that it has yet to read}`
+   */
   readonly log?: number;
   /** The events that the subscription would have received, but that have been removed. `@default {[]}` */
   readonly gaps?: readonly Gap[];
@@ -120,7 +123,9 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
   #held: BusEvent | undefined;
   /** The last event that the subscriber has received. */
   #last: string | undefined;
-  /** Whether a missing event is a gap. A subscriber that asked for all stored events begins with the first that exists. */
+  /**
+   * Whether a missing event is a gap. A subscriber that asked for all stored events begins with the first that exists.
+   */
   #isOwed: boolean;
   /** When the subscription began, if the directory was listed neither then nor since: ISO 8601, UTC. */
   #unlistedSince: string | undefined;
@@ -130,8 +135,8 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
    * - `began`: when it began.
    * - `names`: the events that it began with, in order. The follower may find some of them only now, and report them as
    *   arrivals.
-   * - `received`: the last event of each topic that the subscriber has received. An older event that is found later must
-   *   not look like the last one of its topic.
+   * - `received`: the last event of each topic that the subscriber has received. An older event that is found later
+   *   must not look like the last one of its topic.
    */
   #latest: { readonly began: string; readonly names: readonly string[]; readonly received: LatestNames } | undefined;
   /** Whether stored events are still to be added. */
@@ -212,7 +217,10 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
     this.begun(position);
   }
 
-  /** Adds stored events that were not known when the subscription began. They come before the live events that it has yet to read. */
+  /**
+   * Adds stored events that were not known when the subscription began. They come before the live events that it has
+   * yet to read.
+   */
   complete(names: readonly string[]): void {
     const replay = this.#replay;
     this.#isPartial = false;
@@ -222,8 +230,9 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
   }
 
   /**
-   * Records that a matching event was pruned before the directory's follower found it. The log has its name, since the gap belongs among the
-   * events that arrived before and after it. `turn` resolves when the subscription may report the gap.
+   * Records that a matching event was pruned before the directory's follower found it. The log has its name, since the
+   * gap belongs among the events that arrived before and after it. `turn` resolves when the subscription may report the
+   * gap.
    */
   missed(position: number, name: string, turn?: Promise<void>): void {
     // It may have arrived before the subscription began, if no listing has shown what was there by then.
@@ -322,7 +331,10 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
     return undefined;
   }
 
-  /** Finds the last events when the end has come. They may have been published a moment ago, or their watch events dropped. */
+  /**
+   * Finds the last events when the end has come. They may have been published a moment ago, or their watch events
+   * dropped.
+   */
   async #findRest(): Promise<void> {
     this.#isWhole = "soon";
     try {
@@ -344,7 +356,10 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
     return !this.#isWaiting && super.caughtUp;
   }
 
-  /** Whether the turn is over after an event that the subscriber does not receive. There may be a million of them in a row. */
+  /**
+   * Whether the turn is over after an event that the subscriber does not receive. There may be a million of them in a
+   * row.
+   */
   #isTurnOver(): boolean {
     if (isTurnOver()) this.#wait(yieldToEventLoop());
     return this.#isWaiting;
@@ -358,9 +373,13 @@ export class DirectorySubscription extends PulledSubscription implements LogRead
     this.wake();
   }
 
-  /** Reads an event. Returns `"later"` if this process has too many open files. The clients of a server could cause that. */
+  /**
+   * Reads an event. Returns `"later"` if this process has too many open files. The clients of a server could cause
+   * that.
+   */
   #look(name: string): BusEvent | "later" | undefined {
-    // Thousands of events may have arrived after the end while the subscriber read none. To read them all takes seconds.
+    // Thousands of events may have arrived after the end while the subscriber read none. To read them all takes
+    // seconds.
     if (this.#end !== undefined && !isDatedBefore(name, this.#end)) return undefined;
     let event;
     try {

@@ -1,5 +1,6 @@
 /**
- * The dead jobs of a work group: `DIR/work/GROUP/dead/NAME`, one file for each, so that thousands of them cost the workers nothing.
+ * The dead jobs of a work group: `DIR/work/GROUP/dead/NAME`, one file for each, so that thousands of them cost the
+ * workers nothing.
  *
  * @module
  */
@@ -16,8 +17,8 @@ import { withReserve } from "./reserve.ts";
 const MAX_BYTES = 64 * 1024;
 
 /**
- * The dead jobs of one group. It ignores ids that are not names of events: another user may have written any text into the journal, and it could
- * lead out of the directory.
+ * The dead jobs of one group. It ignores ids that are not names of events: another user may have written any text into
+ * the journal, and it could lead out of the directory.
  */
 export class DeadLetterQueue {
   readonly #bus: string;

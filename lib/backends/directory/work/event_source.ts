@@ -2,8 +2,9 @@
  * The events of a directory that are to become jobs of a work group, and the position after those that are jobs
  * already.
  *
- * The position is a cursor: `DIR/work/GROUP/position.RANDOM`. The journal names the file and how much of it counts. So the jobs and the position
- * always belong together, wherever a process is killed. Only the process that adds jobs writes to its file.
+ * The position is a cursor: `DIR/work/GROUP/position.RANDOM`. The journal names the file and how much of it counts. So
+ * the jobs and the position always belong together, wherever a process is killed. Only the process that adds jobs
+ * writes to its file.
  *
  * @module
  */
@@ -23,7 +24,10 @@ import { keyOf } from "../names/lists.ts";
 import { checkedPath, type GroupPart } from "./group_files.ts";
 import { appendWithReserve } from "./reserve.ts";
 
-/** How far back the position names events one by one, in milliseconds. A directory needs it only until its first listing. */
+/**
+ * How far back the position names events one by one, in milliseconds. A directory needs it only until its first
+ * listing.
+ */
 const WINDOW_MS = 5000;
 
 const PREFIX = "position.";
@@ -31,12 +35,15 @@ const PREFIX = "position.";
 /** Matches the files of positions, and the new journals that a killed process could not rename. */
 const REPLACED = /^(?:position|jobs)\./;
 
-/** A position as the journal names it. Another user may have written another text there, which could lead out of the directory. */
+/**
+ * A position as the journal names it. Another user may have written another text there, which could lead out of the
+ * directory.
+ */
 const POSITION = /^position\.\w+ \d+$/;
 
 /**
- * Time for which a file stays once another one has taken its place, in milliseconds. A process may have just read its name in the journal. After a
- * power cut, the journal may be that of half a minute earlier.
+ * Time for which a file stays once another one has taken its place, in milliseconds. A process may have just read its
+ * name in the journal. After a power cut, the journal may be that of half a minute earlier.
  */
 const KEPT_MS = 60_000;
 

@@ -83,7 +83,9 @@ export class Reserve {
     this.#bus = bus;
   }
 
-  /** Takes as much room as the reserve lacks, or as there is. Call it after each change: publishers want the room, too. */
+  /**
+   * Takes as much room as the reserve lacks, or as there is. Call it after each change: publishers want the room, too.
+   */
   fill(): void {
     const now = performance.now();
     if (now < this.#lookAt) return;

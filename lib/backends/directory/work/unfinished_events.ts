@@ -1,6 +1,6 @@
 /**
- * The events that work groups have not finished, so that prune keeps them: events that have yet to become jobs, jobs that are not done, and dead
- * jobs, which an operator may retry.
+ * The events that work groups have not finished, so that prune keeps them: events that have yet to become jobs, jobs
+ * that are not done, and dead jobs, which an operator may retry.
  *
  * @module
  */
@@ -74,7 +74,9 @@ async function unfinishedBy(bus: string, group: GroupPart, waiting: Waiting): Pr
   }
 }
 
-/** Returns whether a position has passed an event. A late one may lie before the position without having become a job. */
+/**
+ * Returns whether a position has passed an event. A late one may lie before the position without having become a job.
+ */
 function passedAt(bus: string, { after, seen, settled }: Position): (name: string) => boolean {
   const known = new Set(seen.map(({ id }) => id));
   const edge = millisecondsOf(settled?.time ?? "") - CLOCK_TOLERANCE_MS - CHANGE_TIME_STEP_MS;

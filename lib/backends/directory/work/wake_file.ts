@@ -1,5 +1,6 @@
 /**
- * The file `DIR/work/GROUP/wake`. A process changes it when it has added jobs, so that the workers of other processes look for them.
+ * The file `DIR/work/GROUP/wake`. A process changes it when it has added jobs, so that the workers of other processes
+ * look for them.
  *
  * @module
  */
@@ -40,7 +41,8 @@ export class WakeFile implements Disposable {
   watch(onChange: () => void): void {
     this.change();
     try {
-      // If another user can put a pipe in the place of the file, watch the whole directory: Deno would wait for the pipe.
+      // If another user can put a pipe in the place of the file, watch the whole directory: Deno would wait for the
+      // pipe.
       const directory = directoryOf(this.#path).slice(0, -1);
       this.#watcher = isSharedDirectory(Deno.statSync(directory))
         ? watchDirectory(directory).watcher

@@ -53,9 +53,9 @@ export function removedGap(stream: Stream, { after, until, time }: Removed): Gap
 }
 
 /**
- * Returns the error for the events that a stream has removed before its first one, and after the events that a subscriber
- * has handled. Its time is right before that of the first event. So it shows whether the subscriber has been returned
- * that event or a later one, and thus all removed ones.
+ * Returns the error for the events that a stream has removed before its first one, and after the events that a
+ * subscriber has handled. Its time is right before that of the first event. So it shows whether the subscriber has been
+ * returned that event or a later one, and thus all removed ones.
  *
  * @param stream the stream
  * @param after the sequence of the event before the gap; 0 if there is none

@@ -135,7 +135,8 @@ export class StreamReplay {
     const messages: StreamMessage[] = [];
     let last = after;
     for (const message of pulled) {
-      // After a reconnect, a consumer of the last events delivers some again. NATS 2.9 delivers the event after a removed one twice.
+      // After a reconnect, a consumer of the last events delivers some again. NATS 2.9 delivers the event after a
+      // removed one twice.
       if (message.sequence <= last || message.sequence > until) continue;
       messages.push(message);
       last = message.sequence;
@@ -180,8 +181,9 @@ export class StreamReplay {
   }
 
   /**
-   * Inserts a gap error if the sequence has jumps and the stream has removed events there. A batch can have several such
-   * jumps, if the stream removes events while the server sends them. Returns the last removed event; 0 if there is none.
+   * Inserts a gap error if the sequence has jumps and the stream has removed events there. A batch can have several
+   * such jumps, if the stream removes events while the server sends them. Returns the last removed event; 0 if there is
+   * none.
    */
   async #markRemoved(
     after: number,

@@ -1,7 +1,7 @@
 /**
- * Receives the new events of a stream for several subscriptions of a bus, with one JetStream consumer. The server pushes the events, and the
- * last ones stay in memory for a while. A subscription that falls further behind reads from the stream itself, so it does not slow down the
- * others.
+ * Receives the new events of a stream for several subscriptions of a bus, with one JetStream consumer. The server
+ * pushes the events, and the last ones stay in memory for a while. A subscription that falls further behind reads from
+ * the stream itself, so it does not slow down the others.
  *
  * @module
  */
@@ -107,8 +107,8 @@ const MAX_HELD_BYTES = 8 * 1024 * 1024;
 /** A reader of a {@linkcode SharedConsumer}. */
 export interface SharedConsumerReader {
   /**
-   * An event that the reader wants is at a position of {@linkcode SharedConsumer.recent}. `turn` resolves when the reader may return it;
-   * `undefined` means at once.
+   * An event that the reader wants is at a position of {@linkcode SharedConsumer.recent}. `turn` resolves when the
+   * reader may return it; `undefined` means at once.
    */
   arrived(position: number, turn: Promise<void> | undefined): void;
   /** No more events follow. */

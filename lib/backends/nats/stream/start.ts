@@ -74,8 +74,8 @@ export async function streamStart(
 }
 
 /**
- * Resumes at a position. All subscribers receive events in the same order. So one that has received an event has also received all events
- * before it.
+ * Resumes at a position. All subscribers receive events in the same order. So one that has received an event has also
+ * received all events before it.
  */
 async function resumeAt(
   position: Position,
@@ -109,7 +109,8 @@ async function resumeAt(
 /**
  * Resumes among events of which some have not been handled: a subscriber may acknowledge them in any order.
  *
- * @param position names the handled events: those up to its `after` in the order of times, except the `late` ones, and others one by one
+ * @param position names the handled events: those up to its `after` in the order of times, except the `late` ones, and
+ * others one by one
  * @param last the sequence of the last event that was received
  * @param reader the stream, and the events that the subscription wants of it
  * @param state the events that the stream holds

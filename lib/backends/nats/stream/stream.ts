@@ -58,8 +58,8 @@ export interface StreamReader {
 }
 
 /**
- * The first event that a consumer delivers: the one after a sequence, the first one stored since a time, or the last one
- * of each subject. `hasMore` means that there was an event after the sequence.
+ * The first event that a consumer delivers: the one after a sequence, the first one stored since a time, or the last
+ * one of each subject. `hasMore` means that there was an event after the sequence.
  */
 export type ConsumerStart =
   | { readonly after: number; readonly hasMore?: boolean }

@@ -1,6 +1,7 @@
 /**
- * A subscription to a stream: a position in it. While it keeps up, it reads the events that the shared consumer has in memory. Otherwise it
- * replays the stream until it has caught up. A slow reader takes the memory of a batch or two, and loses nothing.
+ * A subscription to a stream: a position in it. While it keeps up, it reads the events that the shared consumer has in
+ * memory. Otherwise it replays the stream until it has caught up. A slow reader takes the memory of a batch or two, and
+ * loses nothing.
  *
  * @module
  */
@@ -229,7 +230,9 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
     this.#aheadBytes += queuedBytes(arrival);
   }
 
-  /** Delivers the events after the last one: live ones, if the shared consumer still has the first of them in memory. */
+  /**
+   * Delivers the events after the last one: live ones, if the shared consumer still has the first of them in memory.
+   */
   #continue(stream: Stream): void {
     const consumer = this.#consumer;
     if (consumer === undefined) this.#isWhole = true;
@@ -259,8 +262,8 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
     const start = { after: this.#after, hasMore: this.#newest > this.#after };
     const replay = reader ?? new StreamReplay(stream, stream.subjectsOf(this.#filters), start);
     this.#replay = replay;
-    // The replay returns each event up to here. It may end before later ones: a server stores an event, and counts it for
-    // each consumer a moment later.
+    // The replay returns each event up to here. It may end before later ones: a server stores an event, and counts it
+    // for each consumer a moment later.
     const reached = consumer?.reached.sequence ?? 0;
     try {
       for (;;) {

@@ -1,8 +1,8 @@
 /**
  * One delivery of a job to a worker: keeps the job while the worker handles it, and passes the answer on to JetStream.
  *
- * JetStream gives a job to another worker if it hears nothing for the group's ack-wait. So a worker that cannot reach the server for that long
- * must assume that it has lost the job.
+ * JetStream gives a job to another worker if it hears nothing for the group's ack-wait. So a worker that cannot reach
+ * the server for that long must assume that it has lost the job.
  *
  * @module
  */
@@ -14,8 +14,9 @@ import type { GroupConsumer } from "./group_consumer.ts";
 import type { JobRecord, JobRecords } from "./job_records.ts";
 
 /**
- * Time for which a dead job waits for its operator, in milliseconds, and the longest time until another attempt. The job stays with the
- * consumer, so that an operator can have it delivered again. JetStream counts in nanoseconds, and a hundred years fit.
+ * Time for which a dead job waits for its operator, in milliseconds, and the longest time until another attempt. The
+ * job stays with the consumer, so that an operator can have it delivered again. JetStream counts in nanoseconds, and a
+ * hundred years fit.
  */
 const NEVER_MS = 100 * 365 * 86_400_000;
 
@@ -132,7 +133,9 @@ export class DeliveredJob implements JobOwner {
     this.#onEnd();
   }
 
-  /** Takes the job from the worker, and gives it back unless the worker is answering it. Resolves even if that fails. */
+  /**
+   * Takes the job from the worker, and gives it back unless the worker is answering it. Resolves even if that fails.
+   */
   async giveBack(): Promise<void> {
     const answering = this.#answering ??= this.#answer({ type: "release" }).then(this.#onEnd, this.#onEnd);
     this.#lost.abort();

@@ -1,6 +1,7 @@
 /**
- * The JetStream consumer that hands out the jobs of a work group. All workers of the group share it, on all machines. It remembers which events
- * have been handled, and gives a job to another worker if its worker has been silent for a while.
+ * The JetStream consumer that hands out the jobs of a work group. All workers of the group share it, on all machines.
+ * It remembers which events have been handled, and gives a job to another worker if its worker has been silent for a
+ * while.
  *
  * @module
  */
@@ -46,7 +47,10 @@ export class GroupConsumer {
   readonly filters: readonly string[];
   /** Whether a topic matches one of the filters. */
   readonly matches: (topic: string) => boolean;
-  /** Time without a sign of a worker after which another one receives its jobs, in milliseconds. An operator may have changed it. */
+  /**
+   * Time without a sign of a worker after which another one receives its jobs, in milliseconds. An operator may have
+   * changed it.
+   */
   readonly ackWaitMs: number;
 
   private constructor(stream: Stream, group: string, filters: readonly string[], { config }: ConsumerInfo) {
@@ -125,7 +129,8 @@ export class GroupConsumer {
   }
 
   /**
-   * Acknowledges a job, and waits for the server's confirmation. While the server does not answer, the message is sent again.
+   * Acknowledges a job, and waits for the server's confirmation. While the server does not answer, the message is sent
+   * again.
    *
    * @param subject where the delivery is answered
    * @param job the number of the event in the stream, and when it was delivered, in milliseconds since 1970
@@ -139,7 +144,8 @@ export class GroupConsumer {
   ): Promise<void> {
     for (let isDoubtful = since <= this.stream.connection.upSince;; isDoubtful = true) {
       try {
-        // A server that was killed may have forgotten the delivery. It confirms nothing then, and delivers the job again.
+        // A server that was killed may have forgotten the delivery. It confirms nothing then, and delivers the job
+        // again.
         if (isDoubtful && await this.#hasForgotten(sequence)) return;
         return await this.#request(subject, "+ACK");
       } catch (error) {

@@ -186,7 +186,10 @@ class UnhandledCount {
     this.#subject = subject;
   }
 
-  /** Adds to the count. Resolves when the server has it. A failure does not matter, since a wrong count hinders no worker. */
+  /**
+   * Adds to the count. Resolves when the server has it. A failure does not matter, since a wrong count hinders no
+   * worker.
+   */
   async add(deliveries: number): Promise<void> {
     this.#waiting += deliveries;
     // The next message has all deliveries that are added until then.

@@ -1,6 +1,6 @@
 /**
- * The work groups of a bus on NATS, as an operator sees them. Counts come from JetStream's consumers, failed and dead jobs from the records, and
- * running jobs from their workers.
+ * The work groups of a bus on NATS, as an operator sees them. Counts come from JetStream's consumers, failed and dead
+ * jobs from the records, and running jobs from their workers.
  *
  * @module
  */
@@ -113,7 +113,9 @@ async function idleJobs(
   });
 }
 
-/** Returns the records of a group whose events the stream still holds. Without its event, no worker can handle a job. */
+/**
+ * Returns the records of a group whose events the stream still holds. Without its event, no worker can handle a job.
+ */
 async function currentRecords(
   { group: { group, stream }, records }: Workplace,
 ): Promise<ReadonlyMap<number, JobRecord>> {

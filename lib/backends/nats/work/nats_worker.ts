@@ -1,5 +1,6 @@
 /**
- * A worker of a group on NATS. It asks the server for as many jobs as its caller waits for, and keeps them until they are answered.
+ * A worker of a group on NATS. It asks the server for as many jobs as its caller waits for, and keeps them until they
+ * are answered.
  *
  * @module
  */

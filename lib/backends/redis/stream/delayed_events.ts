@@ -33,8 +33,8 @@ const CANCEL_SECONDS = 300;
  *
  * Returns a list: first the time until the next event is due, in milliseconds, or -1 if there is none. The ids of the
  * published events follow. `XADD` is the first change for each event. It fails if the memory is full, and the event
- * stays delayed. `PUBLISH` may fail because of the ACL. An error would end the script before it removes the event, which
- * would then be published again and again.
+ * stays delayed. `PUBLISH` may fail because of the ACL. An error would end the script before it removes the event,
+ * which would then be published again and again.
  */
 const DUE_SCRIPT = `
 local time = redis.call('TIME')

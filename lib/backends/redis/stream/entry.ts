@@ -3,8 +3,8 @@
  * (identities with spaces between them) and `original_time`. So `XADD KEY * topic color payload red` publishes an event
  * from any program.
  *
- * The payload of an event that was read is a part of a chunk from the server, and keeps the whole chunk in memory. Code that keeps many events for
- * long should copy their payloads.
+ * The payload of an event that was read is a part of a chunk from the server, and keeps the whole chunk in memory. Code
+ * that keeps many events for long should copy their payloads.
  *
  * @module
  */

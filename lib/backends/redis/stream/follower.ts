@@ -1,6 +1,6 @@
 /**
- * Receives the new events of a Redis stream for all subscriptions of a bus, on a connection of its own: the server answers nothing else on it
- * while it waits for an event. Filters are matched here, since Redis has none for streams.
+ * Receives the new events of a Redis stream for all subscriptions of a bus, on a connection of its own: the server
+ * answers nothing else on it while it waits for an event. Filters are matched here, since Redis has none for streams.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * The ids of entries in a Redis stream, `MILLISECONDS-NUMBER`, which are also the ids of events. The time of an event is that of its id, where
- * the number counts nanoseconds. So the order of ids is that of times, and events are found by time without a search.
+ * The ids of entries in a Redis stream, `MILLISECONDS-NUMBER`, which are also the ids of events. The time of an event
+ * is that of its id, where the number counts nanoseconds. So the order of ids is that of times, and events are found by
+ * time without a search.
  *
  * @see https://redis.io/docs/latest/develop/data-types/streams/#entry-ids
  * @module

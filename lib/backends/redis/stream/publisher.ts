@@ -1,6 +1,6 @@
 /**
- * Publishes events in a Redis stream. Events that are published while the server handles others go together in the next batch. So there is one
- * batch at a time, and the server need remember only the last one to recognize it.
+ * Publishes events in a Redis stream. Events that are published while the server handles others go together in the next
+ * batch. So there is one batch at a time, and the server need remember only the last one to recognize it.
  *
  * @module
  */
@@ -43,9 +43,10 @@ const NAME_SECONDS = 120;
  * Keys: the stream, the publisher's last batch, the last event of each topic, and the delayed events. In the third key,
  * the field without a name counts the events.
  *
- * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if there is a text for the channel. Then for each event: topic,
- * payload, deduplication id, number of further arguments for `XADD`, these arguments, and the text for the channel. A delayed event has its id in
- * place of the deduplication id, and its further arguments begin with `due` and the time in milliseconds since 1970.
+ * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if there is a text for the channel. Then
+ * for each event: topic, payload, deduplication id, number of further arguments for `XADD`, these arguments, and the
+ * text for the channel. A delayed event has its id in place of the deduplication id, and its further arguments begin
+ * with `due` and the time in milliseconds since 1970.
  */
 const PUBLISH_SCRIPT = `
 local last = redis.call('GET', KEYS[2])

@@ -1,5 +1,6 @@
 /**
- * Reads the entries of a Redis stream, and finds out whether entries have been removed that a subscriber has yet to read.
+ * Reads the entries of a Redis stream, and finds out whether entries have been removed that a subscriber has yet to
+ * read.
  *
  * @module
  */
@@ -11,8 +12,8 @@ import { BEFORE_FIRST, idBefore, isAfterId, timeOfId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 
 /**
- * Returns nothing if the entry with the given id exists. Otherwise, returns the ids of three entries: the last that there
- * ever was, the newest that `XDEL` has removed, and the first that exists.
+ * Returns nothing if the entry with the given id exists. Otherwise, returns the ids of three entries: the last that
+ * there ever was, the newest that `XDEL` has removed, and the first that exists.
  */
 const LOOK_SCRIPT = `
 if ARGV[1] ~= '' and redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1])[1] then return {} end
@@ -33,7 +34,10 @@ return ''`;
 /** Minimum number of entries whose ids are remembered, in case the server loses the last ones. */
 const RECENT_COUNT = 1000;
 
-/** Number of entries that are read at first, and at most. Their bytes cannot be limited, so the number follows the size of the last ones. */
+/**
+ * Number of entries that are read at first, and at most. Their bytes cannot be limited, so the number follows the size
+ * of the last ones.
+ */
 const FIRST_COUNT = 32;
 const MAX_COUNT = 1000;
 const PAGE_BYTES = 1024 * 1024;
@@ -111,7 +115,8 @@ export class StreamReader {
    * Reads the entries after a position.
    *
    * @param after an entry that was read, or {@linkcode BEFORE_FIRST}
-   * @param options `isNew` if no entry has been read, so that none can be missed; `waits` to wait for an entry if there is none
+   * @param options `isNew` if no entry has been read, so that none can be missed; `waits` to wait for an entry if there
+   * is none
    * @param isWanted whether to try again when the connection is lost
    * @throws {BusError} If the server refuses it.
    */
@@ -169,7 +174,9 @@ export class StreamReader {
     return page;
   }
 
-  /** Drops the entries that the server has sent for the next call of {@linkcode readOn}. It may have lost them since. */
+  /**
+   * Drops the entries that the server has sent for the next call of {@linkcode readOn}. It may have lost them since.
+   */
   forgetNext(): void {
     this.#next = undefined;
   }
@@ -192,7 +199,9 @@ export class StreamReader {
     return entries;
   }
 
-  /** Returns the gap after an entry that does not exist any more; `undefined` if no other entry was removed after it. */
+  /**
+   * Returns the gap after an entry that does not exist any more; `undefined` if no other entry was removed after it.
+   */
   #gapAfter(after: string, { last, removed, first }: StreamState): GapError | undefined {
     if (after === removed || after === last) return undefined;
     const known = isAfterId(removed, after) ? removed : undefined;

@@ -1,9 +1,9 @@
 /**
  * Removes old events of a Redis stream while others are published.
  *
- * `XADD` could do it, too, but then no subscriber could find out whether it has missed an event: `XREAD` skips removed entries silently, and the
- * stream remembers the newest removed entry only if `XDEL` has removed it. So the script removes the newest of them
- * with `XDEL`.
+ * `XADD` could do it, too, but then no subscriber could find out whether it has missed an event: `XREAD` skips removed
+ * entries silently, and the stream remembers the newest removed entry only if `XDEL` has removed it. So the script
+ * removes the newest of them with `XDEL`.
  *
  * @module
  */
@@ -17,7 +17,8 @@ const EVENTS = 100;
 const PAUSE_MS = 1000;
 
 /**
- * Keys: the stream, and the last event of each topic. Arguments: the number of events to keep, or else their age in milliseconds.
+ * Keys: the stream, and the last event of each topic. Arguments: the number of events to keep, or else their age in
+ * milliseconds.
  *
  * A few topics are looked at each time, so that those without events do not remain for good.
  */

@@ -1,6 +1,7 @@
 /**
- * A subscription to a Redis stream: a position in it. While it keeps up, it receives the events of the follower. Otherwise it reads the stream by
- * itself until it has caught up. A slow reader takes the memory of a page or two, and loses nothing.
+ * A subscription to a Redis stream: a position in it. While it keeps up, it receives the events of the follower.
+ * Otherwise it reads the stream by itself until it has caught up. A slow reader takes the memory of a page or two, and
+ * loses nothing.
  *
  * @module
  */
@@ -88,7 +89,8 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
       await this.#follower.started;
     }
     const last = this.#follower?.reached ?? (await reader.state(this.#isWanted)).last;
-    // Use the end time even if it is in the future. The stream may already hold events dated after it: the server's clock may be ahead.
+    // Use the end time even if it is in the future. The stream may already hold events dated after it: the server's
+    // clock may be ahead.
     const end = typeof until === "object" ? idAtTime(until.before) : "";
     if (from === "latest") {
       this.#after = last;

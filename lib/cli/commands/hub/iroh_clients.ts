@@ -59,7 +59,8 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
 }
 
 /**
- * Accepts clients over Iroh, and sends the hub's worker a port for each. Call it before the process drops its permissions.
+ * Accepts clients over Iroh, and sends the hub's worker a port for each. Call it before the process drops its
+ * permissions.
  *
  * @param worker the port to the worker
  * @param options as for `serveIroh`

@@ -193,8 +193,8 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 /**
- * Returns the maximum number of open connections. Not every system lets a server close a connection during its TLS handshake.
- * So the process must be able to open as many files as connections.
+ * Returns the maximum number of open connections. Not every system lets a server close a connection during its TLS
+ * handshake. So the process must be able to open as many files as connections.
  */
 function connectionsToOpen(maxConnections: number, certificate: string | undefined): number {
   const wanted = maxConnections + SHORT_CONNECTIONS;

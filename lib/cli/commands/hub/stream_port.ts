@@ -1,5 +1,6 @@
 /**
- * Streams of bytes between threads, over a `MessagePort`. So a worker that may not use a connection itself can serve its client.
+ * Streams of bytes between threads, over a `MessagePort`. So a worker that may not use a connection itself can serve
+ * its client.
  *
  * @module
  */

@@ -13,7 +13,8 @@ import { inputLines } from "../../input.ts";
  * Publishes each event before the next line is read.
  *
  * @param publish publishes one event
- * @throws {CommandError} If a line is not an event, or cannot be published. The message says which one, and what was published.
+ * @throws {CommandError} If a line is not an event, or cannot be published. The message says which one, and what was
+ * published.
  */
 export async function publishEventLines(publish: (event: EventLine) => Promise<void>): Promise<void> {
   const utf8 = new TextDecoder("utf-8", { fatal: true });

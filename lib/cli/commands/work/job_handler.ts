@@ -132,8 +132,8 @@ export class JobHandler {
 const KEPT_CHARACTERS = 3000;
 
 /**
- * Time to read what is left of the output once the command has ended, in milliseconds. A program that the command has left in the background
- * may keep the pipe open for ever.
+ * Time to read what is left of the output once the command has ended, in milliseconds. A program that the command has
+ * left in the background may keep the pipe open for ever.
  */
 const REST_MS = 1000;
 

@@ -1,8 +1,8 @@
 /**
  * `ollie work`: runs a command for each event, as a worker of a group.
  *
- * This thread runs the commands, and never reads from the bus: another one does (`work/bus_thread.ts`), which can start no program. So a publisher
- * chooses what a command reads, but not which command runs.
+ * This thread runs the commands, and never reads from the bus: another one does (`work/bus_thread.ts`), which can start
+ * no program. So a publisher chooses what a command reads, but not which command runs.
  *
  * @module
  */
@@ -133,7 +133,8 @@ function findHandler(
 }
 
 /**
- * Refuses a program that is missing, so that the user learns it before the first event. Only a path is checked, not a name for the shell's `PATH`.
+ * Refuses a program that is missing, so that the user learns it before the first event. Only a path is checked, not a
+ * name for the shell's `PATH`.
  *
  * @throws {CommandError} If the program is missing.
  */

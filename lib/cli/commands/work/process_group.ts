@@ -1,6 +1,6 @@
 /**
- * Process groups: a command with all programs that it has started. Deno starts a detached command as the leader of a group, whose number is
- * the process id of the command.
+ * Process groups: a command with all programs that it has started. Deno starts a detached command as the leader of a
+ * group, whose number is the process id of the command.
  *
  * @module
  */
@@ -33,7 +33,8 @@ export async function endGroup(group: number): Promise<void> {
 }
 
 /**
- * Starts a program as the leader of a group. Signals for the group of this process, such as that of Ctrl-C, do not reach it.
+ * Starts a program as the leader of a group. Signals for the group of this process, such as that of Ctrl-C, do not
+ * reach it.
  *
  * @param program its name or path
  * @param options how to start it

@@ -53,8 +53,8 @@ export function parseSearch(typed: string): Search {
 }
 
 /**
- * Makes an expression that finds a word in JSON. Programs put spaces around brackets, commas and colons as they like. In a string, quotes
- * and backslashes are escaped.
+ * Makes an expression that finds a word in JSON. Programs put spaces around brackets, commas and colons as they like.
+ * In a string, quotes and backslashes are escaped.
  */
 function patternOf(word: string): RegExp {
   const source = word.replace(/[:,{}[\]]+|["\\]|[\^$.*+?()|/]/g, (found, at: number) => {

@@ -29,7 +29,9 @@ export interface StoredRequest {
    * @default {[]}
    */
   readonly texts?: readonly string[];
-  /** Called during such a search with the time that it has reached: first that of the first event, then once a second. */
+  /**
+   * Called during such a search with the time that it has reached: first that of the first event, then once a second.
+   */
   readonly onReach?: (time: string) => void;
 }
 

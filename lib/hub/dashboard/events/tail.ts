@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /**
- * The tail: the events that match the search, the newest first. It pauses when the user scrolls, opens an event or walks through them.
- * New events are then queued.
+ * The tail: the events that match the search, the newest first. It pauses when the user scrolls, opens an event or
+ * walks through them. New events are then queued.
  *
  * @module
  */
