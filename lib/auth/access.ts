@@ -187,8 +187,7 @@ export function ownDeduplicationId(access: Access | undefined, id: string | unde
 /**
  * Finds the permissions of a client by its token.
  *
- * A file of tokens implements it, and so do the keys of
- * an identity provider.
+ * A file of tokens implements it, and so do the keys of an identity provider.
  */
 export interface TokenVerifier {
   /**

@@ -41,10 +41,7 @@ export async function listTokens(text: string): Promise<TokenLine[]> {
  * @throws {TokensError} If the name or a permission is wrong, or the file has an error.
  */
 export async function addToken(path: string, name: string, words: readonly string[]): Promise<string> {
-  const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toBase64().replaceAll("+", "-").replaceAll(
-    "/",
-    "_",
-  );
+  const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toBase64({ alphabet: "base64url" });
   const split = [name, ...words].find((word) => !/^\S+$/.test(word));
   // The text after a space would become another permission.
   if (split !== undefined) throw new TokensError(`${JSON.stringify(split)} is not one word; write it without spaces`);

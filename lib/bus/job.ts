@@ -180,8 +180,7 @@ function endOf(reason: string | undefined): string | undefined {
 
 /**
  * Returns the same job without its payload. The answer to it counts as the answer to the job. A server keeps it in
- * memory after it
- * has sent the job to a client.
+ * memory after it has sent the job to a client.
  *
  * @param job the job, which must have no answer
  */

@@ -226,7 +226,7 @@ export interface QuotaOptions<Client> {
   readonly drop: (client: Client) => void;
 }
 
-/** The total of one kind of things. */
+/** A limit on what all clients hold together. */
 export class Quota<Client> {
   readonly #options: QuotaOptions<Client>;
   /** How much was added since the last count. */

@@ -185,7 +185,7 @@ async function follow(source: LinkEnd, transfers: Transfers, options: CopyOption
       if (state === "new") {
         begin();
         // Let the caller of link() continue before the first event.
-        await new Promise((resolve) => setTimeout(resolve));
+        await yieldToEventLoop();
       } else {
         log(`${source.name} is back`);
       }
@@ -246,8 +246,8 @@ async function copy(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrde
 /**
  * Returns the id for the next copy of an event. It is the same in each run of a link.
  *
- * If each of five buses is linked with all others, there are 16 ways for an
- * event to reach a bus. With ten buses, there are a hundred thousand. By this id, the bus recognizes the second copy.
+ * If each of five buses is linked with all others, there are 16 ways for an event to reach a bus. With ten buses, there
+ * are a hundred thousand. By this id, the bus recognizes the second copy.
  *
  * @param event the event, which may be a copy itself
  * @param source the identity of the bus that it was read from

@@ -96,8 +96,7 @@ export class ClientSubscription {
   #isSendingLatest = false;
   /**
    * Recent events, by their ids, that the client has received because they were the last of their topics. The live
-   * subscription may return
-   * them again.
+   * subscription may return them again.
    */
   readonly #sent = new Map<string, Delivery>();
 

@@ -1,5 +1,5 @@
 /**
- * The responses of a hub that stay open: event streams, and requests that wait for an event. The hub limits their
+ * The responses of a server that stay open: event streams, and requests that wait for an event. The server limits their
  * number, and ends them when it closes.
  *
  * @module

@@ -223,8 +223,7 @@ export interface EventTextsOptions extends StreamSelection {
 
 /**
  * The events of a subscription as the texts of an event stream: those that the client may receive, with gaps and
- * unreadable events in their
- * place, until the stream is to end.
+ * unreadable events in their place, until the stream is to end.
  */
 class EventTexts {
   /** Whether the bus has returned an event or an error that the stream has yet to take. */

@@ -1,7 +1,7 @@
 /**
- * An event in an HTTP message: its headers, and its payload as the body. Some have the same name in both. The others
- * are marked with {@linkcode MARK}. So the headers that a client, a proxy or a browser adds do not become headers of
- * the event, and those programs ignore the event's headers.
+ * An event in an HTTP message: its headers, and its payload as the body. Some headers have the same name in both. The
+ * others are marked with {@linkcode MARK}. So the headers that a client, a proxy or a browser adds do not become
+ * headers of the event, and those programs ignore the event's headers.
  *
  * @module
  */

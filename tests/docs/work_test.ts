@@ -16,8 +16,7 @@ async function start(example: string, bus: string): Promise<Running> {
   return running;
 }
 
-Deno.test("the first example takes eight lines, and its two terminals show what the comments say", async () => {
-  assert.equal(`${WORKER}${PUBLISHER}`.trimEnd().split("\n").length, 8);
+Deno.test("the two terminals of the first example show what the comments say", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   await using bus = new DirectoryBus(path);

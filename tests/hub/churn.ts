@@ -20,7 +20,7 @@ const TOPICS = [
 const FILTERS = [...TOPICS.slice(0, -1), ">", "*", "a.*", "*.b", "a.>", "name:*", "*.*", "long.*", "none"];
 
 /** Returns numbers from 0 to a limit, which is excluded. The same seed gives the same numbers. */
-export function randomNumbers(seed: number): (limit: number) => number {
+function randomNumbers(seed: number): (limit: number) => number {
   let state = seed;
   return (limit) => {
     state = state * 48_271 % 2_147_483_647;

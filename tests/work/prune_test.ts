@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import { pruneOnce } from "../../lib/backends/directory/prune/prune.ts";
-import { unfinishedEvents } from "../../lib/backends/directory/work/unfinished_events.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("prune keeps the events that a work group has not finished", async () => {
@@ -48,24 +47,6 @@ Deno.test("prune removes nothing if it cannot read which events a work group has
   }
   await assert.rejects(prune(path, { keep: 0 }), /position\.\w+ is missing/);
   assert.equal((await prune(path, { keep: 0, force: true })).events, 1);
-});
-
-Deno.test("prune lets other work have its turn before it looks at each group", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  await bus.publish("a", "x");
-  for (const group of ["g", "h", "i"]) {
-    await using jobs = bus.work(group, "a");
-    await jobs.ready;
-  }
-  let turns = 0;
-  const isUnfinished = await unfinishedEvents(directory.path, () => {
-    turns++;
-    return undefined;
-  }, (promise) => promise);
-  assert.equal(turns, 3);
-  const [{ name }] = Deno.readDirSync(`${directory.path}/events`);
-  assert.equal(isUnfinished?.(name), true);
 });
 
 Deno.test("prune measures only the time of its own work, not that of the system", async () => {

@@ -16,7 +16,7 @@
  */
 import { parseArgs } from "node:util";
 import { runInterruptibly } from "./interrupt.ts";
-import { type Durations, type Load, measure, type Measured, type Reaching } from "./lateness/measurement.ts";
+import { type Durations, type Interface, type Load, measure, type Measured } from "./lateness/measurement.ts";
 import { OldEvents } from "./lateness/old_events.ts";
 import type { Publishing } from "./lateness/publisher.ts";
 import { quantile, type Row, temporaryDirectory, thousands } from "./measure.ts";
@@ -32,21 +32,21 @@ export async function lateness(): Promise<Row[]> {
   using directory = temporaryDirectory();
   const old = new OldEvents(`${directory.path}/bus`);
   const rows: Row[] = [];
-  const add = async (count: number, reaching: Reaching) => {
+  const add = async (count: number, through: Interface) => {
     await old.growTo(count);
-    const measured = await measure(old.path, reaching, PUBLISHERS, { idle: 15, load: 10 });
-    rows.push(rowOf(count, reaching, measured));
+    const measured = await measure(old.path, through, PUBLISHERS, { idle: 15, load: 10 });
+    rows.push(rowOf(count, through, measured));
   };
   for (const count of [0, 200_000, 1_000_000]) await add(count, "files");
   await add(1_000_000, "9P");
   return rows;
 }
 
-function rowOf(count: number, reaching: Reaching, { idle, memory, loads }: Measured): Row {
+function rowOf(count: number, through: Interface, { idle, memory, loads }: Measured): Row {
   const late = loads.flatMap(({ lateness }) => lateness);
   const missing = loads.reduce((sum, load) => sum + load.missing, 0);
   const share = loads[0].share.map((_, i) => Math.max(...loads.map((load) => load.share[i])));
-  const address = reaching === "files" ? "a directory" : "`serve9p` on a directory";
+  const address = through === "files" ? "a directory" : "`serve9p` on a directory";
   const never = missing === 0 ? "" : `${thousands(missing)} not within a minute, `;
   return {
     what:
@@ -87,7 +87,7 @@ async function main(): Promise<number> {
   return 0;
 }
 
-function cells(count: number, way: Reaching, load: Load, { idle, memory }: Measured): string[] {
+function cells(count: number, way: Interface, load: Load, { idle, memory }: Measured): string[] {
   const { publishing, lateness, missing, share } = load;
   const late = [quantile(lateness, 0.5), quantile(lateness, 0.99), worst(lateness)].map(duration);
   const costs = [percents(idle), percents(share), megabytes(memory)];

@@ -23,7 +23,7 @@ export async function latest(): Promise<Row[]> {
  *
  * @param path the directory
  */
-export async function measureLatest(path: string): Promise<Row[]> {
+async function measureLatest(path: string): Promise<Row[]> {
   const cached = `${path}/latest`;
   const took = { start: new Array<number>(), since: new Array<number>(), listed: new Array<number>() };
   for (let round = 0; round < TIMES; round++) {

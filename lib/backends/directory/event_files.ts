@@ -160,8 +160,7 @@ const MAX_BYTES = 4 * 1024 * 1024;
 
 /**
  * Events that several subscriptions read at about the same time. After a server was restarted, all its clients resume
- * at
- * once. To read each file for each of them took most of the time, and on a busy bus they never caught up.
+ * at once. To read each file for each of them took most of the time, and on a busy bus they never caught up.
  */
 export class SharedEvents {
   readonly #read: EventFiles["read"];

@@ -3,9 +3,8 @@
  *
  * Each publisher of Ollie sends a message id, `Nats-Msg-Id: TIME-PUBLISHER`. By it, a stream recognizes an event that
  * is sent again. The message id also holds the time of publication. Without a stream, the message id is the event's id.
- * A link publishes into a
- * stream with another message id, which its next run will use, too. An event from another program is dated when NATS
- * stores it.
+ * A link publishes into a stream with another message id, which its next run will use, too. An event from another
+ * program is dated when NATS stores it.
  *
  * `Ollie-Time` holds the time of publication where the message id does not, and that of the original if the event is a
  * copy. A copy is dated anew: NATS finds events by when it stored them, and a subscriber resumes by the times of

@@ -21,8 +21,7 @@ const SILENCE_MS = 5000;
 const CHUNK_BYTES = 64 * 1024;
 /**
  * Minimum length of commands that count as long, in bytes. Those that are sent together count as one. The server may
- * need some time to receive
- * them before it can answer.
+ * need some time to receive them before it can answer.
  */
 const LONG_BYTES = 64 * 1024;
 /** The oldest release that records the newest removed event of a stream. */

@@ -107,7 +107,7 @@ export function jsonOnOneLine(json: string): string {
  *
  * @param payload any bytes
  */
-export function base64Member(payload: Uint8Array): string {
+function base64Member(payload: Uint8Array): string {
   return `"payload_base64":"${base64(payload)}"`;
 }
 

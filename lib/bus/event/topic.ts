@@ -19,8 +19,7 @@ export const RESERVED_PREFIX = "__";
 /**
  * Matches nearly every topic. Only the prefix and the length of such a topic need a check. In a file name, such a topic
  * needs no encoding. The expressions below avoid `\p{Cc}`, which costs a tenth of a millisecond. That matters to a
- * process that
- * publishes one event.
+ * process that publishes one event.
  */
 const PLAIN = /^[\w:-]+(?:\.[\w:-]+)*$/;
 // deno-lint-ignore no-control-regex

@@ -84,8 +84,8 @@ export const CLOCK_TOLERANCE_MS = 2000;
  * Length of a span that ends at the moment of {@linkcode Settled}, in milliseconds. A client forgets an event that was
  * both dated and received before the span. When a client resumes at that moment, the bus may repeat each event dated in
  * the span or later. Of the events dated before the span, it sends only those that arrived after the moment, or shortly
- * before it. They
- * arrived late: more than two seconds after their date. So the bus needs the time of arrival only for late events.
+ * before it. They arrived late: more than two seconds after their date. So the bus needs the time of arrival only for
+ * late events.
  */
 export const SETTLING_MS: number = CLOCK_TOLERANCE_MS + 3000;
 

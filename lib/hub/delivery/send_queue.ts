@@ -253,8 +253,7 @@ const FRAME_BYTES = 100;
 
 /**
  * Limits the memory of the frames that are queued for slow clients. Thousands of clients can wait for the same event,
- * whose frame then counts
- * once.
+ * whose frame then counts once.
  */
 export class UnreadFrames extends QueueBudget {
   readonly #maxBytes: number;

@@ -198,8 +198,7 @@ interface Lease {
 
 /**
  * Jobs of clients that have only HTTP. There is no connection whose end would show that a client has vanished, so each
- * job has a lease: a
- * client that has not answered in time has failed.
+ * job has a lease: a client that has not answered in time has failed.
  */
 class LeasedJobs {
   readonly #leases = new Map<string, Lease>();

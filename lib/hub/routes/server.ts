@@ -130,7 +130,7 @@ export class HubServer {
       return responseOf(new HttpError(403, refusal));
     }
     const address = clientAddressOf(request.headers, peer.address, proxies);
-    const response = await this.#answer(request, { ...peer, address });
+    const response = await this.#respond(request, { ...peer, address });
     if (response instanceof Response) {
       response.headers.set("x-content-type-options", "nosniff");
       // A page of another site could show its user the events of a hub as if they were its own.
@@ -143,7 +143,7 @@ export class HubServer {
     return response;
   }
 
-  async #answer(request: Request, client: Peer): Promise<Response | Upgrade> {
+  async #respond(request: Request, client: Peer): Promise<Response | Upgrade> {
     try {
       return await this.#route(request, client);
     } catch (error) {

@@ -207,16 +207,15 @@ const MAX_SENT_IDS = 10_000;
 
 /**
  * The replays of one client. An event can come from a replay and live, so this decides which of the two the client
- * receives: each event
- * once, and in its place.
+ * receives: each event once, and in its place.
  */
 export class ActiveReplays extends Set<Replay> {
   /** Sequence numbers, by event id, of the events that the client has received and that can come again. */
   #sent: Map<string, number> | undefined;
   /**
    * An iterator over these ids, the oldest first. It returns each only once. Every removal uses this one iterator. A
-   * `Map` keeps
-   * the places of removed ids for a while, and a new iterator would have to skip thousands of them for each event.
+   * `Map` keeps the places of removed ids for a while, and a new iterator would have to skip thousands of them for each
+   * event.
    */
   #oldest: MapIterator<string> | undefined;
   #lastNumber = 0;

@@ -303,8 +303,8 @@ const TOGETHER = 500;
 /**
  * Notifies each subscription at once, and assigns it a turn in which to return the event.
  *
- * Clients of a 9P server can have a hundred
- * thousand subscriptions. If all of them returned an event in one turn, no other client would be served for a second.
+ * Clients of a 9P server can have a hundred thousand subscriptions. If all of them returned an event in one turn, no
+ * other client would be served for a second.
  *
  * @param subscriptions those that match the event
  * @param notify records that there is an event. `turn` resolves when the subscription may return it; `undefined` means

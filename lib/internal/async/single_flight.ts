@@ -1,41 +1,39 @@
 /**
- * Lists that take long to make, and that many clients can ask for at once, such as a million jobs or ten thousand
- * connections. They are made one after another, and requests that wait for the same one share it.
+ * Runs slow tasks one after another, such as a listing of a million jobs. Callers that wait for the same task share its
+ * result.
  *
  * @module
  */
 
-/** The lists that one server makes. */
+/** The slow tasks of one server. */
 export class SingleFlight {
-  /** Resolves when all lists that were asked for have been made. */
-  #made: Promise<unknown> = Promise.resolve();
-  /** Lists that have yet to be made. Requests that come until then share them. */
+  /** Resolves when all tasks so far have ended. */
+  #ended: Promise<unknown> = Promise.resolve();
+  /** Tasks that have yet to begin. Callers that come until then share them. */
   readonly #waiting = new Map<string, Promise<unknown>>();
 
   /**
-   * Returns a list that is made after this call.
+   * Returns the result of a task that begins after this call.
    *
-   * @param name of the list; each name belongs to one type of list
-   * @param make makes it
+   * @param key names the task; each key belongs to one type of result
+   * @param task runs unless another one with this key waits
    */
-  get<List>(name: string, make: () => Promise<List>): Promise<List> {
-    const waiting = this.#waiting.get(name);
-    // Each name belongs to one type.
-    if (waiting !== undefined) return waiting as Promise<List>;
-    const list = this.inTurn(() => {
-      this.#waiting.delete(name);
-      return make();
+  get<Result>(key: string, task: () => Promise<Result>): Promise<Result> {
+    const waiting = this.#waiting.get(key);
+    // Each key belongs to one type.
+    if (waiting !== undefined) return waiting as Promise<Result>;
+    const result = this.inTurn(() => {
+      this.#waiting.delete(key);
+      return task();
     });
-    this.#waiting.set(name, list);
-    return list;
+    this.#waiting.set(key, result);
+    return result;
   }
 
-  /**
-   * Does some work once all lists are made that were requested before. For example, it writes a list for one client.
-   */
-  inTurn<Result>(step: () => Promise<Result>): Promise<Result> {
-    const done = this.#made.then(step);
-    this.#made = done.catch(() => {});
+  /** Runs a task that no caller shares, after all earlier ones. */
+  inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
+    const done = this.#ended.then(task);
+    this.#ended = done.catch(() => {});
     return done;
   }
 }

@@ -6,7 +6,7 @@
  */
 import { writeAllSync } from "../bytes.ts";
 import { unlessMissing } from "./paths.ts";
-import { isSame, openPlain, TooLargeError } from "./plain_file.ts";
+import { isSame, openPlain } from "./plain_file.ts";
 
 /** Maximum time to wait for another process to unlock a file, in milliseconds. */
 const LOCK_WAIT_MS = 500;
@@ -51,16 +51,9 @@ export async function lockDirectory(path: string): Promise<Deno.FsFile> {
   throw inUse();
 }
 
-/**
- * Reads a file that this process has locked.
- *
- * @param file the file
- * @param maxBytes maximum size in bytes
- * @throws {TooLargeError} If the file is larger.
- */
-export function readLocked(file: Deno.FsFile, maxBytes = Infinity): string {
+/** Reads a file that this process has locked. */
+export function readLocked(file: Deno.FsFile): string {
   const { size } = file.statSync();
-  if (size > maxBytes) throw new TooLargeError(size);
   file.seekSync(0, Deno.SeekMode.Start);
   const bytes = new Uint8Array(size);
   let done = 0;

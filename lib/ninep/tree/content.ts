@@ -37,8 +37,7 @@ export class FixedContent implements OpenFile {
 
 /**
  * Answers the reads of a file whose content may take time, such as a stored event. A thousand reads may wait for the
- * same
- * content, so each also waits until the connection has room for its answer.
+ * same content, so each also waits until the connection has room for its answer.
  */
 export class ContentReads {
   readonly #waiting = new Set<ReadRequest>();
@@ -76,10 +75,8 @@ export class ContentReads {
 
 /**
  * The content of a file that each write replaces: `groups`, and the files in `work`. In a mount, reads and writes move
- * the same offset. So the
- * offset of the first read stands for the start of the content. From there on, a client reads it as an ordinary file,
- * in any pieces and more
- * than once.
+ * the same offset. So the offset of the first read stands for the start of the content. From there on, a client reads
+ * it as an ordinary file, in any pieces and more than once.
  */
 export class ReplyContent {
   readonly #bytes: Uint8Array;

@@ -28,8 +28,7 @@ const MAX_LINE_BYTES = 16 * 1024 * 1024;
 const MAX_UNREAD = 65_536;
 /**
  * Maximum number of events that are kept in memory between the check of their lines and their publication. Those beyond
- * it are parsed
- * again, since an event takes half a kilobyte.
+ * it are parsed again, since an event takes half a kilobyte.
  */
 const MAX_PARSED = 10_000;
 /** Number of events that all publishers keep in this way. */

@@ -94,8 +94,7 @@ export interface WorkerFileOptions {
 
 /**
  * The worker of one fid. A client may take minutes for a job of 10 MiB, and thousands of fids may have one. So if
- * others
- * need the memory, the payload is dropped, and read again from a bus that stores it.
+ * others need the memory, the payload is dropped, and read again from a bus that stores it.
  *
  * A read returns the job, and a write answers it.
  */

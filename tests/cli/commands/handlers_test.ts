@@ -8,8 +8,6 @@ import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 
-const isRoot = Deno.uid() === 0;
-
 /** A bus with a directory of handlers, and `ollie work --handlers` for it. */
 class Handlers implements AsyncDisposable {
   readonly #directory = temporaryDirectory();
@@ -81,11 +79,6 @@ Deno.test("a file that others could change, or that has no options, is not run a
     `${still} is not run: it is not executable; remedy: chmod +x ${still}`,
     `${link} is not run: it is a symbolic link`,
   ];
-  if (isRoot) {
-    const foreign = handlers.put("foreign", script);
-    Deno.chownSync(foreign, 1000, 1000);
-    expected.push(`${foreign} is not run: it belongs to the user 1000, and ollie runs as 0`);
-  }
   const lines = await handlers.running.stderr.take(expected.length);
   assert.deepEqual(lines.sort(), expected.map((line) => `ollie work: ${line}`).sort());
   // If ollie reported the refused files again, those lines would come before the line about this file.

@@ -97,7 +97,7 @@ Deno.test("ollie names an address or a variable that it lacks the permission for
   for (const [args, said] of refusals) assert.equal(await refused(FILES, args), said);
 });
 
-Deno.test("ollie reports a missing permission for a socket, which some Deno releases count as network", async () => {
+Deno.test("ollie reports a missing permission for a socket, which needs those for files and the network", async () => {
   using directory = temporaryDirectory();
   const address = `unix:${directory.path}/socket`;
   assert.equal(
@@ -105,14 +105,10 @@ Deno.test("ollie reports a missing permission for a socket, which some Deno rele
     `ollie sub: cannot connect to ${address}: Deno does not let this program read ${directory.path}/socket: ` +
       `start it with --allow-read=${directory.path}/socket`,
   );
-  const said = await refused(FILES, ["sub", address]);
-  assert(
-    [
-      `ollie sub: cannot connect to ${address}: no such file or directory`,
-      `ollie sub: cannot connect to ${address}: Deno does not let this program use the network at ${address}: ` +
+  assert.equal(
+    await refused(FILES, ["sub", address]),
+    `ollie sub: cannot connect to ${address}: Deno does not let this program use the network at ${address}: ` +
       "start it with --allow-net",
-    ].includes(said),
-    said,
   );
 });
 

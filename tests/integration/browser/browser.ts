@@ -5,7 +5,7 @@ import { type Browser, type BrowserContext, chromium, type Page } from "playwrig
 import { type Running, startListening } from "../../support/ollie.ts";
 
 /** The path of the browser; `undefined` if this machine has none. */
-const browserPath = (Deno.env.get("PATH") ?? "").split(":").map((directory) => `${directory}/chromium`).find(
+export const browserPath = (Deno.env.get("PATH") ?? "").split(":").map((directory) => `${directory}/chromium`).find(
   isFile,
 );
 

@@ -1,8 +1,7 @@
 /**
  * The Linux kernel as the client: a guest mounts the server and uses the files from a shell.
  *
- * `linux_guest` boots the kernel in an emulated machine, which takes half a minute. So this runs only if the
- * environment variable OLLIE_TEST_MOUNT is set.
+ * `linux_guest` boots the kernel in an emulated machine, which takes half a minute.
  */
 import assert from "node:assert/strict";
 import { startServer } from "../../support/ollie.ts";

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { OLLIE, Running, succeed } from "../../support/ollie.ts";
 
 /** Runs a command as a user who may read and write all files, but owns only some. */
 const AS_GUEST = ["--bounding-set", "-fowner"];
@@ -26,4 +27,18 @@ Deno.test("a worker shares a group whose files belong to another user", async ()
   assert.equal(new TextDecoder().decode(value), "1\n");
   child.kill("SIGKILL");
   await Promise.all([output.cancel(), child.status]);
+});
+
+Deno.test("ollie work runs no handler of another user", async () => {
+  using directory = temporaryDirectory();
+  const handler = `${directory.path}/handlers/foreign`;
+  await succeed("pub", "-d", "red", directory.path, "color");
+  Deno.mkdirSync(`${directory.path}/handlers`);
+  Deno.writeTextFileSync(handler, "#!/bin/sh\n# ollie: -g g\n", { mode: 0o755 });
+  Deno.chownSync(handler, 1000, 1000);
+  await using worker = new Running([...OLLIE, "work", "--handlers", directory.path]);
+  assert.equal(
+    await worker.stderr.next(),
+    `ollie work: ${handler} is not run: it belongs to the user 1000, and ollie runs as 0`,
+  );
 });

@@ -7,7 +7,7 @@ import { Publisher, type Publishing } from "./publisher.ts";
 import { Subscriber } from "./subscriber.ts";
 
 /** How the subscriber reads the bus: from the directory, or from `ollie serve9p`, which reads the directory. */
-export type Reaching = "files" | "9P";
+export type Interface = "files" | "9P";
 
 /** Duration of each part in seconds. */
 export interface Durations {
@@ -48,19 +48,19 @@ const SETTLE_MS = 5000;
  * Publishes events, and measures how one subscriber receives them. Removes these events afterwards.
  *
  * @param bus the directory
- * @param reaching how the subscriber reads it
+ * @param through how the subscriber reads it
  * @param publishers the kinds of publishers, one after another
  * @param durations the duration of each part
  */
 export async function measure(
   bus: string,
-  reaching: Reaching,
+  through: Interface,
   publishers: readonly Publishing[],
   durations: Durations,
 ): Promise<Measured> {
   const socket = `${bus}.sock`;
   await using stack = new AsyncDisposableStack();
-  const server = reaching === "9P"
+  const server = through === "9P"
     ? stack.use(await Server.start([...OLLIE, "serve9p", "--listen", `unix:${socket}`, bus], "stderr", {}, "any core"))
     : undefined;
   const subscriber = stack.use(await Subscriber.start(server === undefined ? bus : `unix:${socket}`, bus));

@@ -164,8 +164,7 @@ export interface RecentNamesListener {
 
 /**
  * Reads the names in `DIR/recent/` soon after each watch event. `Deno.watchFs` may have dropped watch events, and a
- * listing of a large
- * directory takes seconds.
+ * listing of a large directory takes seconds.
  */
 export class RecentNamesPoll {
   readonly #reader: RecentNamesReader;

@@ -3,8 +3,8 @@
  * of it. A program that only publishes loads nothing else of the bus.
  *
  * All calls are synchronous. To publish an event takes five short system calls, about 50 µs. Asynchronous ones each go
- * through another thread and take several
- * times as long, and a process that publishes one event would wait for the threads to start.
+ * through another thread and take several times as long, and a process that publishes one event would wait for the
+ * threads to start.
  *
  * @module
  */

@@ -33,8 +33,7 @@ import type { DirectorySubscription, StoredEvents } from "./subscription.ts";
 
 /**
  * Maximum number of events whose files a subscription tries to read, to find out whether the events were removed. That
- * takes some 30 µs each, in which
- * no other client has its turn. If there may be more, a listing shows them.
+ * takes some 30 µs each, in which no other client has its turn. If there may be more, a listing shows them.
  */
 const MAX_UNLISTED = 500;
 

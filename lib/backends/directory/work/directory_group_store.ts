@@ -51,8 +51,8 @@ export class DirectoryGroupStore implements GroupStore {
   readonly #group: GroupPart;
   readonly #directory: string;
   readonly #journal: Journal;
-  readonly #process: WorkerLease;
-  readonly #processes: Processes;
+  readonly #lease: WorkerLease;
+  readonly #leasees: Processes;
   readonly #dead: DeadLetterQueue;
   readonly #wake: WakeFile;
   /** The dead jobs that the present change forgets. */
@@ -73,9 +73,9 @@ export class DirectoryGroupStore implements GroupStore {
       makePart(bus.path, part);
     }
     this.#journal = new Journal(bus.path, group);
-    this.#process = new WorkerLease(bus.path, group);
-    this.key = this.#process.key;
-    this.#processes = new Processes(bus.path, group);
+    this.#lease = new WorkerLease(bus.path, group);
+    this.key = this.#lease.key;
+    this.#leasees = new Processes(bus.path, group);
     this.#dead = new DeadLetterQueue(bus.path, group);
     this.#wake = new WakeFile(bus.path, `${this.#directory}/wake`);
   }
@@ -86,7 +86,7 @@ export class DirectoryGroupStore implements GroupStore {
    * @param onWake is called when other processes may have added jobs
    */
   begin(onWake: () => void): void {
-    this.#process.create();
+    this.#lease.create();
     this.#wake.watch(onWake);
   }
 
@@ -175,9 +175,9 @@ export class DirectoryGroupStore implements GroupStore {
   }
 
   presenceOf(key: string): Presence {
-    if (key === this.key) return this.#process.exists ? "active" : "gone";
+    if (key === this.key) return this.#lease.exists ? "active" : "gone";
     try {
-      return this.#processes.presenceOf(key);
+      return this.#leasees.presenceOf(key);
     } catch (error) {
       // The next look shows more.
       if (isOutOfFiles(error)) return "active";
@@ -214,7 +214,7 @@ export class DirectoryGroupStore implements GroupStore {
 
   async close(): Promise<void> {
     this.#wake[Symbol.dispose]();
-    this.#process[Symbol.dispose]();
+    this.#lease[Symbol.dispose]();
     await this.#journal.close();
   }
 

@@ -33,7 +33,7 @@ const BOOT_ID = "/proc/sys/kernel/random/boot_id";
  */
 const KEY = /^\w+-\w+$/;
 
-/** The file of this process. */
+/** The lease of this process, a locked file. */
 export class WorkerLease implements Disposable {
   /** Its name. */
   readonly key: string = newKey();

@@ -171,8 +171,8 @@ export interface StoredEnd {
 /**
  * Returns the sequence of the event before the last few that match.
  *
- * JetStream cannot be asked for them. So the stream is read backwards, in
- * growing parts without payloads, and only as far as needed.
+ * JetStream cannot be asked for them. So the stream is read backwards, in growing parts without payloads, and only as
+ * far as needed.
  *
  * @param reader the stream, and the events that the reader wants of it
  * @param count number of matching events, at least 1

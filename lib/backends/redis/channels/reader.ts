@@ -274,16 +274,16 @@ const SPECIAL = /[\\*?[]/g;
 
 /**
  * Maximum number of wildcards in a pattern. If a filter has more, the last one of the pattern stands for the rest of
- * the filter. Redis before 7.0.9 takes seconds to
- * compare a topic with a pattern that has many, and a client of a hub may choose the filter.
+ * the filter. Redis before 7.0.9 takes seconds to compare a topic with a pattern that has many, and a client of a hub
+ * may choose the filter.
  */
 const MAX_WILDCARDS = 3;
 
 /**
  * Returns a channel, or a pattern that includes all channels for a filter. {@linkcode isLiteral} distinguishes them.
  *
- * A topic is the channel of the same name. A pattern may also
- * select other topics than its filter, since its `*` matches dots, too. So the bus matches each event again.
+ * A topic is the channel of the same name. A pattern may also select other topics than its filter, since its `*`
+ * matches dots, too. So the bus matches each event again.
  *
  * @see https://redis.io/docs/latest/commands/psubscribe/
  * @param filter a valid filter

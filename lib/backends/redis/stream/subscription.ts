@@ -266,9 +266,8 @@ export interface LatestSource {
 /**
  * Reads the last event of each topic, in order.
  *
- * Ollie's publishers keep the ids of these events in a hash, and
- * count there the events that they publish. Other programs do not. So if the stream has had more events than the hash
- * has counted, this module reads the whole stream.
+ * Ollie's publishers keep the ids of these events in a hash, and count there the events that they publish. Other
+ * programs do not. So if the stream has had more events than the hash has counted, this module reads the whole stream.
  *
  * @param source the stream
  * @param filters the topics

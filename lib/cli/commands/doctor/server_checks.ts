@@ -42,17 +42,17 @@ export async function checkServer(address: string, bus: Bus): Promise<readonly F
 export async function checkHub(address: string, bus: Bus): Promise<readonly Finding[]> {
   const parsed = parseHubAddress(address);
   const began = Date.now();
-  let answer: HubResponse | undefined;
+  let response: HubResponse | undefined;
   try {
-    await waitAtMost(ANSWER_MS, requestTo(parsed, "GET", "access", undefined).then((received) => answer = received));
+    await waitAtMost(ANSWER_MS, requestTo(parsed, "GET", "access", undefined).then((received) => response = received));
   } catch (error) {
     const reason = await connectFailureReason(parsed, messageOf(error), undefined);
     return [problem("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address")];
   }
-  if (answer === undefined) {
+  if (response === undefined) {
     return [problem("server", `${parsed.url} has not answered in ${ANSWER_MS / 1000} s`, "look at the hub's log")];
   }
-  const { status, text } = answer;
+  const { status, text } = response;
   const reached = ok("server", `${parsed.url} answers`);
   if (status === 401) return [reached, problem("token", text.trimEnd(), "write the token as in ws://:TOKEN@HOST")];
   const access = status === 200 ? parseAccess(text) : undefined;

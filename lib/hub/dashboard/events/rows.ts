@@ -179,8 +179,7 @@ function isBranch(value: unknown): value is Branch {
 /**
  * Creates the tree of a value.
  *
- * A branch gets its members when it first opens, so a large
- * value is shown as fast as a small one.
+ * A branch gets its members when it first opens, so a large value is shown as fast as a small one.
  *
  * @param value from {@linkcode parseJson}, so that its numbers are as they were written
  */

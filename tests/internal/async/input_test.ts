@@ -1,3 +1,4 @@
+/** The event loop reads its sockets between the turns of long work. This test needs the real clock. */
 import assert from "node:assert/strict";
 import { queueMacrotask } from "../../../lib/internal/async/event_loop.ts";
 import { within } from "../../support/deadline.ts";
