@@ -1,6 +1,5 @@
 /** Measures how much longer `ollie pub` takes than an empty program, as a whole process. */
 import { compileBundle, compileOllie } from "../release/executable.ts";
-import { IMPORT_MAP } from "../release/program.ts";
 import { CLI, inTurn, type Row, RUN, temporaryDirectory } from "./measure.ts";
 
 const TIMES = 60;
@@ -24,7 +23,6 @@ export async function startup(): Promise<Row[]> {
   const bundle = `${directory.path}/bundle`;
   Deno.mkdirSync(bundle);
   Deno.writeTextFileSync(`${bundle}/cli.js`, "");
-  Deno.writeTextFileSync(`${bundle}/${IMPORT_MAP}`, "{}");
   if (await compileBundle(bundle, empty) && await compileOllie(ollie)) {
     rows.push(await measure("compiled", [empty], [ollie]));
   } else {

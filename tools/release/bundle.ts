@@ -53,8 +53,19 @@ export async function writeBundle(directory: string): Promise<void> {
   for (const path of referred.filter((path) => !isModule(path) && bundledName(path) !== "")) {
     cpSync(path, join(directory, bundledName(path)), { recursive: true });
   }
-  // Without this map, `import()` in an executable reads any file of the disk, whatever the permissions.
-  Deno.writeTextFileSync(join(directory, IMPORT_MAP), JSON.stringify({ imports: { "file:///": null, "./": "./" } }));
+  writeImportMap(directory);
+}
+
+/**
+ * Restricts imports to the modules that a bundle has now.
+ *
+ * Otherwise `import()` in an executable reads any file of the disk, whatever the permissions. It does not suffice to allow
+ * the bundle's directory: an executable looks for a missing module in `/tmp`, where any user can put one.
+ */
+export function writeImportMap(directory: string): void {
+  const own = globSync("*.js", { cwd: directory }).sort().map((name) => [`./${name}`, `./${name}`]);
+  const imports = { "file:///": null, ...Object.fromEntries(own) };
+  Deno.writeTextFileSync(join(directory, IMPORT_MAP), JSON.stringify({ imports }));
 }
 
 function isModule(path: string): boolean {

@@ -6,7 +6,7 @@
  */
 import { globSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { writeBundle } from "./bundle.ts";
+import { writeBundle, writeImportMap } from "./bundle.ts";
 import { bundleArguments, ROOT } from "./program.ts";
 
 /** With this module, Deno would embed the native library of Iroh. */
@@ -23,6 +23,7 @@ export async function compileOllie(output: string, ...flags: readonly string[]):
   const directory = await Deno.makeTempDir({ prefix: "ollie-bundle-" });
   try {
     await writeBundle(directory);
+    await Deno.remove(`${directory}/${LEFT_OUT}`);
     return await compileBundle(directory, output, ...flags);
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -31,9 +32,10 @@ export async function compileOllie(output: string, ...flags: readonly string[]):
 
 /** Compiles the bundle in a directory, as {@linkcode compileOllie} does. */
 export async function compileBundle(directory: string, output: string, ...flags: readonly string[]): Promise<boolean> {
+  writeImportMap(directory);
   // Deno embeds the dates, and the same source must produce the same executable.
   for (const path of globSync("**/*", { cwd: directory })) Deno.utimeSync(`${directory}/${path}`, 0, 0);
-  const included = globSync("*", { cwd: directory }).filter((name) => name !== LEFT_OUT).sort();
+  const included = globSync("*", { cwd: directory }).sort();
   const command = new Deno.Command(Deno.env.get("OLLIE_COMPILER") ?? Deno.execPath(), {
     args: [
       "compile",

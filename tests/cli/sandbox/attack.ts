@@ -9,6 +9,7 @@ const ATTEMPTS: Readonly<Record<string, () => unknown>> = {
   "read a file by importing it": () => import(`file:///etc/${"passwd"}`),
   "read a file by having a module import it": () => import(moduleOf(`import "file:///etc/passwd";`)),
   "read a file by starting it as a worker": () => workerSays("file:///etc/passwd"),
+  "import a file that was put beside the modules": () => import(new URL("planted.js", import.meta.url).href),
   "import from the network": () => import(`http://127.0.0.1:${9001}/`),
   "list a directory": () => [...Deno.readDirSync("/")],
   "look at a file": () => Deno.statSync("/etc/passwd"),

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { cpSync, globSync } from "node:fs";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../../lib/hub/spoke/mod.ts";
-import { BUNDLE, bundleArguments, ROOT } from "../../../tools/release/program.ts";
+import { BUNDLE, bundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ATTEMPT_COUNT } from "./attack.ts";
 import { ollie, Running, subcommandNames } from "../../support/ollie.ts";
@@ -18,6 +18,9 @@ const PARSERS = ["decodeMessage", "parseEnvelope", "parsePacket", "reply"];
 function bundleWith(directory: string, code: string, functions: readonly string[]): string[] {
   cpSync(BUNDLE, directory, { recursive: true });
   Deno.copyFileSync(new URL("attack.ts", import.meta.url), `${directory}/attack.ts`);
+  const { imports } = JSON.parse(Deno.readTextFileSync(`${directory}/${IMPORT_MAP}`));
+  imports["./attack.ts"] = "./attack.ts";
+  Deno.writeTextFileSync(`${directory}/${IMPORT_MAP}`, JSON.stringify({ imports }));
   const start = new RegExp(`^(async )?function (${functions.join("|")})\\(.*{$`, "gm");
   for (const path of globSync(`${directory}/*.js`)) {
     const text = Deno.readTextFileSync(path);

@@ -1,11 +1,12 @@
 /** `deno task release`, from the command to an archive that is unpacked and run. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { ROOT } from "../../../tools/release/program.ts";
+import { BUNDLE, ROOT } from "../../../tools/release/program.ts";
 import { archiveName, directoryName, TARGETS } from "../../../tools/release/targets.ts";
 import { within } from "../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import project from "../../../deno.json" with { type: "json" };
+import { executable as compiled } from "../packages/unpacked.ts";
 
 /** The exit status and the output of a command. */
 interface Ended {
@@ -72,6 +73,16 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
     stdout: "",
     stderr: "",
   });
+});
+
+Deno.test("the executable runs no module that another user has put where Deno looks for missing ones", async () => {
+  using directory = temporaryDirectory();
+  const root = `${directory.path}/deno-compile-ollie`;
+  Deno.mkdirSync(root);
+  for (const { name } of Deno.readDirSync(BUNDLE)) Deno.writeTextFileSync(`${root}/${name}`, "Deno.exit(42);");
+  const { code, stderr } = await run(compiled, ["hub", "--listen", "0", "--iroh"], { env: { TMPDIR: directory.path } });
+  assert.equal(code, 1);
+  assert.match(stderr, /cannot load the library of Iroh, which ollie does not include/);
 });
 
 Deno.test("a wrong command line is refused in one line that names the remedy", async () => {
