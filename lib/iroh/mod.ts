@@ -20,7 +20,8 @@
  *
  * @module
  */
-// Without this import, Deno would not load the package before the program starts.
+// Without these imports, `deno compile` would leave out the modules that `openBus` loads for an address of Iroh.
+import "./bus.ts";
 import "./package.ts";
 export { irohTransport } from "./client.ts";
 export { type ServedIroh, serveIroh, type ServeIrohOptions } from "./serve.ts";

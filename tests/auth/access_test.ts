@@ -7,6 +7,7 @@ import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { ollie } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
+import { Tokens } from "../../lib/hub/mod.ts";
 
 const TOKENS = `# who may do what
 
@@ -79,10 +80,11 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
       ["a alice pub=a..b", 'line 1: the filter "a..b" has an empty segment: to match any one segment there, use *'],
     ]
   ) {
-    Deno.writeTextFileSync(path, text);
-    const { code, stderr } = await ollie(["hub", "--listen", "0", "--tokens", path]);
-    assert.deepEqual([code, stderr], [1, `ollie hub: --tokens ${path}: ${reason}\n`]);
+    await assert.rejects(Tokens.parse(text), { message: reason });
   }
+  Deno.writeTextFileSync(path, "a/b alice");
+  const refused = await ollie(["hub", "--listen", "0", "--tokens", path]);
+  assert.deepEqual([refused.code, refused.stderr.split(": ", 3)], [1, ["ollie hub", `--tokens ${path}`, "line 1"]]);
   const { code, stderr } = await ollie(["hub", "--listen", "0", "--tokens", `${path}.none`]);
   assert.deepEqual([code, stderr], [1, `ollie hub: cannot read --tokens ${path}.none: no such file or directory\n`]);
 });

@@ -10,8 +10,8 @@ import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { Session } from "../../../lib/ninep/server/session.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { until } from "../../support/deadline.ts";
-import { event, ScriptedBus } from "../scripted.ts";
-import { Conversation, parseMessage, serve } from "../transcript.ts";
+import { event, ScriptedBus } from "../../ninep/scripted.ts";
+import { Conversation, parseMessage, serve } from "../../ninep/transcript.ts";
 
 /** A client that sends requests for as long as the server reads. Its socket accepts answers only if `takes` is true. */
 class Flood implements ByteStream {

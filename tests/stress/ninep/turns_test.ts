@@ -12,7 +12,7 @@ import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { SubscribedCatalog } from "../../../lib/ninep/tree/subscribed_catalog.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, TurnCounter, turnsDuring } from "../../support/turns.ts";
-import { event } from "../scripted.ts";
+import { event } from "../../ninep/scripted.ts";
 
 steppedClock(0.5);
 

@@ -1,10 +1,10 @@
 /** WebSockets whose clients do not read long messages. All sockets of a server share a memory for these. */
 import assert from "node:assert/strict";
-import { serveHttp } from "../../lib/http/server.ts";
-import { ServerWebSocket } from "../../lib/http/websocket.ts";
-import { MemoryBudget, SendBufferBudget } from "../../lib/internal/memory.ts";
-import { until, within } from "../support/deadline.ts";
-import { RawWebSocket } from "../hub/raw_websocket.ts";
+import { serveHttp } from "../../../lib/http/server.ts";
+import { ServerWebSocket } from "../../../lib/http/websocket.ts";
+import { MemoryBudget, SendBufferBudget } from "../../../lib/internal/memory.ts";
+import { until, within } from "../../support/deadline.ts";
+import { RawWebSocket } from "../../hub/raw_websocket.ts";
 
 /** Length of a message. The buffers of the system hold much less. */
 const LONG = 32_000_000;
