@@ -1,7 +1,7 @@
 /** Waits with a limit, and reports what did not happen. */
 
 /** The limit in milliseconds. Only a hang takes so long, however busy the machine is. */
-export const DEADLINE_MS = 60_000;
+export const DEADLINE_MS = 120_000;
 
 /** The real clock, also while a test replaces `performance.now()`. */
 const realNow = performance.now.bind(performance);

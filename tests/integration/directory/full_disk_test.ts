@@ -116,9 +116,13 @@ Deno.test("if two processes prune a full disk, the gaps stay exact", async () =>
   const names = fill(path, "x");
   fillRest(disk.path);
   const results = await Promise.allSettled([prune(path, { keep: 100 }), prune(path, { keep: 10 })]);
-  assert(results.some(({ status }) => status === "fulfilled"));
+  // There is no room for the usual lock, so each may find that the other has changed the record, and stop.
   for (const result of results) {
     if (result.status === "rejected") assert.match(result.reason.message, /another process/);
   }
+  assert(namesIn(path).length < names.length);
+  await assertExact(path, names);
+  await prune(path, { keep: 10 });
+  assert.deepEqual(namesIn(path), names.slice(-10));
   await assertExact(path, names);
 });
