@@ -12,7 +12,7 @@ import { BusError, RefusedEventError } from "../bus/errors.ts";
 import type { BusEvent } from "../bus/event/event.ts";
 import { wordOfTopic } from "../bus/event/topic.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
 import { Transfers } from "./transfers.ts";
 
@@ -184,8 +184,8 @@ async function follow(source: LinkEnd, transfers: Transfers, options: CopyOption
       if (signal.aborted) return;
       if (state === "new") {
         begin();
-        // Let the caller of link() continue before the first event.
-        await yieldToEventLoop();
+        // Let the caller of link() continue before the first event. A yield may end within the present turn.
+        await new Promise<void>(queueMacrotask);
       } else {
         log(`${source.name} is back`);
       }

@@ -1,8 +1,7 @@
 /** `ollie prune` and `--retain` on tens of thousands of events. */
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { keyOf } from "../../../lib/backends/directory/names/lists.ts";
 import { GapError } from "../../../mod.ts";
-import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
+import { keyOf, make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, startListening } from "../../support/ollie.ts";
 import { REJECT } from "../../support/reading.ts";

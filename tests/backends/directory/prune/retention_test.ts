@@ -2,12 +2,11 @@
 import { REJECT } from "../../../support/reading.ts";
 import assert from "node:assert/strict";
 import { retain } from "../../../../lib/backends/directory/prune/retention.ts";
-import { keyOf } from "../../../../lib/backends/directory/names/lists.ts";
 import { GapError } from "../../../../mod.ts";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { make, nameAt, namesIn } from "../bus_files.ts";
+import { keyOf, make, nameAt, namesIn } from "../bus_files.ts";
 
 /** Records the delays of all timers, and replaces those of a second and more by 5 ms. */
 function hurry(): Disposable & { readonly waits: number[] } {
