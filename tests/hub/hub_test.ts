@@ -10,6 +10,7 @@ import { HubServer } from "../../lib/hub/routes/server.ts";
 import { serveHttp } from "../../lib/http/server.ts";
 import { OriginPolicy } from "../../lib/auth/origin_policy.ts";
 import { until, within } from "../support/deadline.ts";
+import { measuredBy } from "../support/garbage.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { type Heard, OPCODE, RawWebSocket } from "./raw_websocket.ts";
 
@@ -373,22 +374,8 @@ Deno.test("the hub closes a client that does not answer pings, and keeps one tha
   }
 });
 
-/** Runs a program in a process of its own, which can collect its garbage. Returns the number that it prints. */
-async function printedBy(program: string): Promise<number> {
-  using directory = temporaryDirectory();
-  const file = `${directory.path}/program.ts`;
-  Deno.writeTextFileSync(file, program);
-  const args = ["run", "-A", "--no-check", "--v8-flags=--expose-gc", file];
-  const { stdout, stderr } = await within(new Deno.Command(Deno.execPath(), { args }).output(), "the result");
-  const text = new TextDecoder().decode(stdout);
-  assert.match(text, /^\d+\n$/, new TextDecoder().decode(stderr));
-  return Number(text);
-}
-
 Deno.test("a hub releases the sockets of all clients that have gone, also if no further event comes", async () => {
   const program = `
-    import { MemoryBus } from ${JSON.stringify(new URL("../../mod.ts", import.meta.url).href)};
-    import { Hub } from ${JSON.stringify(new URL("../../lib/hub/mod.ts", import.meta.url).href)};
     await using bus = new MemoryBus();
     const hub = new Hub(bus);
     await hub.ready;
@@ -416,16 +403,12 @@ Deno.test("a hub releases the sockets of all clients that have gone, also if no 
     }
     console.log(held());
     await hub.close();`;
-  assert.equal(await printedBy(program), 0);
+  assert.equal(await measuredBy(program), 0);
 });
 
 Deno.test("a replay holds no event that its client has been sent", async () => {
   using directory = temporaryDirectory();
   const program = `
-    import { DirectoryBus } from ${
-    JSON.stringify(new URL("../../lib/backends/directory/mod.ts", import.meta.url).href)
-  };
-    import { Hub } from ${JSON.stringify(new URL("../../lib/hub/hub.ts", import.meta.url).href)};
     await using bus = new DirectoryBus(${JSON.stringify(`${directory.path}/bus`)});
     const hub = new Hub(bus);
     await hub.ready;
@@ -438,11 +421,9 @@ Deno.test("a replay holds no event that its client has been sent", async () => {
         hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: "n" + i, after: null } }));
       });
     }
-    gc();
-    const { heapUsed, external } = Deno.memoryUsage();
-    console.log(heapUsed + external);
+    console.log(await heldBytes());
     await hub.close();`;
-  const held = await printedBy(program);
+  const held = await measuredBy(program);
   assert(held < 60_000_000, `${held} bytes are held after events of 90,000,000 bytes`);
 });
 

@@ -2,6 +2,7 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { BusError, FilterError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { measuredBy } from "../../support/garbage.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -362,12 +363,8 @@ Deno.test("a subscription that ends during its listing has no effect on the next
 
 Deno.test("a subscription that is not read takes little memory, and delivers every event later", async () => {
   using directory = temporaryDirectory();
-  // A separate process can collect its garbage before its memory is measured.
-  const program = `
-    import { DirectoryBus } from ${
-    JSON.stringify(new URL("../../../lib/backends/directory/mod.ts", import.meta.url).href)
-  };
-    await using bus = new DirectoryBus(Deno.args[0]);
+  const held = await measuredBy(`
+    await using bus = new DirectoryBus(${JSON.stringify(directory.path)});
     const slow = bus.subscribe(">");
     const fast = bus.subscribe("n");
     await slow.ready;
@@ -375,27 +372,12 @@ Deno.test("a subscription that is not read takes little memory, and delivers eve
       await bus.publish("n", new Uint8Array(100_000).fill(i));
       await fast.next();
     }
-    // The last event is only released after a turn of the event loop.
-    for (let turn = 0; turn < 3; turn++) {
-      await new Promise((resolve) => setTimeout(resolve));
-      gc();
-    }
-    const { heapUsed, external } = Deno.memoryUsage();
+    const held = await heldBytes();
     for (let i = 0; i < 1000; i++) {
       const { value } = await slow.next();
       if (value.payload[99_999] !== i % 256) throw new Error("event " + i + " is another");
     }
-    console.log(heapUsed + external);`;
-  const file = `${directory.path}/program.ts`;
-  Deno.writeTextFileSync(file, program);
-  const { stdout, stderr } = await within(
-    new Deno.Command(Deno.execPath(), {
-      args: ["run", "-A", "--no-check", "--v8-flags=--expose-gc", file, directory.path],
-    }).output(),
-    "the measurement",
-  );
-  const held = Number(new TextDecoder().decode(stdout));
-  assert(held > 0, new TextDecoder().decode(stderr));
+    console.log(held);`);
   assert(held < 30_000_000, `${held} bytes are held while 100,000,000 wait to be read`);
 });
 

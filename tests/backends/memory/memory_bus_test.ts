@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { BusError, FilterError, MemoryBus, SlowConsumerError, TopicError } from "../../../mod.ts";
 import { textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { measuredBy } from "../../support/garbage.ts";
 
 Deno.test("an event has its own id, the time, its topic and its payload to the byte", async () => {
   let now = 1_777_777_777_123_456_789n;
@@ -136,23 +137,12 @@ Deno.test("a bus has a thousand work groups at most, since they stay when their 
   await other.ready;
 });
 
-/**
- * Returns the bytes that a process holds after some statements on a `bus`. A separate process can collect its garbage
- * before its memory is measured.
- */
-async function heldAfter(statements: string): Promise<number> {
-  const program = `
-    import { MemoryBus } from ${JSON.stringify(new URL("../../../mod.ts", import.meta.url).href)};
+/** Returns the bytes that a process holds after some statements on a `bus`. */
+function heldAfter(statements: string): Promise<number> {
+  return measuredBy(`
     await using bus = new MemoryBus();
     ${statements}
-    gc();
-    const { heapUsed, external } = Deno.memoryUsage();
-    console.log(heapUsed + external);`;
-  const args = ["eval", "--no-check", "--v8-flags=--expose-gc", program];
-  const { stdout, stderr } = await within(new Deno.Command(Deno.execPath(), { args }).output(), "the measurement");
-  const held = Number(new TextDecoder().decode(stdout));
-  assert(held > 0, new TextDecoder().decode(stderr));
-  return held;
+    console.log(await heldBytes());`);
 }
 
 Deno.test("a worker's finished jobs take no memory", async () => {
