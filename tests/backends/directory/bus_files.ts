@@ -77,3 +77,14 @@ export async function useCursor(cursor: string): Promise<void> {
   using bus = temporaryDirectory();
   await readStored(bus.path, { cursor });
 }
+
+/** Counts the listings of `directory`, or of all directories, until it is disposed. */
+export function countListings(directory?: string): Disposable & { readonly count: number } {
+  const { readDir } = Deno;
+  const listings = { count: 0, [Symbol.dispose]: () => void (Deno.readDir = readDir) };
+  Deno.readDir = (path) => {
+    if (directory === undefined || path === directory) listings.count++;
+    return readDir(path);
+  };
+  return listings;
+}

@@ -4,6 +4,7 @@ import type { EventCatalog } from "../../../mod.ts";
 import { DirectoryCatalog } from "../../../lib/backends/directory/catalog.ts";
 import { EventFiles } from "../../../lib/backends/directory/event_files.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { countListings } from "./bus_files.ts";
 
 const DAY = "2026-01-02";
 const NAME = `${DAY}T03:04:05,000000001+00:00_color`;
@@ -58,22 +59,13 @@ Deno.test("callers that ask a catalog at once share a listing, which has all eve
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("n", "");
-  const { readDir } = Deno;
-  let listings = 0;
-  Deno.readDir = (path) => {
-    listings++;
-    return readDir(path);
-  };
-  try {
-    const first = bus.catalog.days();
-    await bus.publish("n", "", { time: `${DAY}T00:00:00Z` });
-    const others = await Promise.all(Array.from({ length: 20 }, () => bus.catalog.days()));
-    for (const days of others) assert.equal(days[0], DAY);
-    await first;
-    assert.equal(listings, 2);
-  } finally {
-    Deno.readDir = readDir;
-  }
+  using listings = countListings();
+  const first = bus.catalog.days();
+  await bus.publish("n", "", { time: `${DAY}T00:00:00Z` });
+  const others = await Promise.all(Array.from({ length: 20 }, () => bus.catalog.days()));
+  for (const days of others) assert.equal(days[0], DAY);
+  await first;
+  assert.equal(listings.count, 2);
 });
 
 Deno.test("a catalog lists all events that a caller selects by their names", async () => {

@@ -6,7 +6,7 @@ import { GapError } from "../../../../mod.ts";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
-import { keyOf, make, nameAt, namesIn } from "../bus_files.ts";
+import { countListings, keyOf, make, nameAt, namesIn } from "../bus_files.ts";
 
 /** Records the delays of all timers, and replaces those of a second and more by 5 ms. */
 function hurry(): Disposable & { readonly waits: number[] } {
@@ -66,24 +66,15 @@ Deno.test("retention looks at an unchanged directory only as often as events bec
   const { path } = directory;
   make(path, [nameAt(0), nameAt(1)]);
   Deno.utimeSync(`${path}/events`, 0, 0);
-  const { readDir } = Deno;
-  let looks = 0;
-  Deno.readDir = (directory) => {
-    looks++;
-    return readDir(directory);
-  };
-  try {
-    using hurried = hurry();
-    await using _ = retain(path, { keep: 2, olderThanMs: 1e15, log: assert.fail });
-    await until("many turns", () => hurried.waits.length > 20);
-    const before = looks;
-    await until("many more", () => hurried.waits.length > 40);
-    assert.equal(looks, before);
-    make(path, [nameAt(2)]);
-    await until("two events", () => namesIn(path).length === 2);
-  } finally {
-    Deno.readDir = readDir;
-  }
+  using listings = countListings();
+  using hurried = hurry();
+  await using _ = retain(path, { keep: 2, olderThanMs: 1e15, log: assert.fail });
+  await until("many turns", () => hurried.waits.length > 20);
+  const before = listings.count;
+  await until("many more", () => hurried.waits.length > 40);
+  assert.equal(listings.count, before);
+  make(path, [nameAt(2)]);
+  await until("two events", () => namesIn(path).length === 2);
 });
 
 Deno.test("retention looks again soon after its first look was interrupted", async () => {

@@ -5,7 +5,7 @@ import { readLatest, writeLatest } from "../../../../lib/backends/directory/subs
 import type { Subscription } from "../../../../lib/bus/bus.ts";
 import { within } from "../../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
-import { make, nameAt } from "../bus_files.ts";
+import { countListings, make, nameAt } from "../bus_files.ts";
 
 const [red, blue, newRed, newBlue] = ["red", "blue", "red", "blue"].map((topic, i) => nameAt(i * 1000, topic));
 
@@ -37,20 +37,9 @@ async function idsOf(events: Subscription, count: number): Promise<(string | und
   return ids;
 }
 
-/** Counts the listings of `events/`. */
-function countListings(path: string): Disposable & { count: number } {
-  const { readDir } = Deno;
-  const listings = { count: 0, [Symbol.dispose]: () => void (Deno.readDir = readDir) };
-  Deno.readDir = (read) => {
-    if (read === `${path}/events`) listings.count++;
-    return readDir(read);
-  };
-  return listings;
-}
-
 Deno.test("a new process reads the last events from the file while the directory has not changed", async () => {
   using bus = await busWith([red, blue, newRed], [blue, newRed]);
-  using listings = countListings(bus.path);
+  using listings = countListings(`${bus.path}/events`);
   assert.deepEqual(await latestIn(bus.path), [blue, newRed]);
   assert.deepEqual(await latestIn(bus.path, "red"), [newRed]);
   assert.equal(listings.count, 0);
@@ -103,7 +92,7 @@ Deno.test("a running bus lists the directory once for all that ask for the last 
   await using bus = new DirectoryBus(path);
   await using _open = bus.subscribe("other");
   await _open.ready;
-  using listings = countListings(path);
+  using listings = countListings(`${path}/events`);
   assert.deepEqual(await latestOf(bus), [blue, newRed]);
   assert.equal(listings.count, 1);
   const { id } = await bus.publish("blue", "");
@@ -118,7 +107,7 @@ Deno.test("a running bus reads an exact file once", async () => {
   await using bus = new DirectoryBus(path);
   await using _open = bus.subscribe("other");
   await _open.ready;
-  using listings = countListings(path);
+  using listings = countListings(`${path}/events`);
   assert.deepEqual(await latestOf(bus), [red, blue]);
   Deno.removeSync(`${path}/latest`);
   assert.deepEqual(await latestOf(bus), [red, blue]);
