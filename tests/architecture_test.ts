@@ -8,7 +8,7 @@ const LAYERS = [
   ["internal"],
   ["filter"],
   ["bus"],
-  ["http", "work", "link"],
+  ["work", "link"],
   ["auth"],
   ["serving"],
   ["backends/directory", "backends/memory", "backends/nats", "backends/redis", "hub", "ninep", "mqtt", "ntfy"],

@@ -5,7 +5,7 @@ import { VERSION } from "../lib/internal/version.ts";
 const ROOT = new URL("../", import.meta.url);
 
 /** The folders in lib/ that every module may load. None of them is a backend or an interface. */
-const SHARED = ["auth", "bus", "filter", "http", "internal", "serving", "work"];
+const SHARED = ["auth", "bus", "filter", "internal", "serving", "work"];
 
 /** A module, as `deno info --json` reports it. */
 interface ModuleInfo {
@@ -75,7 +75,10 @@ Deno.test("only the exports ./nats and ./iroh load a package", () => {
 
 Deno.test("the export ./spoke loads no server", () => {
   const loaded = loadedWith("lib/hub/spoke/mod.ts", importsOf("lib/hub/spoke/mod.ts"));
-  assert.deepEqual([...loaded].filter((path) => /^lib\/(http|hub\/(hub|serve|routes\/.*)\.ts)/.test(path)), []);
+  assert.deepEqual(
+    [...loaded].filter((path) => /^lib\/(serving\/transports|hub\/(hub|serve|routes\/.*)\.ts)/.test(path)),
+    [],
+  );
 });
 
 Deno.test("a hub reports the version of the package", () => {

@@ -5,7 +5,7 @@
  * @module
  */
 import { MAX_TIMER_MS, type Timer } from "../bus/event/time.ts";
-import { HttpError } from "../http/head.ts";
+import { HttpError } from "../internal/network/http_error.ts";
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { Access, type TokenVerifier } from "./access.ts";
 import { cookieOf, tokenOf } from "./credentials.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Access } from "../auth/access.ts";
+import type { Access, TokenVerifier } from "../auth/access.ts";
 import type { HubSocket } from "./transports/socket.ts";
 
 /** A connection, as the hub reports it to its caller. */
@@ -57,6 +57,48 @@ export interface HubOptions {
   readonly onBackpressure?: (connection: HubConnection, queuedBytes: number) => void;
   /** Receives messages for the operator, as sentences. Without it they are dropped. */
   readonly log?: (message: string) => void;
+}
+
+/** Options of a hub with its routes. */
+export interface HubHandlerOptions extends HubOptions {
+  /**
+   * The path under which the routes are, such as `/bus`: the hub's address is then `ws://HOST/bus/`.
+   *
+   * @default none
+   */
+  readonly prefix?: string;
+  /**
+   * The tokens of the clients that may use the hub, such as {@linkcode Tokens}. Without them, every client may do
+   * everything.
+   */
+  readonly tokens?: TokenVerifier;
+  /**
+   * Whether clients without a token may use the hub, too. A hub that other machines can reach needs `tokens` or this.
+   *
+   * @default {false}
+   */
+  readonly anonymous?: boolean;
+  /** The origins of other sites whose pages may use the hub, such as `https://example.com`. */
+  readonly allowedOrigins?: readonly string[];
+  /**
+   * The addresses of proxies, such as `127.0.0.1` and `10.0.0.0/8`. The hub takes the address of a client from their
+   * `X-Forwarded-For`, and ignores this header of others.
+   */
+  readonly trustedProxies?: readonly string[];
+  /**
+   * Maximum number of WebSockets and event streams.
+   *
+   * @default {10_000}
+   */
+  readonly maxConnections?: number;
+  /**
+   * Whether to serve the dashboard at `/`.
+   *
+   * @default {true}
+   */
+  readonly dashboard?: boolean;
+  /** Called with the reason when the hub refuses a request because of its `Host` or `Origin`. */
+  readonly onRefused?: (reason: string) => void;
 }
 
 /** Options of a connection. */

@@ -1,25 +1,34 @@
 /**
- * A bus over WebSocket and HTTP, as a program serves it: the hub, its HTTP server and the dashboard, put together.
+ * A hub with a server of its own: its routes on one of the two transports.
  *
  * @module
  */
-import type { TokenVerifier } from "../auth/access.ts";
-import { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
-import { BusError } from "../bus/errors.ts";
-import { type HttpServer, serveHttp } from "../http/server.ts";
 import { waitAtMost } from "../internal/async/timers.ts";
-import { AddressRange, hostAndPort, isLoopback } from "../internal/network/address.ts";
-import type { DuplexStream } from "../internal/network/input.ts";
+import { hostAndPort, isLoopback } from "../internal/network/address.ts";
+import { closeStream, type DuplexStream } from "../internal/network/input.ts";
 import type { Certificate } from "../internal/network/listener.ts";
-import { changeCertificate, startListening } from "../serving/listening.ts";
-import { Hub } from "./hub.ts";
-import type { HubOptions } from "./options.ts";
-import { Page, readPage } from "./routes/dashboard.ts";
-import { HubServer } from "./routes/server.ts";
+import { changeCertificate, originPolicyOf, startListening } from "../serving/listening.ts";
+import { serveOnDeno } from "../serving/transports/deno.ts";
+import type { HttpServer } from "../serving/transports/transport.ts";
+import type { WsConnections } from "../serving/transports/ws.ts";
+import type { HubControls } from "./handler.ts";
+import type { HubHandlerOptions } from "./options.ts";
+import { DRAIN_MS, HubServer, MAX_CONNECTIONS } from "./routes/server.ts";
+
+/** The name of a server of HTTP and WebSocket. */
+export type HubTransport = "deno" | "ws";
 
 /** Options of {@linkcode serveHub}. */
-export interface ServeHubOptions extends HubOptions {
+export interface ServeHubOptions extends HubHandlerOptions {
+  /**
+   * The server below the routes. `deno` is `Deno.serve`, which speaks HTTP/2 over TLS. `ws` is `node:http` with the npm
+   * package `ws`, which withstands hostile clients: it limits the size of a message, and closes the connection of a
+   * client that is silent or does not read.
+   *
+   * @default `ws` if other machines can reach `hostname` or there are `trustedProxies`, else `deno`
+   */
+  readonly transport?: HubTransport;
   /**
    * Where to listen: a host name or an IP address, an IPv6 one without brackets.
    *
@@ -43,67 +52,26 @@ export interface ServeHubOptions extends HubOptions {
    */
   readonly reusePort?: boolean;
   /**
-   * The tokens of the clients that may use the hub, such as {@linkcode Tokens}. Without them, every client may do
-   * everything.
-   */
-  readonly tokens?: TokenVerifier;
-  /**
-   * Whether clients without a token may use the hub, too. A hub that other machines can reach needs `tokens` or this.
-   *
-   * @default {false}
-   */
-  readonly anonymous?: boolean;
-  /** The origins of other sites whose pages may use the hub, such as `https://example.com`. */
-  readonly allowedOrigins?: readonly string[];
-  /**
-   * The addresses of proxies, such as `127.0.0.1` and `10.0.0.0/8`. The hub takes the address of a client from their
-   * `X-Forwarded-For`, and ignores this header of others.
-   */
-  readonly trustedProxies?: readonly string[];
-  /**
-   * Maximum number of WebSockets and event streams.
-   *
-   * @default {10_000}
-   */
-  readonly maxConnections?: number;
-  /**
-   * Maximum number of TCP connections, including those of requests that are answered at once.
+   * Maximum number of TCP connections of the transport `ws`, including those of requests that are answered at once.
    *
    * @default 64 more than `maxConnections`
    */
   readonly maxTcpConnections?: number;
-  /**
-   * Whether to serve the dashboard at `/`. Its files are read from where this package is.
-   *
-   * @default {true}
-   */
-  readonly dashboard?: boolean;
-  /** Called with the reason when the hub refuses a request because of its `Host` or `Origin`. */
-  readonly onRefused?: (reason: string) => void;
 }
 
 /** A hub that {@linkcode serveHub} has started. */
-export interface ServedHub extends AsyncDisposable {
+export interface ServedHub extends HubControls {
   /** Where the hub listens, such as `http://127.0.0.1:8080`. For `openBus`, replace `http` by `ws`. */
   readonly url: string;
-  /** The hub itself, for its counts and for sockets of other servers. */
-  readonly hub: Hub;
+  /** The transport that it runs on. */
+  readonly transport: HubTransport;
   /**
    * Serves a client whose connection another listener has accepted, such as that of `serveIroh`. It speaks HTTP and
-   * WebSocket as any other client, and needs a token where the others do.
+   * WebSocket as any other client, always to the transport `ws`, and needs a token where the others do.
    *
    * @param stream the connection, which the hub closes
    */
   accept(stream: DuplexStream): void;
-  /**
-   * Replaces the tokens of a hub that has some. If a client uses what its token does not allow any more, the hub closes
-   * the connection with code 4401. Other clients notice nothing.
-   *
-   * @param tokens the new ones, all of them
-   * @returns a promise that resolves once those connections are closed
-   * @throws {BusError} If the hub was started without tokens.
-   */
-  changeTokens(tokens: TokenVerifier): Promise<void>;
   /**
    * Replaces the certificate of a hub that has one. Open connections stay.
    *
@@ -117,9 +85,6 @@ export interface ServedHub extends AsyncDisposable {
    */
   close(): Promise<void>;
 }
-
-/** How long connections may take to close, in milliseconds. */
-const DRAIN_MS = 4000;
 
 /** Time in which another hub takes over the clients, in milliseconds. */
 const HANDOVER_MS = 3000;
@@ -158,106 +123,47 @@ const SHORT_CONNECTIONS = 64;
  * ```
  */
 export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise<ServedHub> {
-  return await serveHubWith(bus, options.dashboard === false ? undefined : new Page(await readPage()), options);
-}
-
-/**
- * Does what {@linkcode serveHub} does, for a caller that has read the dashboard's files.
- *
- * @param bus the bus to serve
- * @param page the dashboard, if there is one
- * @param options as for {@linkcode serveHub}, but `dashboard` means nothing
- * @throws {BusError} As {@linkcode serveHub} does. Where another program uses the port, the cause is a
- * `Deno.errors.AddrInUse`.
- */
-export async function serveHubWith(bus: Bus, page: Page | undefined, options: ServeHubOptions): Promise<ServedHub> {
-  const {
-    hostname = "127.0.0.1",
-    port = 8080,
-    tls,
-    reusePort = false,
-    tokens,
-    anonymous = false,
-    allowedOrigins = [],
-    trustedProxies = [],
-    maxConnections = 10_000,
-    maxTcpConnections = maxConnections + SHORT_CONNECTIONS,
-    maxMessageBytes = 1024 * 1024,
-    onRefused,
-    log = () => {},
-  } = options;
-  const loopback = isLoopback(hostname);
-  if (!loopback && tokens === undefined && !anonymous) {
-    throw new BusError(
-      `cannot serve a hub on ${
-        hostAndPort(hostname, port)
-      }: other machines can reach it; pass tokens, or anonymous: true`,
-    );
-  }
-  const proxies = trustedProxies.map(parseProxy);
-  const originPolicy = new OriginPolicy({
-    loopback,
-    addressesOnly: (tokens === undefined || anonymous) && tls === undefined,
-    allowed: allowedOrigins,
-    ownHost: hostAndPort(hostname, port),
-  });
-  const hub = new Hub(bus, options);
-  const server = new HubServer({
-    bus,
-    hub,
-    originPolicy,
-    proxies,
-    tokens,
-    anonymous,
-    maxConnections,
-    maxMessageBytes,
-    page,
-    onRefused,
-    log,
-  });
+  const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [], log = () => {} } = options;
+  const { transport = isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws" } = options;
+  const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
+  const { maxTcpConnections = maxConnections + SHORT_CONNECTIONS } = options;
+  const server = await HubServer.start(bus, originPolicyOf("a hub", { ...options, hostname, port }), options);
+  const { hub, handle } = server;
+  const listening = { hostname, port, tls, reusePort, handle, log, maxMessageBytes, maxConnections: maxTcpConnections };
   let http: HttpServer;
   try {
-    // A client that came earlier could miss events.
-    await hub.ready;
-    http = startListening({
-      hostname,
-      port,
-      tls,
-      reusePort,
-      maxConnections: maxTcpConnections,
-      handle: (request, peer) => server.handle(request, peer),
-      log,
-    }, serveHttp);
+    http = startListening(listening, transport === "deno" ? serveOnDeno : (await loadWs()).serveOnWs);
   } catch (error) {
-    await hub.close();
+    await server.close();
     throw error;
   }
+  let accepted: Promise<WsConnections> | undefined;
   let closed: Promise<void> | undefined;
   const shutdown = async () => {
-    const ended = http.shutdown();
+    const ended = [http.shutdown(), accepted?.then((connections) => connections.shutdown())];
     if (reusePort) await server.drain(HANDOVER_MS);
-    await Promise.all([ended, server.close()]);
+    await Promise.all([...ended, server.close()]);
   };
   const close = () => closed ??= waitAtMost(DRAIN_MS + (reusePort ? HANDOVER_MS : 0), shutdown());
-  const url = `${tls === undefined ? "http" : "https"}://${hostAndPort(http.addr.hostname, http.addr.port)}`;
   return {
-    url,
+    url: `${tls === undefined ? "http" : "https"}://${hostAndPort(http.addr.hostname, http.addr.port)}`,
+    transport,
     hub,
-    accept: (stream) => http.serve(stream),
-    async changeTokens(changed) {
-      if (tokens === undefined) throw new BusError("cannot change the tokens: this hub was started without any");
-      await server.changeTokens(changed);
+    async accept(stream) {
+      if (closed !== undefined) return closeStream(stream);
+      accepted ??= loadWs().then(({ WsConnections }) => new WsConnections({ isSecure: false, maxMessageBytes, log }));
+      const connections = await accepted;
+      if (connections.size < maxTcpConnections || connections.evict()) connections.serve(stream, handle);
+      else closeStream(stream);
     },
+    changeTokens: (tokens) => server.changeTokens(tokens),
     changeCertificate: (certificate) => changeCertificate(http, certificate),
     close,
     [Symbol.asyncDispose]: close,
   };
 }
 
-function parseProxy(text: string): AddressRange {
-  const range = AddressRange.parse(text);
-  if (range !== undefined) return range;
-  throw new BusError(
-    `cannot trust the proxy ${JSON.stringify(text)}: pass an IP address, or a range such as 10.0.0.0/8`,
-  );
+/** The transport `ws` takes a tenth of a second to load. */
+function loadWs() {
+  return import("../serving/transports/ws.ts");
 }

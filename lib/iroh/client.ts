@@ -1,15 +1,19 @@
 /**
- * Connections to hubs over Iroh.
+ * Connections to hubs over Iroh. The `WebSocket` and `fetch` of the platform make their connections themselves, so this
+ * uses `ws` and `node:http`, which take any stream.
  *
  * @module
  */
-import { request } from "../http/client_request.ts";
-import { ClientWebSocket } from "../http/client_websocket.ts";
+import { type IncomingMessage, request } from "node:http";
+import type { Duplex } from "node:stream";
+import { text } from "node:stream/consumers";
 import { refusalReason } from "../hub/client/connect_error.ts";
 import type { HubResponse } from "../hub/client/http_request.ts";
-import type { Transport } from "../hub/client/transport.ts";
+import type { OtherWebSocket, Transport } from "../hub/client/transport.ts";
 import { BATCH_PROTOCOL } from "../hub/protocol/subprotocols.ts";
-import { closeStream, type DuplexStream, Input } from "../internal/network/input.ts";
+import type { DuplexStream } from "../internal/network/input.ts";
+import { NodeStream } from "../internal/network/node_stream.ts";
+import { ws } from "../internal/network/ws.ts";
 import { type IrohAddress, parseIrohAddress } from "./address.ts";
 import { bindEndpoint, irohReason, IrohStream, isLocal, PROTOCOL } from "./endpoint.ts";
 import { type Endpoint, type IrohLibrary, loadIroh } from "./library.ts";
@@ -66,26 +70,41 @@ export function irohTransport(address: string): Transport {
     name,
     canReconnect: true,
     idleMs: IDLE_MS,
-    connect: () =>
-      new ClientWebSocket({ open: (signal) => openStream(parsed, signal), protocol: BATCH_PROTOCOL, token }),
+    connect: () => openWebSocket(parsed),
     explain: (reason, status) => Promise.resolve(status === undefined ? reason : refusalReason(status, token)),
     request: (method, path, body) => ask(parsed, method, path, body),
   };
 }
 
+function openWebSocket(address: IrohAddress): OtherWebSocket {
+  const closed = new AbortController();
+  const socket = new ws.WebSocket("ws://localhost/", BATCH_PROTOCOL, optionsFor(address, closed.signal));
+  return socket.on("close", () => closed.abort());
+}
+
 /** Sends a request to the hub's HTTP server, over a connection of its own. */
 async function ask(address: IrohAddress, method: string, path: string, body: string | undefined): Promise<HubResponse> {
-  const { token } = address;
-  const stream = await openStream(address);
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(`http://localhost/${path}`, { method, ...optionsFor(address) }, resolve).on("error", reject).end(body);
+  });
   try {
-    const input = new Input(stream);
-    const fields = ["Connection: close", ...token === undefined ? [] : [`Authorization: Bearer ${token}`]];
-    const { status, length = 0 } = await request(stream, input, { method, path: `/${path}`, fields, body });
-    while (input.size < length && await input.fill());
-    return { status, text: new TextDecoder().decode(input.bytes.subarray(0, length)) };
+    return { status: response.statusCode ?? 0, text: await text(response) };
   } finally {
-    closeStream(stream);
+    response.socket?.destroy();
   }
+}
+
+/** Returns the options that lead a request of `node:http` to a hub. */
+function optionsFor(address: IrohAddress, signal?: AbortSignal) {
+  return {
+    headers: address.token === undefined ? {} : { authorization: `Bearer ${address.token}` },
+    createConnection(_options: unknown, done: (error: Error | null, stream: Duplex) => void): undefined {
+      openStream(address, signal).then(
+        (stream) => done(null, new NodeStream(stream)),
+        (error) => done(error, undefined as never),
+      );
+    },
+  };
 }
 
 /**

@@ -4,24 +4,17 @@
  *
  * @module
  */
+import type { Duplex } from "node:stream";
 import { protocolsOf } from "../auth/credentials.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
-import { type ConnectionHost as HttpHost, HttpConnection, type Upgrade } from "../http/connection.ts";
-import {
-  CloseCode,
-  closingPayload,
-  encodeFrame,
-  FrameError,
-  type FrameHead,
-  Opcode,
-  parseFrameHead,
-  unmasked,
-} from "../http/frame.ts";
-import { handshakeFault, wantsWebSocket } from "../http/handshake.ts";
-import { textResponse } from "../http/response.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { type ByteStream, closeStream, type DuplexStream, type Input } from "../internal/network/input.ts";
+import { Queue } from "../internal/async/queue.ts";
+import { HttpError } from "../internal/network/http_error.ts";
+import { type ByteStream, closeStream, type DuplexStream } from "../internal/network/input.ts";
 import type { FilterOwner } from "../serving/filter_quota.ts";
+import { type App, createApp } from "../serving/http_app.ts";
+import { checkHandshake, wantsWebSocket } from "../serving/transports/transport.ts";
+import type { WsConnections } from "../serving/transports/ws.ts";
+import type { WsSocket } from "../serving/transports/ws_socket.ts";
 import { type ConnectionHost, MqttConnection } from "./connection.ts";
 import { PacketType } from "./protocol/packet.ts";
 
@@ -29,17 +22,46 @@ import { PacketType } from "./protocol/packet.ts";
 export interface ProtocolHosts {
   /** The host of connections that speak MQTT. */
   readonly mqtt: ConnectionHost;
-  /** The host of connections that speak HTTP. */
-  readonly http: Omit<HttpHost, "handle">;
-  /** Decides which web pages may connect. */
-  readonly originPolicy: OriginPolicy;
+  /** The connections that speak HTTP. */
+  readonly http: WsConnections;
+  /** The result of {@linkcode webSocketApp}. */
+  readonly app: App<WsSocket>;
 }
 
-/** Maximum time until the first byte has arrived, in milliseconds. */
-const FIRST_BYTE_MS = 10_000;
+/** Maximum time until the first byte of MQTT has arrived or the WebSocket is open, in milliseconds. */
+const OPENING_MS = 10_000;
 
 /** The subprotocol of WebSocket that stands for MQTT. */
 const PROTOCOL = "mqtt";
+
+/**
+ * Makes the only route of an MQTT server. It accepts a WebSocket; the `upgrade` of its peer receives the socket.
+ *
+ * @param originPolicy decides which web pages may connect
+ * @param report receives a sentence when the server refuses a page
+ * @param log receives internal errors
+ */
+export function webSocketApp(
+  originPolicy: OriginPolicy,
+  report: (message: string) => void,
+  log: (message: string) => void,
+): App<WsSocket> {
+  const app = createApp<WsSocket>({
+    originPolicy,
+    onRefused: (reason) => report(`refuses a WebSocket: ${reason}`),
+    log,
+  });
+  app.all("*", ({ req, env }) => {
+    if (!wantsWebSocket(req.header("upgrade"))) {
+      throw new HttpError(426, "this is an MQTT server; connect by MQTT, or by MQTT over WebSocket", {
+        upgrade: "websocket",
+      });
+    }
+    checkHandshake(req.raw);
+    return env.upgrade(protocolsOf(req.raw).find((name) => name === PROTOCOL), () => {});
+  });
+  return app;
+}
 
 /** A connection whose first byte has been read. */
 class PeekedStream implements DuplexStream {
@@ -76,8 +98,8 @@ export class MqttClient implements FilterOwner {
   readonly #stream: DuplexStream;
   readonly #host: ProtocolHosts;
   readonly #began = performance.now();
-  /** Serves the client. It exists once the first byte has arrived. */
-  #server: HttpConnection | MqttConnection | undefined;
+  /** The connection, if it has begun with HTTP. */
+  #http: Duplex | undefined;
   #mqtt: MqttConnection | undefined;
 
   /**
@@ -98,10 +120,21 @@ export class MqttClient implements FilterOwner {
       return this.close();
     }
     const stream = new PeekedStream(this.#stream, first[0]);
-    this.#server = first[0] >> 4 === PacketType.connect
-      ? this.#mqtt = new MqttConnection(stream, this.#host.mqtt)
-      : new HttpConnection(stream, { ...this.#host.http, handle: (request) => this.#upgrade(request) });
-    await this.#server.run();
+    if (first[0] >> 4 === PacketType.connect) return await this.#speakMqtt(stream);
+    const { http, app } = this.#host;
+    let speaking: Promise<void> | undefined;
+    const connection = this.#http = http.serve(stream, (request, { address, upgrade }) =>
+      app.fetch(request, {
+        address,
+        upgrade: (protocol) => upgrade(protocol, (socket) => speaking = this.#speakMqtt(new WebSocketStream(socket))),
+      }));
+    await new Promise((resolve) => connection.once("close", resolve));
+    await speaking;
+  }
+
+  #speakMqtt(stream: ByteStream): Promise<void> {
+    this.#mqtt = new MqttConnection(stream, this.#host.mqtt);
+    return this.#mqtt.run();
   }
 
   get filters(): number {
@@ -114,8 +147,9 @@ export class MqttClient implements FilterOwner {
 
   /** Closes the connection at once. */
   close(): void {
-    if (this.#server === undefined) closeStream(this.#stream);
-    else this.#server.close();
+    this.#mqtt?.close();
+    this.#http?.destroy();
+    closeStream(this.#stream);
   }
 
   /** Closes the connection because the server stops. A client of version 5 receives the reason first. */
@@ -130,130 +164,75 @@ export class MqttClient implements FilterOwner {
    * @param now the value of `performance.now()`
    */
   check(now: number): void {
-    if (this.#server !== undefined) this.#server.check(now);
-    else if (now - this.#began > FIRST_BYTE_MS) this.close();
-  }
-
-  // deno-lint-ignore require-await -- a handler of HTTP returns a promise
-  async #upgrade(request: Request): Promise<Response | Upgrade> {
-    const { headers } = request;
-    if (!wantsWebSocket(headers)) {
-      return textResponse(426, "this is an MQTT server; connect by MQTT, or by MQTT over WebSocket", {
-        upgrade: "websocket",
-      });
-    }
-    const refusal = this.#host.originPolicy.refusal(request) ?? handshakeFault(headers);
-    if (refusal !== undefined) {
-      this.#host.mqtt.report(`refuses a WebSocket: ${refusal}`);
-      return textResponse(403, refusal);
-    }
-    return {
-      protocol: protocolsOf(request).includes(PROTOCOL) ? PROTOCOL : undefined,
-      socket: {
-        run: async (stream: DuplexStream, input: Input) => {
-          this.#mqtt = new MqttConnection(new WebSocketStream(stream, input), this.#host.mqtt);
-          await this.#mqtt.run();
-        },
-        check: (now: number) => this.#mqtt?.check(now),
-        terminate: () => this.#mqtt?.close(),
-      },
-    };
+    if (this.#mqtt !== undefined) this.#mqtt.check(now);
+    else if (now - this.#began > OPENING_MS) this.close();
   }
 }
 
 /** Maximum bytes of a message to the client. A packet may need several. */
 const PIECE_BYTES = 64 * 1024;
 
-/** The frame whose payload is being read. */
-interface OpenFrame {
-  readonly mask: Uint8Array;
-  readonly length: number;
-  taken: number;
-}
-
 /**
- * A WebSocket as a stream of bytes, since a packet of MQTT may begin anywhere in a message of the WebSocket. The stream
- * reads no more than its caller asks for, so a client that sends too fast has to wait.
+ * A WebSocket as a stream of bytes, since a packet of MQTT may begin anywhere in a message of the WebSocket. A client
+ * that sends too fast has to wait.
  *
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html#_Toc3901285
  */
-export class WebSocketStream implements ByteStream {
-  readonly #stream: ByteStream;
-  readonly #input: Input;
-  #frame: OpenFrame = { mask: new Uint8Array(4), length: 0, taken: 0 };
-  /** Resolves when the frames so far are written. The parts of two frames must not mix. */
-  #written = Promise.resolve();
+class WebSocketStream implements ByteStream {
+  readonly #socket: WsSocket;
+  /** The messages that have yet to be read. */
+  readonly #messages = new Queue<Uint8Array>();
+  #rest: Uint8Array = new Uint8Array();
+  #arrived: (() => void) | undefined;
+  #drained: PromiseWithResolvers<void> | undefined;
+  #hasEnded = false;
 
-  /**
-   * @param stream the connection, whose handshake has been answered
-   * @param input what the client has sent after the handshake
-   */
-  constructor(stream: ByteStream, input: Input) {
-    this.#stream = stream;
-    this.#input = input;
+  constructor(socket: WsSocket) {
+    this.#socket = socket;
+    socket.addEventListener("message", ({ data }) => {
+      if (!(data instanceof Uint8Array)) return socket.close(1002, "MQTT over WebSocket needs binary messages");
+      this.#messages.push(data);
+      if (this.#drained === undefined) socket.hold((this.#drained = Promise.withResolvers()).promise);
+      this.#arrived?.();
+    });
+    socket.addEventListener("close", () => {
+      this.#hasEnded = true;
+      this.#arrived?.();
+    });
   }
 
-  /**
-   * Reads some bytes of the messages.
-   *
-   * @throws {FrameError} If the client breaks the protocol.
-   */
   async read(into: Uint8Array): Promise<number | null> {
-    for (;;) {
-      const frame = this.#frame;
-      const piece = this.#input.bytes.subarray(0, Math.min(frame.length - frame.taken, into.length));
-      if (piece.length > 0) {
-        into.set(unmasked(piece, frame.mask, frame.taken));
-        frame.taken += piece.length;
-        this.#input.consume(piece.length);
-        return piece.length;
-      }
-      const head = frame.taken === frame.length ? parseFrameHead(this.#input.bytes) : undefined;
-      // Wait for the whole of a control frame, since it is short.
-      const isReady = head !== undefined &&
-        (head.opcode < Opcode.close || this.#input.size >= head.size + head.length);
-      if (!(isReady ? await this.#begin(head) : await this.#input.fill())) return null;
+    while (this.#rest.length === 0) {
+      const next = this.#messages.shift();
+      if (next !== undefined) this.#rest = next;
+      else if (this.#hasEnded) return null;
+      else await this.#nextMessage();
     }
+    const piece = this.#rest.subarray(0, into.length);
+    into.set(piece);
+    // An empty part of the message would keep all of it in memory.
+    this.#rest = piece.length < this.#rest.length ? this.#rest.subarray(piece.length) : new Uint8Array();
+    return piece.length;
   }
 
-  /** Begins a frame, or answers a control frame. Returns whether there may be another. */
-  async #begin({ opcode, size, length }: FrameHead): Promise<boolean> {
-    // A client can send thousands of empty frames at once.
-    if (isTurnOver()) await yieldToEventLoop();
-    if (opcode === Opcode.text) {
-      throw new FrameError(CloseCode.protocolError, "MQTT over WebSocket needs binary messages");
-    }
-    const mask = this.#input.bytes.slice(size - 4, size);
-    this.#input.consume(size);
-    if (opcode < Opcode.close) {
-      this.#frame = { mask, length, taken: 0 };
-      return true;
-    }
-    const payload = unmasked(this.#input.bytes.slice(0, length), mask);
-    this.#input.consume(length);
-    if (opcode === Opcode.ping) await this.#write(encodeFrame(Opcode.pong, payload));
-    if (opcode !== Opcode.close) return true;
-    await this.#write(encodeFrame(Opcode.close, closingPayload({ code: 1000, reason: "" })));
-    return false;
+  #nextMessage(): Promise<void> {
+    this.#drained?.resolve();
+    this.#drained = undefined;
+    return new Promise((resolve) => this.#arrived = resolve);
   }
 
   /**
    * Writes some bytes as one message. The server closes the connection if a call takes a minute. So each call writes
    * only as much as a slow network can take in that time.
    */
-  async write(bytes: Uint8Array): Promise<number> {
+  write(bytes: Uint8Array): Promise<number> {
     const piece = bytes.subarray(0, PIECE_BYTES);
-    await this.#write(encodeFrame(Opcode.binary, piece));
-    return piece.length;
-  }
-
-  #write(frame: Uint8Array): Promise<void> {
-    return this.#written = this.#written.then(async () => {
-      for (let done = 0; done < frame.length;) done += await this.#stream.write(frame.subarray(done));
+    return new Promise((resolve, reject) => {
+      this.#socket.socket.send(piece, (error) => error ? reject(error) : resolve(piece.length));
     });
   }
 
   close(): void {
-    closeStream(this.#stream);
+    this.#socket.socket.terminate();
   }
 }

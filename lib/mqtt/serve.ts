@@ -5,19 +5,18 @@
  */
 import type { TokenVerifier } from "../auth/access.ts";
 import { ClientAccess } from "../auth/client_access.ts";
-import { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
-import { BusError } from "../bus/errors.ts";
-import { HttpError } from "../http/head.ts";
+import { HttpError } from "../internal/network/http_error.ts";
 import { MemoryBudget } from "../internal/memory.ts";
 import { acceptAll, closeLongest, oncePerMinute } from "../internal/network/accept.ts";
-import { hostAndPort, isLoopback } from "../internal/network/address.ts";
+import { hostAndPort } from "../internal/network/address.ts";
 import { closeStream, type DuplexStream } from "../internal/network/input.ts";
 import { type Certificate, ServerListener } from "../internal/network/listener.ts";
 import { FilterQuota } from "../serving/filter_quota.ts";
-import { changeCertificate, startListening } from "../serving/listening.ts";
+import { changeCertificate, originPolicyOf, startListening } from "../serving/listening.ts";
+import { WsConnections } from "../serving/transports/ws.ts";
 import { capabilitiesOf } from "./capabilities.ts";
-import { MqttClient, type ProtocolHosts } from "./client.ts";
+import { MqttClient, type ProtocolHosts, webSocketApp } from "./client.ts";
 import type { Login } from "./connection.ts";
 import { MqttError, Reason } from "./protocol/reason.ts";
 import { Sessions } from "./sessions.ts";
@@ -147,16 +146,9 @@ const CHECK_MS = 1000;
 export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promise<ServedMqtt> {
   const { hostname = "127.0.0.1", port = 1883, tls, tokens, anonymous = false, log = () => {} } = options;
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, maxSubscriptions = 1000 } = options;
-  const address = hostAndPort(hostname, port);
-  const loopback = isLoopback(hostname);
-  if (!loopback && tokens === undefined && !anonymous) {
-    throw new BusError(
-      `cannot serve MQTT on ${address}: other machines can reach it; pass tokens, or anonymous: true`,
-    );
-  }
+  const originPolicy = originPolicyOf("MQTT", { ...options, hostname, port });
   const capabilities = await capabilitiesOf(bus);
   const listener = startListening({ hostname, port, tls }, (options) => new ServerListener(options));
-  const scheme = tls === undefined ? "http" : "https";
   const own = hostAndPort(hostname, listener.addr.port);
 
   const clients = new Set<MqttClient>();
@@ -181,18 +173,12 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     warn: oncePerMinute(log),
     report: options.onReport ?? (() => {}),
   };
-  const originPolicy = new OriginPolicy({
-    loopback,
-    addressesOnly: (tokens === undefined || anonymous) && tls === undefined,
-    allowed: options.allowedOrigins ?? [],
-    ownHost: own,
-  });
-  const http = { scheme, address: own, log, unread: memory, waiting: () => {} };
-
+  const http = new WsConnections({ isSecure: tls !== undefined, maxMessageBytes, log });
+  const app = webSocketApp(originPolicy, host.report, log);
   let closed: Promise<void> | undefined;
   const serve = async (connection: DuplexStream) => {
     if (closed !== undefined) return closeStream(connection);
-    const hosts: ProtocolHosts = { mqtt: { ...host, connected: () => waiting.delete(client) }, http, originPolicy };
+    const hosts: ProtocolHosts = { mqtt: { ...host, connected: () => waiting.delete(client) }, http, app };
     const client: MqttClient = new MqttClient(connection, hosts);
     clients.add(client);
     waiting.add(client);
@@ -219,7 +205,7 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     clearInterval(checks);
     listener.close();
     await Promise.all(Array.from(clients, (client) => client.shutDown()));
-    await accepting;
+    await Promise.all([accepting, http.shutdown()]);
   };
   const close = () => closed ??= shutDown();
   return {

@@ -10,7 +10,7 @@ import { parseDue } from "../bus/event/parse_time.ts";
 import type { EventHeaders } from "../bus/event/event.ts";
 import { MAX_HEADER_CHARACTERS } from "../bus/event/headers.ts";
 import { timeAt } from "../bus/event/time.ts";
-import { HttpError } from "../http/head.ts";
+import { HttpError } from "../internal/network/http_error.ts";
 import { eventHeadersOf } from "../serving/http_event.ts";
 import { parsePlainJson } from "../internal/text/json.ts";
 import { MARKDOWN } from "./message.ts";

@@ -4,14 +4,11 @@
  * @module
  */
 import type { TokenVerifier } from "../auth/access.ts";
-import { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
-import { BusError } from "../bus/errors.ts";
-import { serveHttp } from "../http/server.ts";
-import { oncePerMinute } from "../internal/network/accept.ts";
-import { hostAndPort, isLoopback } from "../internal/network/address.ts";
+import { hostAndPort } from "../internal/network/address.ts";
 import type { Certificate } from "../internal/network/listener.ts";
-import { changeCertificate, startListening } from "../serving/listening.ts";
+import { changeCertificate, originPolicyOf, startListening } from "../serving/listening.ts";
+import { serveOnWs } from "../serving/transports/ws.ts";
 import { NtfyServer } from "./server.ts";
 
 /** Options of {@linkcode serveNtfy}. */
@@ -111,21 +108,10 @@ export interface ServedNtfy extends AsyncDisposable {
 export function serveNtfy(bus: Bus, options: ServeNtfyOptions = {}): ServedNtfy {
   const { hostname = "127.0.0.1", port = 2586, tls, tokens, anonymous = false, log = () => {} } = options;
   const { maxConnections = 10_000, maxMessageBytes = 1024 * 1024, onReport = () => {} } = options;
-  const address = hostAndPort(hostname, port);
-  const loopback = isLoopback(hostname);
-  if (!loopback && tokens === undefined && !anonymous) {
-    throw new BusError(`cannot serve ntfy on ${address}: other machines can reach it; pass tokens, or anonymous: true`);
-  }
-  const originPolicy = new OriginPolicy({
-    loopback,
-    addressesOnly: (tokens === undefined || anonymous) && tls === undefined,
-    allowed: options.allowedOrigins ?? [],
-    ownHost: address,
-  });
-  const warn = oncePerMinute(log);
-  const server = new NtfyServer({ bus, tokens, anonymous, originPolicy, maxMessageBytes, onReport, warn });
-  const handle = (request: Request) => server.handle(request);
-  const http = startListening({ hostname, port, tls, maxConnections, handle, log }, serveHttp);
+  const originPolicy = originPolicyOf("ntfy", { ...options, hostname, port });
+  const server = new NtfyServer({ bus, tokens, anonymous, originPolicy, maxMessageBytes, onReport, log });
+  const { handle } = server;
+  const http = startListening({ hostname, port, tls, maxConnections, maxMessageBytes, handle, log }, serveOnWs);
   let closed: Promise<void> | undefined;
   const close = () => {
     server.close();

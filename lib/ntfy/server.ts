@@ -7,11 +7,10 @@ import type { Access, TokenVerifier } from "../auth/access.ts";
 import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../auth/client_access.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
-import { BusError, RefusedEventError } from "../bus/errors.ts";
-import { checkTopic, TopicError } from "../bus/event/topic.ts";
-import { FilterError, filterList } from "../filter/filter.ts";
-import { HttpError } from "../http/head.ts";
-import { sizedResponse } from "../http/response.ts";
+import { checkTopic } from "../bus/event/topic.ts";
+import { filterList } from "../filter/filter.ts";
+import { HttpError } from "../internal/network/http_error.ts";
+import { type App, createApp, sizedResponse } from "../serving/http_app.ts";
 import { MemoryBudget } from "../internal/memory.ts";
 import { ActiveResponses, type Reader } from "../serving/active_responses.ts";
 import { EventStream } from "../serving/event_stream.ts";
@@ -19,6 +18,8 @@ import { readBody } from "../serving/http_event.ts";
 import { formatMessage } from "./message.ts";
 import { type NtfyMessage, readJsonMessage, readMessage } from "./publish.ts";
 import { formatNamed, readSubscription } from "./stream.ts";
+import { oncePerMinute } from "../internal/network/accept.ts";
+import type { Handler } from "../serving/transports/transport.ts";
 
 /** Options of a {@linkcode NtfyServer}. */
 export interface NtfyServerOptions {
@@ -34,8 +35,8 @@ export interface NtfyServerOptions {
   readonly maxMessageBytes: number;
   /** Receives a sentence when the server refuses a request. */
   readonly onReport: (message: string) => void;
-  /** Receives a kind of error, and a sentence about events that a client has missed. */
-  readonly warn: (kind: string, message: string) => void;
+  /** Receives messages for the operator. */
+  readonly log: (message: string) => void;
 }
 
 /** Maximum bytes of all incomplete messages together, and the number of messages of the maximum size that must fit. */
@@ -49,6 +50,10 @@ const utf8 = new TextEncoder();
 
 /** Responds to the requests of ntfy's clients. */
 export class NtfyServer {
+  /** Responds to a request. */
+  readonly handle: Handler<unknown>;
+  /** Reports events that a client has missed. */
+  readonly #warn: (kind: string, message: string) => void;
   readonly #options: NtfyServerOptions;
   readonly #responses: ActiveResponses;
   readonly #memory: MemoryBudget;
@@ -63,22 +68,16 @@ export class NtfyServer {
     this.#memory = new MemoryBudget(
       Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * options.maxMessageBytes),
     );
-  }
-
-  /** Responds to a request. */
-  async handle(request: Request): Promise<Response> {
-    const { originPolicy, onReport } = this.#options;
-    try {
-      const refusal = originPolicy.refusal(request);
-      if (refusal !== undefined) throw new HttpError(403, refusal);
-      const response = await this.#route(request);
-      for (const [name, value] of Object.entries(originPolicy.corsHeaders(request))) response.headers.set(name, value);
-      return response;
-    } catch (error) {
-      const { status, message, headers } = toHttpError(error);
-      onReport(`refused a request: ${message}`);
-      return json({ code: status * 100 + 1, http: status, error: message }, status, headers);
-    }
+    this.#warn = oncePerMinute(options.log);
+    const app = createApp({
+      ...options,
+      format({ status, message, headers }) {
+        options.onReport(`refused a request: ${message}`);
+        return json({ code: status * 100 + 1, http: status, error: message }, status, headers);
+      },
+    });
+    this.#addRoutes(app);
+    this.handle = app.fetch;
   }
 
   /** Replaces the tokens. */
@@ -91,38 +90,44 @@ export class NtfyServer {
     this.#responses.endAll();
   }
 
-  async #route(request: Request): Promise<Response> {
-    const { pathname } = new URL(request.url);
-    if (request.method === "OPTIONS") return new Response(null, { status: 204 });
-    if (pathname === "/v1/health") return json({ healthy: true });
-    const login = withBearer(request);
-    const access = await this.#access.of(login);
-    const [, name, action] = /^\/([^/]+)(?:\/([a-z]+))?$/.exec(pathname) ?? [];
-    const topic = name && decodeURIComponent(name);
-    const isPost = request.method === "POST" || request.method === "PUT";
-    if (isPost && pathname === "/") {
-      return await this.#publish(readJsonMessage(request, await this.#bodyOf(request)), login);
-    }
-    const isGet = request.method === "GET";
-    const publishesByGet = isGet && PUBLISHES.includes(action);
-    if (publishesByGet && (this.#options.tokens === undefined || login === request)) {
-      throw new HttpError(
-        403,
-        "cannot publish by GET without a token: any web page could make a browser send such a request; use POST",
-      );
-    }
-    if (topic !== undefined && (publishesByGet || (isPost && action === undefined))) {
-      return await this.#publish(readMessage(request, topic, await this.#bodyOf(request)), login);
-    }
-    if (topic !== undefined && isGet) {
+  #addRoutes(app: App<unknown>): void {
+    app.options("*", () => new Response(null, { status: 204 }));
+    app.all("/v1/health", () => json({ healthy: true }));
+    app.on(["POST", "PUT"], "/", ({ req: { raw } }) => this.#receive(raw, (body) => readJsonMessage(raw, body)));
+    app.on(["POST", "PUT"], "/:topic", ({ req }) => {
+      return this.#receive(req.raw, (body) => readMessage(req.raw, req.param("topic"), body));
+    });
+    app.get("/:topic/:action", async ({ req }, next) => {
+      const { topic, action } = req.param();
+      const { raw: request } = req;
+      // Hono passes a `HEAD` as a `GET`, and it must publish nothing.
+      if (request.method !== "GET") return await next();
+      const login = withBearer(request);
+      const access = await this.#access.of(login);
       if (action === "auth") return json({ success: true });
-      const response = this.#subscribe(request, topic, action ?? "", { request: login, access });
-      if (response !== undefined) return response;
-    }
-    throw new HttpError(
-      404,
-      `there is no ${request.method} ${pathname} here: there are POST /TOPIC, and GET /TOPIC/json, /TOPIC/sse and /TOPIC/raw`,
-    );
+      if (!PUBLISHES.includes(action)) {
+        return this.#subscribe(request, topic, action, { request: login, access }) ?? await next();
+      }
+      if (this.#options.tokens === undefined || login === request) {
+        throw new HttpError(
+          403,
+          "cannot publish by GET without a token: any web page could make a browser send such a request; use POST",
+        );
+      }
+      return await this.#receive(request, (body) => readMessage(request, topic, body));
+    });
+    app.all("*", ({ req }) => {
+      const paths = "POST /TOPIC, and GET /TOPIC/json, /TOPIC/sse and /TOPIC/raw";
+      throw new HttpError(404, `there is no ${req.method} ${req.path} here: there are ${paths}`);
+    });
+  }
+
+  /** Checks the token of a request, and then publishes its message. */
+  async #receive(request: Request, read: (body: Uint8Array) => NtfyMessage): Promise<Response> {
+    const login = withBearer(request);
+    await this.#access.of(login);
+    const body = await readBody(request, { maxBytes: this.#options.maxMessageBytes, memory: this.#memory });
+    return await this.#publish(read(body), login);
   }
 
   async #publish({ topic, payload, options }: NtfyMessage, login: Request): Promise<Response> {
@@ -144,7 +149,7 @@ export class NtfyServer {
   ): Response | undefined {
     const { access } = client;
     const { from, isPoll } = readSubscription(request);
-    const streamFormat = formatNamed(format, topics, isPoll, this.#options.warn);
+    const streamFormat = formatNamed(format, topics, isPoll, this.#warn);
     if (streamFormat === undefined) return undefined;
     const filters = filterList(topics.split(","));
     for (const filter of filters) checkMaySubscribe(access, filter);
@@ -169,10 +174,6 @@ export class NtfyServer {
     return new Response(stream.body, {
       headers: { "content-type": streamFormat.contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
     });
-  }
-
-  #bodyOf(request: Request): Promise<Uint8Array> {
-    return readBody(request, { maxBytes: this.#options.maxMessageBytes, memory: this.#memory });
   }
 }
 
@@ -211,16 +212,6 @@ function json(value: unknown, status = 200, headers: Readonly<Record<string, str
 function text(body: string, status = 200, headers: Readonly<Record<string, string>> = {}): Response {
   return sizedResponse(body, {
     status,
-    headers: { "content-type": "application/json", "x-content-type-options": "nosniff", ...headers },
+    headers: { "content-type": "application/json", ...headers },
   });
-}
-
-function toHttpError(error: unknown): HttpError {
-  if (error instanceof HttpError) return error;
-  if (error instanceof TopicError || error instanceof FilterError || error instanceof URIError) {
-    return new HttpError(400, error.message);
-  }
-  if (error instanceof RefusedEventError) return new HttpError(413, error.message);
-  if (error instanceof BusError) return new HttpError(503, error.message);
-  throw error;
 }

@@ -7,7 +7,7 @@
 import { parseSince } from "../bus/subscription/period.ts";
 import type { StartPosition } from "../bus/position/position.ts";
 import { timeAt } from "../bus/event/time.ts";
-import { HttpError } from "../http/head.ts";
+import { HttpError } from "../internal/network/http_error.ts";
 import type { StreamFormat } from "../serving/event_stream.ts";
 import { withPlus } from "../serving/http_event.ts";
 import { formatControl, formatMessage, textOf } from "./message.ts";

@@ -8,7 +8,6 @@ import type { Access } from "../auth/access.ts";
 import type { ClientAccess } from "../auth/client_access.ts";
 import type { BusEvent } from "../bus/event/event.ts";
 import { timeAt, type Timer } from "../bus/event/time.ts";
-import type { WhenGone } from "../http/connection.ts";
 import { type ConnectionKind, type ConnectionStatus, listedFilters, type PresenceChange } from "./connection_status.ts";
 import { FilterQuota, MAX_FILTERS, MOST_FILTERS } from "./filter_quota.ts";
 import { LatencyHistogram } from "./latency_histogram.ts";
@@ -208,28 +207,28 @@ export class ActiveResponses {
    *
    * @param reader the client
    * @param milliseconds maximum time to wait
-   * @param whenGone calls back when the client disconnects
    * @param find returns the event. Its signal is aborted after the maximum time, when the client disconnects or loses
    * its permission, and when the hub closes
    */
   async wait<Found extends BusEvent>(
     reader: Reader,
     milliseconds: number,
-    whenGone: WhenGone,
     find: (signal: AbortSignal) => Promise<Found | undefined>,
   ): Promise<Found | undefined> {
     const since = timeAt(Date.now());
     const waiting = new AbortController();
     const response = this.add(reader, () => ({ end: () => waiting.abort() }));
     const timer = setTimeout(() => response.end(), milliseconds);
-    const stop = whenGone(() => response.end());
+    const { signal: gone } = reader.request;
+    gone.addEventListener("abort", response.end);
+    if (gone.aborted) response.end();
     try {
       const event = await find(waiting.signal);
       if (event !== undefined) this.counters[reader.kind].count(1, event.payload.length, event.time, since);
       return event;
     } finally {
       clearTimeout(timer);
-      stop();
+      gone.removeEventListener("abort", response.end);
       this.delete(response);
     }
   }

@@ -5,13 +5,14 @@
  *
  * @module
  */
+import { gunzipSync } from "node:zlib";
 import type { EventHeaders } from "../bus/event/event.ts";
 import { readPayload } from "../bus/event/readable_payload.ts";
-import { HttpError } from "../http/head.ts";
-import { TOO_MUCH } from "../http/message.ts";
+import { HttpError } from "../internal/network/http_error.ts";
 import { LONG_BYTES, yieldForLongStep } from "../internal/async/event_loop.ts";
 import { bytesOfCharacters, charactersOfBytes } from "../internal/bytes.ts";
 import { IncompleteBytes, type MemoryBudget } from "../internal/memory.ts";
+import { messageOf } from "../internal/errors.ts";
 
 /** Begins the name of a header that is only for the event: `ollie-header-NAME`. */
 const MARK = "ollie-header-";
@@ -92,18 +93,41 @@ export interface BodyLimits {
 }
 
 /**
- * Reads the body of a request.
+ * Reads the body of a request, and decodes it if it is compressed with gzip.
  *
- * @throws {HttpError} If it is too large, or does not arrive.
+ * @throws {HttpError} If it is too large before or after that, has another encoding, or does not arrive.
  */
-export async function readBody(request: Request, { maxBytes, memory }: BodyLimits): Promise<Uint8Array> {
-  const tooLarge = () => new HttpError(413, `the event is too large: this hub accepts ${maxBytes} bytes`);
-  const tooMuch = () => new HttpError(503, TOO_MUCH, { "retry-after": "5" });
-  if (Number(request.headers.get("content-length")) > maxBytes) throw tooLarge();
+export async function readBody(request: Request, limits: BodyLimits): Promise<Uint8Array> {
+  const encoding = request.headers.get("content-encoding")?.toLowerCase() || "identity";
+  if (encoding === "identity") return await readBytes(request, limits);
+  if (encoding !== "gzip" && encoding !== "x-gzip") {
+    const message = `cannot decode a body with Content-Encoding ${JSON.stringify(encoding)}; use gzip, or no encoding`;
+    throw new HttpError(415, message, { "accept-encoding": "gzip" });
+  }
+  const compressed = await readBytes(request, limits);
+  // A few kilobytes can take milliseconds to decode.
+  await yieldForLongStep();
+  try {
+    // The result is a part of a larger buffer.
+    return new Uint8Array(gunzipSync(compressed, { maxOutputLength: limits.maxBytes }));
+  } catch (error) {
+    if (error instanceof RangeError) throw tooLarge(limits.maxBytes);
+    throw new HttpError(400, `cannot decode the body as gzip: ${messageOf(error)}`);
+  }
+}
+
+function tooLarge(maxBytes: number): HttpError {
+  return new HttpError(413, `the event is too large: this hub accepts ${maxBytes} bytes`);
+}
+
+async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Promise<Uint8Array> {
+  const tooMuch = () =>
+    new HttpError(503, "too much is being received at once: send it again later", { "retry-after": "5" });
+  if (Number(request.headers.get("content-length")) > maxBytes) throw tooLarge(maxBytes);
   const body = new IncompleteBytes(maxBytes, memory);
   try {
     for await (const piece of request.body ?? []) {
-      if (body.size + piece.length > maxBytes) throw tooLarge();
+      if (body.size + piece.length > maxBytes) throw tooLarge(maxBytes);
       if (!body.add(piece)) throw tooMuch();
     }
     // The caller may parse it. Thousands of clients can complete a body at the same time, so always wait.

@@ -1,6 +1,7 @@
 /** `ollie hub` as a process, with its counters, memory and open files. */
 import { until } from "../support/deadline.ts";
 import { type Running, startListening } from "../support/ollie.ts";
+import { transportArguments } from "./transport.ts";
 
 /** A running hub. It is killed at the end of the block. */
 export class HubProcess implements AsyncDisposable {
@@ -21,7 +22,7 @@ export class HubProcess implements AsyncDisposable {
    */
   static async start(...args: readonly string[]): Promise<HubProcess> {
     const listen = args.some((arg) => arg === "--listen" || arg === "-l") ? [] : ["--listen", "127.0.0.1:0"];
-    const { running, address } = await startListening("hub", [...listen, ...args]);
+    const { running, address } = await startListening("hub", [...listen, ...transportArguments(), ...args]);
     return new HubProcess(running, address);
   }
 

@@ -5,14 +5,11 @@ import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 import { QueuedEvent } from "../../lib/bus/subscription/queued.ts";
 import { Hub } from "../../lib/hub/hub.ts";
 import type { HubOptions } from "../../lib/hub/options.ts";
-import { Page, readPage } from "../../lib/hub/routes/dashboard.ts";
-import { HubServer } from "../../lib/hub/routes/server.ts";
-import { serveHttp } from "../../lib/http/server.ts";
-import { OriginPolicy } from "../../lib/auth/origin_policy.ts";
 import { until, within } from "../support/deadline.ts";
 import { measuredBy } from "../support/garbage.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { type Heard, OPCODE, RawWebSocket } from "./raw_websocket.ts";
+import { serveHub } from "../../lib/hub/mod.ts";
 
 /** A socket that holds its frames, and reports them as buffered, until the test lets it send. */
 class HeldSocket extends EventTarget {
@@ -40,7 +37,7 @@ class HeldSocket extends EventTarget {
   }
 
   /** Sends all frames. */
-  sendAll(): void {
+  drain(): void {
     this.#sent = this.handed.length;
   }
 
@@ -116,7 +113,7 @@ Deno.test("the hub calls back when a client connects, subscribes, disconnects or
   while (slow.ended === undefined) {
     await hub.publish("n", `${published++} ${"x".repeat(1000)}`);
     await until("the event", () => {
-      quick.sendAll();
+      quick.drain();
       return quick.envelopes.length === published;
     });
   }
@@ -169,7 +166,7 @@ Deno.test("a socket holds at most 64 KiB or one frame, and sends every event in 
       const held = socket.bufferedAmount;
       assert(held <= 64 * 1024 || held < 101_000, `${held} bytes were handed over`);
       assert.equal(socket.ended, undefined);
-      socket.sendAll();
+      socket.drain();
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
     await publishing;
@@ -188,7 +185,7 @@ Deno.test("the hub closes a client that reads nothing for `stallTimeoutMs`, howe
   }
   for (let i = 0; i < 2; i++) await hub.publish("n", "x".repeat(40_000));
   await until("the end of the stalled connection", () => {
-    alive.sendAll();
+    alive.drain();
     return dead.ended !== undefined;
   });
   assert.deepEqual(dead.ended, [1013, "the client has read nothing"]);
@@ -251,7 +248,7 @@ Deno.test("publishers get an error for each event that the bus refuses, and stay
   const count = 200;
   for (let i = 0; i < count; i++) socket.say({ type: "n", payload: "x".repeat(100_000), ref: i });
   await until("an error for each", () => {
-    socket.sendAll();
+    socket.drain();
     return socket.envelopes.length === count;
   });
   assert.deepEqual(
@@ -326,52 +323,37 @@ Deno.test("an event that cannot be encoded is dropped, and the next one is deliv
 });
 
 Deno.test("the hub closes a client that does not answer pings, and keeps one that does", async () => {
-  await using scene = await memoryHub();
-  const { bus, hub } = scene;
-  const server = new HubServer({
-    bus,
-    hub,
-    originPolicy: new OriginPolicy({ loopback: true, allowed: [] }),
-    anonymous: false,
-    maxConnections: 10,
-    maxMessageBytes: 1000,
-    idleMs: 2000,
-    page: new Page(await readPage()),
-  });
-  const listening = serveHttp({
-    port: 0,
-    hostname: "127.0.0.1",
-    maxConnections: 10,
-    handle: (request, peer) => server.handle(request, peer),
-    log: assert.fail,
-  });
-  try {
-    const { port } = listening.addr;
-    using silent = await RawWebSocket.connect(port);
-    using answering = await RawWebSocket.connect(port);
-    await silent.subscribe(">");
-    await until("both", () => hub.stats.connections === 2);
-    let pings = 0;
-    const reading = (async () => {
-      for (let frame; (frame = await answering.frame()) !== undefined;) {
-        if (frame.opcode !== OPCODE.ping) continue;
-        pings++;
-        await answering.send({ opcode: OPCODE.pong, payload: frame.payload });
-      }
-    })();
-    // It receives pings but does not answer them.
-    assert.equal((await silent.frame())?.opcode, OPCODE.ping);
-    await until("the end of the one that is silent", () => hub.stats.connections === 1);
-    assert.equal(hub.stats.subscriptions, 0);
-    const sofar = pings;
-    await until("more pings for the other", () => pings >= sofar + 2);
-    assert.equal(hub.stats.connections, 1);
-    answering[Symbol.dispose]();
-    await within(reading, "the end of the connection");
-    await until("its end", () => hub.stats.connections === 0);
-  } finally {
-    await listening.shutdown();
+  await using bus = new MemoryBus();
+  await using served = await serveHub(bus, { port: 0 });
+  const { hub } = served;
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const { port } = listener.addr;
+  // A stream may have a shorter limit than the 30 s of the hub.
+  for (let i = 0; i < 2; i++) {
+    listener.accept().then((stream) => served.accept(Object.assign(stream, { idleMs: 2000 })));
   }
+  using silent = await RawWebSocket.connect(port);
+  using answering = await RawWebSocket.connect(port);
+  await silent.subscribe(">");
+  await until("both", () => hub.stats.connections === 2);
+  let pings = 0;
+  const reading = (async () => {
+    for (let frame; (frame = await answering.frame()) !== undefined;) {
+      if (frame.opcode !== OPCODE.ping) continue;
+      pings++;
+      await answering.send({ opcode: OPCODE.pong, payload: frame.payload });
+    }
+  })();
+  // It receives pings but does not answer them.
+  assert.equal((await silent.frame())?.opcode, OPCODE.ping);
+  await until("the end of the one that is silent", () => hub.stats.connections === 1);
+  assert.equal(hub.stats.subscriptions, 0);
+  const sofar = pings;
+  await until("more pings for the other", () => pings >= sofar + 2);
+  assert.equal(hub.stats.connections, 1);
+  answering[Symbol.dispose]();
+  await within(reading, "the end of the connection");
+  await until("its end", () => hub.stats.connections === 0);
 });
 
 Deno.test("a hub releases the sockets of all clients that have gone, also if no further event comes", async () => {
@@ -460,7 +442,7 @@ Deno.test("a hub refuses a filter or a topic of ten million characters", async (
   const long = `a${".a".repeat(5_000_000)}`;
   socket.subscribe(long);
   await until("the answer", () => socket.envelopes.length === 1);
-  socket.sendAll();
+  socket.drain();
   socket.say({ type: long, payload: 1 });
   await until("the second answer", () => socket.envelopes.length === 2);
   const [filter, topic] = socket.envelopes.map(({ payload }) => payload.reason);

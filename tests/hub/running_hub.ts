@@ -1,5 +1,6 @@
 /** `ollie hub` as a process that can be killed and restarted at the same address. */
 import { type Running, startListening } from "../support/ollie.ts";
+import { transportArguments } from "./transport.ts";
 
 /** A running hub. */
 export interface RunningHub extends AsyncDisposable {
@@ -21,7 +22,13 @@ export async function startHub(
   bus = "mem:",
   { port = 0, args = [] }: { readonly port?: number; readonly args?: readonly string[] } = {},
 ): Promise<RunningHub> {
-  const { running, address } = await startListening("hub", ["--listen", `127.0.0.1:${port}`, ...args, bus]);
+  const { running, address } = await startListening("hub", [
+    "--listen",
+    `127.0.0.1:${port}`,
+    ...transportArguments(),
+    ...args,
+    bus,
+  ]);
   const { port: found } = new URL(address);
   return {
     running,

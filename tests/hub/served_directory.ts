@@ -2,6 +2,7 @@
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { type ServedHub, serveHub, type ServeHubOptions } from "../../lib/hub/mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
+import { transportOption } from "./transport.ts";
 
 /** A bus, its directory and its hub. All close at the end of the block. */
 export class ServedDirectory implements AsyncDisposable {
@@ -23,7 +24,7 @@ export class ServedDirectory implements AsyncDisposable {
   static async start(options: ServeHubOptions = {}): Promise<ServedDirectory> {
     const directory = temporaryDirectory();
     const bus = new DirectoryBus(directory.path);
-    return new ServedDirectory(directory, bus, await serveHub(bus, { port: 0, dashboard: false, ...options }));
+    return new ServedDirectory(directory, bus, await serveHub(bus, { port: 0, ...transportOption(), ...options }));
   }
 
   /** The address of the hub, such as `http://127.0.0.1:8080`. */

@@ -30,6 +30,6 @@ Deno.test("a Spoke over Iroh reports that the hub has closed its connection", as
     spoke.addEventListener("__disconnected", ({ detail }) => resolve(detail.reason));
   });
   await iroh.close();
-  assert.match(await within(disconnected, "__disconnected"), /closed by peer/);
+  assert.match(await within(disconnected, "__disconnected"), /the connection ended/);
   await spoke.close();
 });

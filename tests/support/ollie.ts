@@ -175,7 +175,9 @@ export async function startListening(
   const begins = `ollie ${subcommand}: listening on `;
   const said = [];
   for (let line; (line = await running.stderr.next()) !== undefined;) {
-    if (line.startsWith(begins)) return { running, address: line.slice(begins.length) };
+    if (line.startsWith(begins)) {
+      return { running, address: line.slice(begins.length).replace(/ \(transport .*\)$/, "") };
+    }
     said.push(line);
   }
   await running[Symbol.asyncDispose]();

@@ -121,7 +121,7 @@ async function listening(said: ReadableStream<string>, who: string): Promise<str
     const { value, done } = await reader.read();
     if (done) throw new Error(text.trim() || `${who} exited before it listened`);
     text += value;
-    const [, address] = /: listening on (.+)\n/.exec(text) ?? [];
+    const [, address] = /: listening on (.+?)(?: \(transport .*)?\n/.exec(text) ?? [];
     if (address === undefined) continue;
     passOn(reader);
     return address;

@@ -1,6 +1,6 @@
 /**
- * Bundles modules for browsers, which cannot run TypeScript. `deno task page` writes the script of the dashboard. It is
- * kept in the repository, since a hub that runs from source also serves it.
+ * Bundles modules for browsers, which cannot run TypeScript. `deno task page` packs the files that a hub serves into a
+ * module. It is kept in the repository, since a hub that runs from source also serves them.
  *
  * @module
  */
@@ -9,8 +9,8 @@ import { ROOT } from "./program.ts";
 
 const FORMAT = ["--bundle", "--format=esm", "--target=es2022", "--charset=utf8"];
 
-/** The dashboard's script: its module, and the file that the hub serves. */
-export const PAGE = { entry: "lib/hub/dashboard/page.ts", file: "lib/hub/dashboard/served/page.js" } as const;
+/** The module with the lines of each file that a hub serves, by its name. */
+const SERVED = "lib/hub/dashboard/served.json";
 
 /**
  * Bundles a module with all its imports.
@@ -32,9 +32,21 @@ export async function bundle(entry: string, ...flags: readonly string[]): Promis
   return new TextDecoder().decode(stdout);
 }
 
+/** Returns the lines of each file that a hub serves, by its name. */
+export async function servedFiles(): Promise<Record<string, string[]>> {
+  const file = (name: string) => Deno.readTextFile(new URL(`lib/hub/dashboard/static/${name}`, ROOT));
+  // Names stay as they are, so that users can read the scripts.
+  const script = (entry: string) => bundle(entry, "--minify-whitespace", "--line-limit=120");
+  const texts = {
+    "index.html": await file("index.html"),
+    "icon.svg": await file("icon.svg"),
+    "page.css": await file("page.css"),
+    "page.js": await script("lib/hub/dashboard/page.ts"),
+    "spoke.js": await script("lib/hub/spoke/mod.ts"),
+  };
+  return Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, text.split("\n")]));
+}
+
 if (import.meta.main) {
-  const header = `// Generated from ${PAGE.entry} by "deno task page". Do not edit it.\n`;
-  // Names stay as they are, so that users can read the script.
-  const script = await bundle(PAGE.entry, "--minify-whitespace", "--line-limit=120");
-  await Deno.writeTextFile(new URL(PAGE.file, ROOT), header + script);
+  await Deno.writeTextFile(new URL(SERVED, ROOT), `${JSON.stringify(await servedFiles(), undefined, 2)}\n`);
 }

@@ -23,6 +23,9 @@ const REFERENCE = /(?<=beside\(")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.u
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE = "npm:@number0/iroh";
 
+/** The native helpers of `ws`, which Ollie turns off. */
+const OPTIONAL = ["bufferutil", "utf-8-validate"];
+
 /**
  * Writes the bundle.
  *
@@ -109,6 +112,7 @@ const packages: Plugin = {
     });
     onResolve({ filter: /./, namespace: "npm" }, ({ path, importer }) => {
       if (isBuiltin(path)) return { namespace: "builtin", path };
+      if (OPTIONAL.includes(path)) return { external: true };
       return cached(createRequire(join(cache, importer)).resolve(path));
     });
     onLoad({ filter: /./, namespace: "npm" }, ({ path }) => ({

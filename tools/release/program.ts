@@ -30,9 +30,10 @@ export const PERMISSIONS = [
 ];
 
 /**
- * Unstable features of Deno: the sockets of service managers, and workers with fewer permissions than their process.
+ * Unstable features of Deno: the sockets of service managers, a `signal` of requests that reports only a client which
+ * has gone, and workers with fewer permissions than their process.
  */
-export const UNSTABLE = ["--unstable-net", "--unstable-worker-options"];
+export const UNSTABLE = ["--unstable-net", "--unstable-no-legacy-abort", "--unstable-worker-options"];
 
 /** Returns the arguments of `deno run` and `deno compile` for the bundle in a directory. */
 export function bundleArguments(directory: string): string[] {

@@ -32,7 +32,7 @@ async function addressOf(server: Deno.ChildProcess): Promise<string> {
   let log = "";
   for await (const chunk of server.stderr.pipeThrough(new TextDecoderStream())) {
     log += chunk;
-    const [, address] = /listening on (\S+)\n/.exec(log) ?? [];
+    const [, address] = /listening on (\S+)\s/.exec(log) ?? [];
     if (address !== undefined) return address;
   }
   assert.fail(`the server did not listen: ${log}`);

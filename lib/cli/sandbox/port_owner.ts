@@ -4,9 +4,7 @@
  * @module
  */
 import { waitAtMost } from "../../internal/async/timers.ts";
-import { request } from "../../http/client_request.ts";
 import { NinepClient } from "../../ninep/client/client.ts";
-import { closeStream, type DuplexStream, Input } from "../../internal/network/input.ts";
 
 /** How long to wait for an answer, in milliseconds. */
 const WAIT_MS = 2000;
@@ -49,25 +47,20 @@ export async function describePortOwner(hostname: string, port: number, waitMs: 
  * @param certificate of a hub that speaks TLS, PEM
  */
 export async function isHub(hostname: string, port: number, waitMs: number, certificate?: string): Promise<boolean> {
-  let stream: DuplexStream | undefined;
-  let isHealthy = false;
-  const ask = async () => {
-    // The certificate is for the name that clients use, which need not be the address to listen at. So turn off the
-    // check of the name.
-    const trust = { caCerts: [certificate ?? ""], unsafelyDisableHostnameVerification: true };
-    stream = certificate === undefined
-      ? await Deno.connect({ hostname, port })
-      : await Deno.connectTls({ hostname, port, ...trust });
-    const input = new Input(stream);
-    const { status, length } = await request(stream, input, { method: "GET", path: "/healthz" });
-    // Another server's answer may be endless.
-    if (status !== 200 || length !== HEALTHY.length) return;
-    while (input.size < length && await input.fill());
-    isHealthy = new TextDecoder().decode(input.bytes.subarray(0, length)) === HEALTHY;
-  };
-  await waitAtMost(waitMs, ask().catch(() => {}));
-  closeStream(stream);
-  return isHealthy;
+  const { get } = certificate === undefined ? await import("node:http") : await import("node:https");
+  // The certificate is for the name that clients use, which need not be the address to listen at.
+  const trust = { ca: certificate, checkServerIdentity: () => undefined };
+  const options = { hostname, port, path: "/healthz", headers: { host: "localhost" }, agent: false, ...trust };
+  return await new Promise((resolve) => {
+    const request = get({ ...options, signal: AbortSignal.timeout(waitMs) }, (response) => {
+      // Another server's answer may be endless, so this reads one chunk.
+      response.once("data", (chunk) => {
+        resolve(response.statusCode === 200 && String(chunk) === HEALTHY);
+        request.destroy();
+      }).on("error", () => {});
+    });
+    request.on("error", () => resolve(false)).on("close", () => resolve(false));
+  });
 }
 
 async function isNinep(hostname: string, port: number, waitMs: number): Promise<boolean> {

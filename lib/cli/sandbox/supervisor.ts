@@ -99,7 +99,9 @@ export interface SandboxedServer<Settings> extends ServerProcess, SandboxedWorke
    */
   readonly listening: (addresses: readonly string[]) => readonly string[];
   /** Returns what to log before an address is announced. */
-  readonly remark: (address: string) => string | undefined;
+  readonly remark?: (address: string) => string | undefined;
+  /** Text to log after each address, in parentheses. */
+  readonly details?: string;
 }
 
 /**
@@ -174,14 +176,14 @@ export async function runSandboxedWorker<Settings>(
 
 /** Reports that the server listens, to the service manager and on standard error. */
 async function announce<Settings>(server: SandboxedServer<Settings>, listened: readonly string[]): Promise<void> {
-  const { who, manager, kept, listening, remark } = server;
+  const { who, manager, kept, listening, remark, details } = server;
   const addresses = listening(listened);
   await notifyReady(who, addresses, manager);
   keepPermissions(...kept);
   for (const address of addresses) {
-    const remarked = remark(address);
+    const remarked = remark?.(address);
     if (remarked !== undefined) logLine(who, remarked);
-    logLine(who, `listening on ${address}`, { address });
+    logLine(who, `listening on ${address}${details === undefined ? "" : ` (${details})`}`, { address });
   }
 }
 

@@ -8,7 +8,7 @@ import { waitAtMost } from "../../internal/async/timers.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { BATCH_PROTOCOL } from "../protocol/subprotocols.ts";
-import type { ClientSocket, Transport } from "./transport.ts";
+import type { ClientSocket, OtherWebSocket, Transport } from "./transport.ts";
 
 /** Timeouts of a connection, in milliseconds. */
 export interface ConnectionTiming {
@@ -112,7 +112,7 @@ export class ClientConnection {
 
   #listen(socket: ClientSocket): void {
     // Each kind of socket has its own overloads, which cannot be called on their union.
-    const target: EventTarget = socket;
+    const target: Pick<OtherWebSocket, "addEventListener"> = socket;
     target.addEventListener("open", () => this.#open());
     target.addEventListener("message", (event) => this.#receive("data" in event ? event.data : undefined));
     // On some platforms, no "close" follows an "error".
@@ -197,16 +197,16 @@ export class ClientConnection {
 }
 
 /** Reads a `close` event. A port's has no members. */
-function closureOf(event: Event): [reason: string, more: Pick<Ending, "code">] {
+function closureOf(event: object): [reason: string, more: Pick<Ending, "code">] {
   const reason = "reason" in event && typeof event.reason === "string" ? event.reason : "";
   const code = "code" in event && typeof event.code === "number" ? { code: event.code } : {};
   return [reason === "" ? "the connection ended" : reason, code];
 }
 
 /** Reads an `error` event. Browsers report no reason, others a message, which may name the HTTP status. */
-function failureOf(event: Event): [reason: string, more: Pick<Ending, "status">] {
+function failureOf(event: object): [reason: string, more: Pick<Ending, "status">] {
   const message = "message" in event && typeof event.message === "string" ? event.message : "";
-  const [, status] = /status code: (\d{3})\b/.exec(message) ?? [];
+  const [, status] = /(?:status code|server response): (\d{3})\b/.exec(message) ?? [];
   // Drop the beginning, which says only that the message is about a WebSocket.
   const reason = message.replace(/^.*(?:failed to connect to WebSocket|' failed): /s, "") || "the connection failed";
   return [reason, status === undefined ? {} : { status: Number(status) }];

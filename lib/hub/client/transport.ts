@@ -17,7 +17,9 @@ export type ClientSocket = WebSocket | OtherWebSocket | MessagePort | Worker;
  * A client's end of a WebSocket that is not the platform's own. It dispatches `open`, `message`, `error` and `close`,
  * as any does.
  */
-export interface OtherWebSocket extends EventTarget {
+export interface OtherWebSocket {
+  /** Adds a listener. */
+  addEventListener(type: "open" | "message" | "error" | "close", listener: (event: object) => void): void;
   /** 0 while it connects, 1 while it is open, 2 while it closes, 3 once it has closed. */
   readonly readyState: number;
   /** The subprotocol that the hub has chosen. */

@@ -1,7 +1,7 @@
 /**
  * Decides when queued frames go to the sockets, and when the hub pauses so that clients can read.
  *
- * The system call for a write costs many times what the hub's own work does. The hub's own sockets write several frames
+ * The system call for a write costs many times what the hub's own work does. The transport `ws` writes several frames
  * in a row together, so these cost little more than one. So the scheduler gathers events. After a flush of several
  * events, it waits for as many new ones, as long as they keep coming. After a flush of one event, it does not wait. It
  * flushes in slices, since a socket sends only when the event loop has its turn.

@@ -1,12 +1,11 @@
 /**
- * Serves the dashboard: the files in `dashboard/served/`. `deno task page` bundles its script from the other modules in
- * `dashboard/`.
+ * Serves the dashboard, and `/spoke.js` for other pages. `deno task page` packs their files into a module, so a hub needs
+ * no permission to read them.
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import { sizedResponse } from "../../http/response.ts";
-import { reasonOf } from "../../internal/errors.ts";
+import { type App, route, sizedResponse } from "../../serving/http_app.ts";
+import FILES from "../dashboard/served.json" with { type: "json" };
 
 /** Content types by file name extension. */
 const TYPES: Readonly<Record<string, string>> = {
@@ -15,11 +14,6 @@ const TYPES: Readonly<Record<string, string>> = {
   js: "text/javascript; charset=utf-8",
   svg: "image/svg+xml",
 };
-
-const SERVED = new URL("../dashboard/served/", import.meta.url);
-
-/** The page and the files that it loads. */
-const FILES = ["index.html", "icon.svg", "page.css", "page.js"];
 
 /**
  * The page may load files from this hub, and talk to this hub, but to no other server. No page may put it in a frame.
@@ -35,62 +29,34 @@ const SECURITY = [
   "frame-ancestors 'none'",
 ].join("; ");
 
-/** The dashboard's files, by the paths of their URLs. */
-export type PageFiles = ReadonlyMap<string, Uint8Array<ArrayBuffer>>;
-
 /**
- * Reads the dashboard's files, from where this module was loaded.
+ * Adds the routes of the files.
  *
- * @throws {BusError} If one of them cannot be read.
+ * @param app the hub's routes
+ * @param hasDashboard whether to add others than `/spoke.js`
  */
-export async function readPage(): Promise<PageFiles> {
-  return new Map(
-    await Promise.all(FILES.map(async (name) => {
-      const path = name === "index.html" ? "/" : `/page/${name}`;
-      return [path, await contentOf(new URL(name, SERVED))] as const;
-    })),
-  );
-}
-
-/** The dashboard. */
-export class Page {
-  readonly #files: PageFiles;
-
-  /** @param files the files that {@linkcode readPage} has read */
-  constructor(files: PageFiles) {
-    this.#files = files;
-  }
-
-  /**
-   * Responds to a request for one of its files.
-   *
-   * @param pathname path of the URL
-   * @returns `undefined` if there is no such file
-   */
-  respond(pathname: string): Response | undefined {
-    const content = this.#files.get(pathname);
-    if (content === undefined) return undefined;
-    const extension = pathname === "/" ? "html" : pathname.slice(pathname.lastIndexOf(".") + 1);
-    return sizedResponse(content, {
-      headers: {
-        "content-type": TYPES[extension],
-        "content-security-policy": SECURITY,
-        "referrer-policy": "no-referrer",
-        "cache-control": "no-cache",
-      },
-    });
+export function addFiles<Socket>(app: App<Socket>, hasDashboard: boolean): void {
+  route(app, "/spoke.js", { GET: () => responseOf("spoke.js") });
+  if (!hasDashboard) return;
+  route(app, "/", {
+    GET(context) {
+      // The page names its files relative to itself, so a prefix must end with a slash.
+      const { pathname, search } = new URL(context.req.url);
+      return pathname.endsWith("/") ? responseOf("index.html") : context.redirect(`${pathname}/${search}`, 308);
+    },
+  });
+  for (const name of ["icon.svg", "page.css", "page.js"] as const) {
+    route(app, `/page/${name}`, { GET: () => responseOf(name) });
   }
 }
 
-/** Reads a file from a disk, an executable or a registry. */
-async function contentOf(url: URL): Promise<Uint8Array<ArrayBuffer>> {
-  try {
-    if (url.protocol === "file:") return await Deno.readFile(url);
-    const response = await fetch(url);
-    const content = new Uint8Array(await response.arrayBuffer());
-    if (!response.ok) throw new Error(`the answer was ${response.status}`);
-    return content;
-  } catch (error) {
-    throw new BusError(`cannot load the dashboard from ${url}: ${reasonOf(error)}`, { cause: error });
-  }
+function responseOf(name: keyof typeof FILES): Response {
+  return sizedResponse(FILES[name].join("\n"), {
+    headers: {
+      "content-type": TYPES[name.split(".")[1]],
+      "content-security-policy": SECURITY,
+      "referrer-policy": "no-referrer",
+      "cache-control": "no-cache",
+    },
+  });
 }

@@ -11,8 +11,8 @@ import type { Timer } from "../../bus/event/time.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { answerJob, type Job, type JobAction } from "../../bus/job.ts";
 import type { Jobs, WorkOptions } from "../../bus/work.ts";
-import { HttpError } from "../../http/head.ts";
-import { sizedResponse } from "../../http/response.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
+import { sizedResponse } from "../../serving/http_app.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import { messageOf } from "../../internal/errors.ts";
@@ -48,7 +48,7 @@ export class HttpJobs {
    * @throws {BusError} If the group does not take the worker.
    */
   async next(request: Request, group: string, context: RequestContext): Promise<Response> {
-    const { address, bus, hub, responses, whenGone, keep } = context;
+    const { address, bus, hub, responses, keep } = context;
     const parameters = parametersOf(request, PARAMETERS, "filter");
     const filters = parameters.has("filter") ? parameters.getAll("filter").map(withPlus) : undefined;
     const seconds = `a number of seconds from 1 to ${MAX_WAIT_SECONDS}`;
@@ -71,7 +71,7 @@ export class HttpJobs {
       checkMayJoin(access, group, filters);
       const mayRead = (changed: Access) => joinRefusal(changed, group, filters) === undefined;
       const reader = { request, access, address, kind: "worker", filters: filters ?? [], group, mayRead } as const;
-      const job = await responses.wait(reader, wait * 1000, whenGone, (signal) => nextJob(jobs, access, signal));
+      const job = await responses.wait(reader, wait * 1000, (signal) => nextJob(jobs, access, signal));
       if (job === undefined) return new Response(null, { status: 204 });
       // Thousands of clients may have waited at the same time.
       this.#leases.checkRoom();
@@ -131,6 +131,7 @@ function checkMayJoin(access: Access | undefined, group: string, filters: readon
 
 /** Waits for a job until a signal is aborted. */
 async function nextJob(jobs: Jobs, access: Access | undefined, signal: AbortSignal): Promise<Job | undefined> {
+  if (signal.aborted) return undefined;
   signal.addEventListener("abort", () => jobs.return().catch(() => {}), { once: true });
   const job = await nextReadableJob(jobs, () => access);
   // A job that came at the same moment has been given back.

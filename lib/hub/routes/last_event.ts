@@ -14,8 +14,8 @@ import { millisecondsOf } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { isAfter } from "../../bus/position/position.ts";
 import { REJECT } from "../../bus/subscription/subscription.ts";
-import { HttpError } from "../../http/head.ts";
-import { sizedResponse } from "../../http/response.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
+import { sizedResponse } from "../../serving/http_app.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { contentTypeOf, responseHeadersOf } from "../../serving/http_event.ts";
 import { CLOUD_EVENT_TYPE, cloudEventOf, cloudEventSource } from "../protocol/cloud_event.ts";
@@ -46,7 +46,7 @@ const SECURITY = {
 export async function lastEventResponse(
   request: Request,
   topic: string,
-  { address, bus, access: before, accessNow, responses, whenGone }: RequestContext,
+  { address, bus, access: before, accessNow, responses }: RequestContext,
 ): Promise<Response> {
   checkTopic(topic);
   checkMaySubscribe(before, topic);
@@ -61,7 +61,6 @@ export async function lastEventResponse(
   const next = isNews || waitMs === 0 ? undefined : await responses.wait(
     { request, access, address, kind: "poll", filters: [topic], mayRead: (changed) => changed.maySubscribe(topic) },
     waitMs,
-    whenGone,
     (signal) => nextEvent(bus, topic, last, signal),
   );
   const event = next ?? last;

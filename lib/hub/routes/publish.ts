@@ -11,7 +11,7 @@ import { checkedHeaders } from "../../bus/event/headers.ts";
 import { parseDue } from "../../bus/event/parse_time.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
 import { checkTopic, TopicError } from "../../bus/event/topic.ts";
-import { HttpError } from "../../http/head.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
 import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../serving/http_event.ts";
 import {
   CLOUD_EVENT_TYPE,

@@ -1,5 +1,6 @@
 /**
- * The HTTP of a hub: WebSockets, and the paths for `curl`, `EventSource`, Prometheus and browsers.
+ * The routes of a hub: WebSockets, and the paths for `curl`, `EventSource`, Prometheus and browsers. They know no
+ * transport.
  *
  * @module
  */
@@ -8,91 +9,64 @@ import { checkMayPublish, checkMayReadMetrics, checkMayReadPresence, ClientAcces
 import { loginResponse, protocolsOf, TOKEN_PROTOCOL_PREFIX, tokenOf } from "../../auth/credentials.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { BusError, RefusedEventError, UnreadableEventError } from "../../bus/errors.ts";
+import { BusError } from "../../bus/errors.ts";
 import { timeAt } from "../../bus/event/time.ts";
-import { TopicError } from "../../bus/event/topic.ts";
-import { FilterError } from "../../filter/filter.ts";
-import type { Peer, Upgrade } from "../../http/connection.ts";
-import { handshakeFault, wantsWebSocket, WEBSOCKET_VERSION } from "../../http/handshake.ts";
-import { HttpError } from "../../http/head.ts";
-import { sizedResponse, textResponse } from "../../http/response.ts";
-import { ServerWebSocket } from "../../http/websocket.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
-import { MemoryBudget, SendBufferBudget } from "../../internal/memory.ts";
-import { type AddressRange, isLoopback } from "../../internal/network/address.ts";
+import { MemoryBudget } from "../../internal/memory.ts";
+import { AddressRange, isLoopback } from "../../internal/network/address.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
 import { VERSION } from "../../internal/version.ts";
 import { ActiveResponses } from "../../serving/active_responses.ts";
-import type { Hub } from "../hub.ts";
+import { type App, type AppContext, createApp, route, sizedResponse } from "../../serving/http_app.ts";
+import type { BodyLimits } from "../../serving/http_event.ts";
+import { checkHandshake, type Handler, wantsWebSocket } from "../../serving/transports/transport.ts";
+import { Hub } from "../hub.ts";
+import type { HubHandlerOptions } from "../options.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
+import type { TextSocket } from "../transports/socket.ts";
 import { clientAddressOf } from "./client_address.ts";
-import type { Page } from "./dashboard.ts";
+import { addFiles } from "./dashboard.ts";
 import { lastEventResponse } from "./last_event.ts";
-import { methodOf, only } from "./method.ts";
 import { GroupMetrics, metricsText } from "./metrics.ts";
 import { readPublishRequest } from "./publish.ts";
 import { type RequestContext, streamResponse } from "./stream.ts";
 import { WorkPaths } from "./work.ts";
 
-/** How long a client of a WebSocket may be silent, in milliseconds. It is pinged halfway. */
-const IDLE_MS = 30_000;
-
 /** Time between two steps of {@linkcode HubServer.drain}, in milliseconds. */
 const DRAIN_STEP_MS = 10;
 
-/** Options of a {@linkcode HubServer}. */
-export interface HubServerOptions {
-  /** The bus, to which each event stream subscribes. */
-  readonly bus: Bus;
-  /** The hub that gets the WebSockets. */
-  readonly hub: Hub;
-  /** Decides which pages may use the hub. */
-  readonly originPolicy: OriginPolicy;
-  /** The proxies whose `X-Forwarded-For` has the address of a client. */
-  readonly proxies?: readonly AddressRange[];
-  /** Knows the tokens of the clients; without it, every client may do everything. */
-  readonly tokens?: TokenVerifier;
-  /** Whether clients without a token are let in although there are tokens. */
-  readonly anonymous: boolean;
-  /** Maximum number of WebSockets and event streams. */
-  readonly maxConnections: number;
-  /** Maximum bytes of a published event. */
-  readonly maxMessageBytes: number;
-  /**
-   * How long a client of a WebSocket may be silent and leave a ping unanswered, in milliseconds.
-   *
-   * @default {30_000}
-   */
-  readonly idleMs?: number;
-  /** The dashboard, if there is one. */
-  readonly page?: Page;
-  /** Called with the reason when the origin policy refuses a request. */
-  readonly onRefused?: (reason: string) => void;
-  /** Receives messages for the operator, as sentences. Without it they are dropped. */
-  readonly log?: (message: string) => void;
-}
-
-/** Maximum bytes of all incomplete messages and bodies together; or a few of the largest messages, if that is more. */
+/** Maximum bytes of all incomplete bodies together; or a few of the largest bodies, if that is more. */
 const INCOMPLETE_BYTES = 256 * 1024 * 1024;
-const INCOMPLETE_MESSAGES = 4;
-
-/**
- * Maximum bytes of the long events that WebSockets have yet to send. An event that many clients receive counts once.
- */
-const UNREAD_BYTES = 1024 * 1024 * 1024;
+const INCOMPLETE_BODIES = 4;
 
 /** Maximum bytes of the events that wait until the bus takes them. Beyond that, the hub refuses large ones. */
 const UNPUBLISHED_BYTES = 256 * 1024 * 1024;
 const LARGE_BYTES = 64 * 1024;
 
-/** Responds to the requests to a hub. */
+/** Default maximum number of WebSockets and event streams. */
+export const MAX_CONNECTIONS = 10_000;
+
+/** How long connections may take to close, in milliseconds. */
+export const DRAIN_MS = 4000;
+
+const OPEN = 1;
+
+type Context = AppContext<TextSocket>;
+
+/** A hub with its routes. */
 export class HubServer {
-  readonly #options: HubServerOptions;
-  readonly #sockets = new Set<ServerWebSocket>();
+  /** The hub that gets the WebSockets. */
+  readonly hub: Hub;
+  /** Responds to a request. */
+  readonly handle: Handler<TextSocket>;
+  readonly #bus: Bus;
+  readonly #options: HubHandlerOptions;
+  readonly #proxies: readonly AddressRange[];
+  readonly #sockets = new Set<TextSocket>();
   readonly #access: ClientAccess;
   readonly #responses: ActiveResponses;
-  readonly #memory: MemoryBudget;
-  readonly #unread = new SendBufferBudget(UNREAD_BYTES);
+  readonly #limits: BodyLimits;
   readonly #work: WorkPaths;
   readonly #groups: GroupMetrics;
   readonly #lists = new SingleFlight();
@@ -100,63 +74,85 @@ export class HubServer {
   #closed = false;
   #allClosed: (() => void) | undefined;
 
-  /** @param options the hub, and which clients may use it */
-  constructor(options: HubServerOptions) {
+  /**
+   * Starts a hub. Resolves once its clients can miss no event.
+   *
+   * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
+   */
+  static async start(bus: Bus, originPolicy: OriginPolicy, options: HubHandlerOptions): Promise<HubServer> {
+    const server = new HubServer(bus, originPolicy, options);
+    try {
+      await server.hub.ready;
+    } catch (error) {
+      await server.close();
+      throw error;
+    }
+    return server;
+  }
+
+  private constructor(bus: Bus, originPolicy: OriginPolicy, options: HubHandlerOptions) {
+    const { tokens, anonymous = false, trustedProxies = [], maxMessageBytes = 1024 * 1024, log = () => {} } = options;
+    const app = createApp<TextSocket>({ ...options, originPolicy, log });
+    this.#proxies = trustedProxies.map(parseProxy);
+    this.#bus = bus;
     this.#options = options;
-    this.#access = new ClientAccess(options.tokens, options.anonymous);
+    this.hub = new Hub(bus, options);
+    this.#access = new ClientAccess(tokens, anonymous);
     this.#responses = new ActiveResponses(
       this.#access,
       () => this.#admit(),
-      (change, connection) => options.hub.announce(change, connection),
+      (change, connection) => this.hub.announce(change, connection),
     );
-    this.#memory = new MemoryBudget(Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * options.maxMessageBytes));
-    const { bus, maxMessageBytes: maxBytes, log = () => {} } = options;
-    this.#work = new WorkPaths({ maxBytes, memory: this.#memory }, log);
+    const memory = new MemoryBudget(Math.max(INCOMPLETE_BYTES, INCOMPLETE_BODIES * maxMessageBytes));
+    this.#limits = { maxBytes: maxMessageBytes, memory };
+    this.#work = new WorkPaths(this.#limits, log);
     this.#groups = new GroupMetrics(bus, log);
+    this.#addRoutes(app);
+    this.handle = app.fetch;
   }
 
-  /**
-   * Responds to a request.
-   *
-   * @param request the request
-   * @param peer the other end of its connection
-   */
-  async handle(request: Request, peer: Peer): Promise<Response | Upgrade> {
-    const { originPolicy, proxies = [] } = this.#options;
-    const refusal = originPolicy.refusal(request);
-    if (refusal !== undefined) {
-      // The operator gets the reason, too: a browser does not show it to its user.
-      this.#options.onRefused?.(refusal);
-      return responseOf(new HttpError(403, refusal));
+  #addRoutes(app: App<TextSocket>): void {
+    app.use(async (context, next) => {
+      if (this.#closed) throw new HttpError(503, "this hub is closing; connect again later");
+      return wantsWebSocket(context.req.header("upgrade")) ? await this.#upgrade(context) : await next();
+    });
+    app.options("*", () => new Response(null, { status: 204, headers: { allow: "GET, POST, DELETE, OPTIONS" } }));
+    for (const rest of ["", "/:topic{.*}"]) {
+      route(app, `/pub${rest}`, { POST: ({ req }) => this.#publish(req.raw, req.param("topic")) });
+      route(app, `/sub${rest}`, {
+        GET: async (context) =>
+          streamResponse(context.req.raw, context.req.param("topic"), await this.#contextOf(context)),
+      });
     }
-    const address = clientAddressOf(request.headers, peer.address, proxies);
-    const response = await this.#respond(request, { ...peer, address });
-    if (response instanceof Response) {
-      response.headers.set("x-content-type-options", "nosniff");
-      // A page of another site could show its user the events of a hub as if they were its own.
-      response.headers.set("x-frame-options", "sameorigin");
-      // The response may have a `Vary` already, so add to it.
-      for (const [name, value] of Object.entries(originPolicy.corsHeaders(request))) {
-        response.headers.append(name, value);
-      }
-    }
-    return response;
-  }
-
-  async #respond(request: Request, client: Peer): Promise<Response | Upgrade> {
-    try {
-      return await this.#route(request, client);
-    } catch (error) {
-      return responseOf(toHttpError(error));
-    }
+    route(app, "/last/:topic{.*}", {
+      GET: async (context) =>
+        lastEventResponse(context.req.raw, context.req.param("topic") ?? "", await this.#contextOf(context)),
+    });
+    this.#work.addTo(app, (context) => this.#contextOf(context));
+    route(app, "/healthz", { GET: () => text("ok\n") });
+    route(app, "/metrics", { GET: ({ req }) => this.#metrics(req.raw) });
+    route(app, "/connections", { GET: (context) => this.#listConnections(context) });
+    route(app, "/access", { GET: ({ req }) => this.#describeAccess(req.raw) });
+    route(app, "/login", {
+      POST: ({ req }) => this.#login(req.raw),
+      DELETE: ({ req }) => loginResponse(req.raw, undefined),
+    });
+    addFiles(app, this.#options.dashboard ?? true);
+    app.all("*", ({ req }) => {
+      const paths = "/, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /work/GROUP, /connections, /healthz and /metrics";
+      throw new HttpError(404, `there is no ${req.path} here: there are ${paths}`);
+    });
   }
 
   /**
    * Replaces the tokens. Ends the WebSockets and event streams of clients that may not have them any more.
    *
-   * @param tokens knows the tokens of the clients
+   * @throws {BusError} If the hub was started without tokens.
    */
   async changeTokens(tokens: TokenVerifier): Promise<void> {
+    if (this.#options.tokens === undefined) {
+      throw new BusError("cannot change the tokens: this hub was started without any");
+    }
     await this.#access.change(tokens);
   }
 
@@ -167,9 +163,8 @@ export class HubServer {
    * @param milliseconds how long that takes
    */
   async drain(milliseconds: number): Promise<void> {
-    const { hub } = this.#options;
     const closings = [
-      ...Array.from(this.#sockets, (socket) => () => hub.disconnect(socket)),
+      ...Array.from(this.#sockets, (socket) => () => this.hub.disconnect(socket)),
       ...Array.from(this.#responses.all, (response) => () => response.end()),
     ];
     const began = performance.now();
@@ -190,43 +185,8 @@ export class HubServer {
     this.#closed = true;
     this.#responses.endAll();
     await this.#work.close();
-    await this.#options.hub.close();
+    await this.hub.close();
     if (this.#sockets.size > 0) await new Promise<void>((resolve) => this.#allClosed = resolve);
-  }
-
-  async #route(request: Request, client: Peer): Promise<Response | Upgrade> {
-    const { pathname } = new URL(request.url);
-    if (this.#closed) throw new HttpError(503, "this hub is closing; connect again later");
-    if (wantsWebSocket(request.headers)) return this.#upgrade(request, client);
-    if (request.method === "OPTIONS") {
-      return new Response(null, { status: 204, headers: { allow: "GET, POST, DELETE, OPTIONS" } });
-    }
-    const [, name, rest] = /^\/([^/]*)(?:\/(.*))?$/s.exec(pathname) ?? [];
-    if (name === "pub") return this.#publish(only("POST", request), decoded(rest));
-    if (name === "sub") {
-      return streamResponse(only("GET", request), decoded(rest), await this.#contextOf(request, client));
-    }
-    if (name === "last" && rest !== undefined) {
-      return lastEventResponse(only("GET", request), decoded(rest), await this.#contextOf(request, client));
-    }
-    if (name === "work") return this.#work.respond(request, rest ?? "", await this.#contextOf(request, client));
-    if (pathname === "/healthz") {
-      only("GET", request);
-      return text("ok\n");
-    }
-    if (pathname === "/metrics") return this.#metrics(only("GET", request));
-    if (pathname === "/connections") return this.#listConnections(only("GET", request), client);
-    if (pathname === "/access") return this.#describeAccess(only("GET", request));
-    if (pathname === "/login") return this.#login(request);
-    const response = this.#options.page?.respond(pathname);
-    if (response === undefined) {
-      throw new HttpError(
-        404,
-        `there is no ${pathname} here: there are /, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /work/GROUP, /connections, /healthz and /metrics`,
-      );
-    }
-    only("GET", request);
-    return response;
   }
 
   async #metrics(request: Request): Promise<Response> {
@@ -234,17 +194,17 @@ export class HubServer {
     checkMayReadMetrics(access);
     const groups = await this.#groups.list((group) => access?.mayWork(group) ?? true);
     const stats = { streams: this.#responses.size, sockets: this.#sockets.size, clients: this.#responses.stats };
-    return text(metricsText(this.#options.hub.stats, stats, groups), "text/plain; version=0.0.4; charset=utf-8");
+    return text(metricsText(this.hub.stats, stats, groups), "text/plain; version=0.0.4; charset=utf-8");
   }
 
-  async #listConnections(request: Request, client: Peer): Promise<Response> {
-    const access = await this.#access.of(request);
+  async #listConnections(context: Context): Promise<Response> {
+    const access = await this.#access.of(context.req.raw);
     checkMayReadPresence(access);
     // Without tokens, every client may list the others. But only a client on this machine gets their addresses.
-    const mayReadAddresses = access?.mayDoEverything ?? isLoopback(client.address ?? "");
+    const mayReadAddresses = access?.mayDoEverything ?? isLoopback(this.#addressOf(context) ?? "");
     const list = await this.#lists.get(mayReadAddresses ? "with addresses" : "", async () => {
       const connections: string[] = [];
-      for (const connection of [...this.#options.hub.connections, ...this.#responses.clients]) {
+      for (const connection of [...this.hub.connections, ...this.#responses.clients]) {
         if (isTurnOver()) await yieldToEventLoop();
         connections.push(JSON.stringify(mayReadAddresses ? connection : { ...connection, address: undefined }));
       }
@@ -260,7 +220,7 @@ export class HubServer {
     const description = {
       name: access?.name,
       subscribe: access?.readable ?? [">"],
-      clients: mayReadPresence ? this.#options.hub.stats.connections + this.#responses.clientCount : undefined,
+      clients: mayReadPresence ? this.hub.stats.connections + this.#responses.clientCount : undefined,
       version: VERSION,
       time: timeAt(Date.now()),
     };
@@ -268,7 +228,6 @@ export class HubServer {
   }
 
   async #login(request: Request): Promise<Response> {
-    if (methodOf(request, "POST", "DELETE") === "DELETE") return loginResponse(request, undefined);
     const token = tokenOf(request);
     if (token === undefined) throw new HttpError(401, "the token is missing; send it as Authorization: Bearer TOKEN");
     await this.#access.of(request);
@@ -278,8 +237,7 @@ export class HubServer {
   async #publish(request: Request, path: string | undefined): Promise<Response> {
     const before = await this.#access.of(request);
     const { topic, payload, options } = await readPublishRequest(request, path, {
-      maxBytes: this.#options.maxMessageBytes,
-      memory: this.#memory,
+      ...this.#limits,
       authorize: (topic) => checkMayPublish(before, topic),
     });
     const access = await this.#access.of(request);
@@ -293,20 +251,24 @@ export class HubServer {
     }
     this.#unpublishedBytes += length;
     try {
-      const { id, time } = await this.#options.hub.publish(topic, payload, { ...options, deduplicationId });
+      const { id, time } = await this.hub.publish(topic, payload, { ...options, deduplicationId });
       return text(`${JSON.stringify({ id, time })}\n`, "application/json", 201);
     } finally {
       this.#unpublishedBytes -= length;
     }
   }
 
-  async #contextOf(request: Request, client: Peer): Promise<RequestContext> {
-    const { bus, hub } = this.#options;
+  #addressOf({ req, env }: Context): string | undefined {
+    return clientAddressOf(req.raw.headers, env.address, this.#proxies);
+  }
+
+  async #contextOf(context: Context): Promise<RequestContext> {
+    const request = context.req.raw;
     const accessNow = () => this.#access.of(request);
     return {
-      ...client,
-      bus,
-      hub,
+      address: this.#addressOf(context),
+      bus: this.#bus,
+      hub: this.hub,
       access: await accessNow(),
       accessNow,
       keep: (listener) => this.#access.keep(request, listener),
@@ -314,41 +276,48 @@ export class HubServer {
     };
   }
 
-  async #upgrade(request: Request, { address }: Peer): Promise<Upgrade> {
-    const { headers } = request;
-    if (request.method !== "GET" || headers.get("sec-websocket-version") !== WEBSOCKET_VERSION) {
-      throw new HttpError(426, `a WebSocket needs a GET request with Sec-WebSocket-Version: ${WEBSOCKET_VERSION}`, {
-        upgrade: "websocket",
-        "sec-websocket-version": WEBSOCKET_VERSION,
-      });
-    }
+  async #upgrade(context: Context): Promise<Response> {
+    const request = context.req.raw;
+    checkHandshake(request);
     const access = await this.#access.of(request);
-    const fault = handshakeFault(headers);
-    if (fault !== undefined) throw new HttpError(400, `this is not a WebSocket handshake: ${fault}`);
     this.#admit();
     const offered = protocolsOf(request);
     const protocol = [BATCH_PROTOCOL, PLAIN_PROTOCOL].find((name) => offered.includes(name)) ??
       offered.find((name) => !name.startsWith(TOKEN_PROTOCOL_PREFIX)) ?? offered[0];
-    const { hub, maxMessageBytes, idleMs = IDLE_MS } = this.#options;
-    const socket = new ServerWebSocket({ maxMessageBytes, memory: this.#memory, unread: this.#unread, idleMs });
-    this.#sockets.add(socket);
     // A client without a token may act as a link, unless the hub lets in anonymous clients from other machines.
     const link = access === undefined ? !this.#options.anonymous : undefined;
-    let stop = () => {};
-    socket.addEventListener("open", () => {
-      hub.addConnection(socket, { access, address, link, batch: protocol === BATCH_PROTOCOL });
-      stop = this.#access.keep(request, (changed, reason) => hub.changeAccess(socket, changed, reason));
+    const options = { access, address: this.#addressOf(context), link, batch: protocol === BATCH_PROTOCOL };
+    return context.env.upgrade(protocol, (socket) => {
+      this.#count(socket);
+      const open = () => {
+        this.hub.addConnection(socket, options);
+        this.#follow(socket, request);
+      };
+      if (socket.readyState === OPEN) open();
+      else socket.addEventListener?.("open", open, { once: true });
     });
-    socket.addEventListener("close", () => {
-      stop();
+  }
+
+  // These two are methods of their own, so that their listeners do not keep the request in memory.
+
+  #count(socket: TextSocket): void {
+    this.#sockets.add(socket);
+    const forget = () => {
       this.#sockets.delete(socket);
       if (this.#sockets.size === 0) this.#allClosed?.();
-    });
-    return { socket, protocol };
+    };
+    socket.addEventListener?.("close", forget);
+    // If a socket of Deno fails to open, no `close` follows.
+    socket.addEventListener?.("error", forget);
+  }
+
+  #follow(socket: TextSocket, request: Request): void {
+    const stop = this.#access.keep(request, (changed, reason) => this.hub.changeAccess(socket, changed, reason));
+    socket.addEventListener?.("close", stop);
   }
 
   #admit(): void {
-    const { maxConnections } = this.#options;
+    const { maxConnections = MAX_CONNECTIONS } = this.#options;
     if (this.#sockets.size + this.#responses.size >= maxConnections) {
       throw new HttpError(503, `too many connections: this hub accepts ${maxConnections}; retry later`, {
         "retry-after": "5",
@@ -357,27 +326,14 @@ export class HubServer {
   }
 }
 
-function decoded<Path extends string | undefined>(path: Path): Path | string {
-  try {
-    return path === undefined ? path : decodeURIComponent(path);
-  } catch {
-    throw new HttpError(400, "the path is not UTF-8 in percent-encoding; write a % as %25");
-  }
+function parseProxy(text: string): AddressRange {
+  const range = AddressRange.parse(text);
+  if (range !== undefined) return range;
+  throw new BusError(
+    `cannot trust the proxy ${JSON.stringify(text)}: pass an IP address, or a range such as 10.0.0.0/8`,
+  );
 }
 
 function text(body: string | Uint8Array, type = "text/plain; charset=utf-8", status = 200): Response {
   return sizedResponse(body, { status, headers: { "content-type": type, "cache-control": "no-store" } });
-}
-
-function responseOf({ status, message, headers }: HttpError): Response {
-  return textResponse(status, message, headers);
-}
-
-function toHttpError(error: unknown): HttpError {
-  if (error instanceof HttpError) return error;
-  if (error instanceof TopicError || error instanceof FilterError) return new HttpError(400, error.message);
-  if (error instanceof RefusedEventError) return new HttpError(413, error.message);
-  if (error instanceof UnreadableEventError) return new HttpError(500, error.message);
-  if (error instanceof BusError) return new HttpError(503, error.message);
-  throw error;
 }

@@ -11,8 +11,7 @@ import { formatTime, systemClock } from "../../bus/event/time.ts";
 import type { StartPosition } from "../../bus/position/position.ts";
 import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
 import { filterList } from "../../filter/filter.ts";
-import type { Peer } from "../../http/connection.ts";
-import { HttpError } from "../../http/head.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import type { ActiveResponses } from "../../serving/active_responses.ts";
@@ -27,7 +26,9 @@ import { JsonLines, SERVER_SENT_EVENTS } from "./stream_format.ts";
 const READY_MS = 1000;
 
 /** The hub and the client, for one response. */
-export interface RequestContext extends Peer {
+export interface RequestContext {
+  /** The IP address of the client, if it is known. */
+  readonly address: string | undefined;
   /** The bus that has the events. */
   readonly bus: Bus;
   /** The hub on that bus. */

@@ -16,13 +16,12 @@
 import { checkMayWork } from "../../auth/client_access.ts";
 import { BusError } from "../../bus/errors.ts";
 import { checkGroupName, JOB_STATES, type WorkGroups } from "../../bus/work.ts";
-import { HttpError } from "../../http/head.ts";
-import { sizedResponse } from "../../http/response.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
+import { type App, type AppContext, route, sizedResponse } from "../../serving/http_app.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { type BodyLimits, readBody } from "../../serving/http_event.ts";
 import { HttpJobs } from "./jobs.ts";
-import { methodOf, only } from "./method.ts";
 import { parametersOf, parseLimit, readParameter, type RequestContext } from "./stream.ts";
 
 /** Answers to a job that have a path of their own. */
@@ -30,6 +29,9 @@ const ANSWERS = ["retry", "fail", "release", "extend"] as const;
 
 /** Maximum number of jobs that one request names. It takes 10 ms to read so many lines. */
 const MAX_IDS = 100_000;
+
+/** Responds to a client that may work in a group. `job` is the name in the path, if it has one. */
+type GroupResponder = (request: Request, group: string, context: RequestContext, job: string) => Promise<Response>;
 
 /** Answers the requests for the paths of work groups. */
 export class WorkPaths {
@@ -47,50 +49,66 @@ export class WorkPaths {
   }
 
   /**
-   * Answers a request.
+   * Adds the routes.
    *
-   * @param request any
-   * @param path what follows `/work/`; empty if nothing does
-   * @param context the hub and the client
-   * @throws {HttpError} If the path does not exist, or the client may not do that.
+   * @param app the hub's routes
+   * @param contextOf finds the client of a request
    */
-  async respond(request: Request, path: string, context: RequestContext): Promise<Response> {
-    const [group, job, answer, ...more] = path.split("/");
-    if (more.length > 0) throw new HttpError(404, `there is no /work/${path} here: a job is /work/GROUP/JOB`);
-    if (group === "") return await this.#listGroups(only("GET", request), context);
-    try {
-      checkGroupName(group);
-    } catch (error) {
-      throw error instanceof BusError ? new HttpError(400, error.message) : error;
-    }
-    checkMayWork(context.access, group);
-    try {
-      if (job === undefined) return await this.#group(request, group, context);
-      if (answer !== undefined) {
-        const type = ANSWERS.find((type) => type === answer);
-        if (type === undefined) throw new HttpError(404, `${answer} is not an answer; use ${ANSWERS.join(", ")}`);
-        const reason = await this.#readText(only("POST", request), group, context);
-        return await this.#jobs.answer(request, group, job, type, reason.trimEnd() || undefined);
+  addTo<Socket>(app: App<Socket>, contextOf: (context: AppContext<Socket>) => Promise<RequestContext>): void {
+    const inGroup = (respond: GroupResponder) => async (routed: AppContext<Socket>) => {
+      const { group, job } = routed.req.param();
+      const context = await contextOf(routed);
+      try {
+        checkGroupName(group);
+      } catch (error) {
+        throw error instanceof BusError ? new HttpError(400, error.message) : error;
       }
-      if (job === "retry" || job === "drop") return await this.#change(only("POST", request), group, job, context);
-      return await this.#jobs.answer(only("DELETE", request), group, job, "done");
-    } catch (error) {
-      // The group does not exist, has another filter, or the like. An error of the system has a cause.
-      throw error instanceof BusError && error.cause === undefined ? new HttpError(409, error.message) : error;
+      checkMayWork(context.access, group);
+      try {
+        return await respond(routed.req.raw, group, context, job);
+      } catch (error) {
+        // The group does not exist, has another filter, or the like. An error of the system has a cause.
+        throw error instanceof BusError && error.cause === undefined ? new HttpError(409, error.message) : error;
+      }
+    };
+    for (const path of ["/work", "/work/"]) {
+      route(app, path, { GET: async (routed) => this.#listGroups(routed.req.raw, await contextOf(routed)) });
     }
+    route(app, "/work/:group", {
+      GET: inGroup((request, group, context) => this.#listJobs(request, group, context)),
+      POST: inGroup((request, group, context) => this.#jobs.next(request, group, context)),
+      DELETE: inGroup(async (_request, group, { hub }) => {
+        await hub.deleteGroup(group);
+        return new Response(null, { status: 204 });
+      }),
+    });
+    for (const action of ["retry", "drop"] as const) {
+      route(app, `/work/:group/${action}`, {
+        POST: inGroup((request, group, context) => this.#change(request, group, action, context)),
+      });
+    }
+    route(app, "/work/:group/:job", {
+      DELETE: inGroup((request, group, _context, job) => this.#jobs.answer(request, group, job, "done")),
+    });
+    for (const answer of ANSWERS) {
+      route(app, `/work/:group/:job/${answer}`, {
+        POST: inGroup(async (request, group, context, job) => {
+          const reason = await this.#readText(request, group, context);
+          return await this.#jobs.answer(request, group, job, answer, reason.trimEnd() || undefined);
+        }),
+      });
+    }
+    app.all("/work/*", ({ req }) => {
+      throw new HttpError(
+        404,
+        `there is no ${req.path} here: a job is /work/GROUP/JOB, and its answers are ${ANSWERS.join(", ")}`,
+      );
+    });
   }
 
   /** Gives back the jobs of all clients. */
   close(): Promise<void> {
     return this.#jobs.close();
-  }
-
-  async #group(request: Request, group: string, context: RequestContext): Promise<Response> {
-    const method = methodOf(request, "GET", "POST", "DELETE");
-    if (method === "GET") return await this.#listJobs(request, group, context);
-    if (method === "POST") return await this.#jobs.next(request, group, context);
-    await context.hub.deleteGroup(group);
-    return new Response(null, { status: 204 });
   }
 
   /** Lists the groups that the client may work in. */

@@ -15,7 +15,7 @@ import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";
 import type { HubContext } from "../context.ts";
 
-/** Beyond so many bytes, the hub's own sockets read no further event from the client. */
+/** Beyond so many bytes, the transport `ws` reads no further event from the client. */
 const BUSY_BYTES = 1024 * 1024;
 
 /** An event of a client. */

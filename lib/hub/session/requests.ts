@@ -66,8 +66,8 @@ export class ClientRequests implements FilterOwner {
   #working: Promise<void> | undefined;
   /** Whether the filters of a request are being added. */
   #isSubscribing = false;
-  /** Exists while the hub is about to close the connection. Resolves when the session has closed. */
-  #leaving: PromiseWithResolvers<void> | undefined;
+  /** Whether the hub is about to close the connection. */
+  #isLeaving = false;
 
   /**
    * @param session of the client
@@ -87,8 +87,7 @@ export class ClientRequests implements FilterOwner {
 
   /** Exists while the client should send nothing, and resolves when it may send more. */
   get busy(): Promise<void> | undefined {
-    // If the hub read on, it would answer a client that leaves now as if its last events had been published.
-    return this.#leaving?.promise ?? this.#working ?? this.#publisher.busy;
+    return this.#working ?? this.#publisher.busy;
   }
 
   /**
@@ -124,7 +123,7 @@ export class ClientRequests implements FilterOwner {
 
   /** Takes no more messages. Resolves when the bus has taken or refused every event that the client has sent before. */
   async leave(): Promise<void> {
-    if (this.session.isOpen) this.#leaving ??= Promise.withResolvers();
+    this.#isLeaving = true;
     await this.published();
   }
 
@@ -173,7 +172,6 @@ export class ClientRequests implements FilterOwner {
    * still publishes the events that wait.
    */
   close(): void {
-    this.#leaving?.resolve();
     if (!this.session.hasLeft) this.#dropWaiting();
     this.#subscriptions.close();
     this.#jobs.close();
@@ -191,7 +189,11 @@ export class ClientRequests implements FilterOwner {
    * @param bytes its length
    */
   receive(data: unknown, bytes: number): void {
-    if (this.#leaving !== undefined) return;
+    if (this.#isLeaving) {
+      // A client that waits for no answer would take a normal end for a sign that this event was published.
+      if (refAtEnd(data) === undefined) this.session.closeSocket(1001, "the hub is ending");
+      return;
+    }
     if (this.#working !== undefined || (bytes > LONG_BYTES && isTurnOver())) {
       this.#wait(data, bytes);
       this.#working ??= this.#finish();

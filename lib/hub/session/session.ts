@@ -277,6 +277,11 @@ export class ClientSession implements HubConnection {
     this.#onClose();
   }
 
+  /** Closes the socket alone. The hub still handles the messages that it has received. */
+  closeSocket(code: number, reason: string): void {
+    this.#adapter.close(code, reason);
+  }
+
   // Control messages.
 
   /** Sends a control message, after the events that came before it. */

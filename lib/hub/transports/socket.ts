@@ -4,13 +4,15 @@
  *
  * @module
  */
-import type { TextMessage } from "../../http/frame.ts";
-import { ServerWebSocket } from "../../http/websocket.ts";
 
 /** A socket that sends text. */
 export interface TextSocket {
   /** Sends one frame. */
   send(text: string): unknown;
+  /** Sends several frames in one write, where the socket can. Other sockets may get the same list. */
+  sendAll?(messages: readonly { readonly text: string }[]): unknown;
+  /** Reads no further messages until a promise resolves, where the socket can. */
+  hold?(until: Promise<unknown>): unknown;
   /** Closes the connection. */
   close(code?: number, reason?: string): unknown;
   /** 1 while it is open. */
@@ -45,7 +47,7 @@ export type HubSocket = TextSocket | MessagePortSocket;
 
 /** The type of `addEventListener` on all platforms. */
 // deno-lint-ignore no-explicit-any -- each platform has its own type of event, and a listener for one of them takes no other
-export type TellsEvents = (type: any, listener: (event: any) => void) => unknown;
+export type TellsEvents = (type: any, listener: (event: any) => void, options?: { once: true }) => unknown;
 
 const OPEN = 1;
 
@@ -58,18 +60,15 @@ const MAX_REASON_BYTES = 123;
  */
 export class SocketAdapter {
   readonly #socket: HubSocket;
-  /** The same socket, if it is one of the hub's own server. */
-  readonly #own: ServerWebSocket | undefined;
 
   /** @param socket any kind */
   constructor(socket: HubSocket) {
     this.#socket = socket;
-    this.#own = socket instanceof ServerWebSocket ? socket : undefined;
   }
 
   /** Whether {@linkcode sendAll} sends all frames in one write. */
   get sendsTogether(): boolean {
-    return this.#own !== undefined;
+    return "sendAll" in this.#socket;
   }
 
   /** Sends one frame. Drops it if the socket is closing. */
@@ -84,8 +83,8 @@ export class SocketAdapter {
   }
 
   /** Sends frames in a row. Drops them if the socket is closing. */
-  sendAll(messages: readonly TextMessage[]): void {
-    if (this.#own !== undefined) this.#own.sendAll(messages);
+  sendAll(messages: readonly { readonly text: string }[]): void {
+    if ("sendAll" in this.#socket) this.#socket.sendAll?.(messages);
     else for (const { text } of messages) this.#send(text);
   }
 
@@ -117,13 +116,16 @@ export class SocketAdapter {
    *
    * @param received is called with each message
    * @param closed is called when the socket has closed
-   * @param busy returns a promise while messages should wait at the client. Only the hub's own sockets can do that
+   * @param busy returns a promise while messages should wait at the client. Only a socket with `hold` can do that
    */
   listen(received: (data: unknown) => void, closed: () => void, busy: () => Promise<unknown> | undefined): void {
     const socket = this.#socket;
-    if (this.#own !== undefined) this.#own.busy = busy;
     if ("binaryType" in socket) socket.binaryType = "arraybuffer";
-    socket.addEventListener?.("message", (event: { readonly data: unknown }) => received(event.data));
+    socket.addEventListener?.("message", (event: { readonly data: unknown }) => {
+      received(event.data);
+      const until = busy();
+      if (until !== undefined && "hold" in socket) socket.hold?.(until);
+    });
     socket.addEventListener?.("close", closed);
     socket.addEventListener?.("error", closed);
     if ("postMessage" in socket) socket.start?.();

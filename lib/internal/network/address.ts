@@ -30,7 +30,7 @@ export function hostOfUrl({ protocol, hostname, port }: URL): string {
  * @param hostname a name or an address, an IPv6 one with brackets or without
  */
 export function isLoopback(hostname: string): boolean {
-  return /^(127(\.\d{1,3}){3}|\[?::1\]?|([^.]+\.)*localhost)$/i.test(hostname);
+  return /^((::ffff:)?127(\.\d{1,3}){3}|\[?::1\]?|([^.]+\.)*localhost)$/i.test(hostname);
 }
 
 /** Bits of an IPv6 address, and those before the IPv4 address in an address such as ::ffff:10.0.0.1. */

@@ -39,49 +39,46 @@ export interface ListenOptions {
  */
 const canSharePort = "Deno" in globalThis && "listenDatagram" in Deno;
 
-/** Listens at one address until it is closed. */
-export class ServerListener {
-  readonly #options: ListenOptions;
+/** Options of `Deno.listen`, `Deno.listenTls` and `Deno.serve`. */
+type BindOptions = TcpOptions | TcpOptions & Certificate;
+type TcpOptions = Required<Pick<ListenOptions, "hostname" | "port" | "reusePort">>;
+
+/**
+ * Listens at one address, with one listener after another. Deno cannot change the certificate of a listener, so this
+ * opens another one at the same port before it closes the first. Linux then resets the connections that the first one
+ * has yet to accept, unless `net.ipv4.tcp_migrate_req` is 1.
+ */
+export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr; close(): void }> {
   /** Where it listens. */
   readonly addr: Deno.NetAddr;
-  #listener: Deno.TcpListener | Deno.TlsListener;
-  readonly #encrypted = new TlsConnections();
+  readonly #bind: (options: BindOptions) => Listener;
+  #options: BindOptions;
+  #listener: Listener;
   #isClosed = false;
 
   /**
    * Begins to listen.
    *
    * @param options the address, and the certificate if there is one
+   * @param bind opens a listener
    * @throws {Deno.errors.AddrInUse} If another server listens there.
    */
-  constructor(options: ListenOptions) {
-    const { hostname, port, tls, reusePort = false } = options;
+  constructor({ hostname, port, tls, reusePort = false }: ListenOptions, bind: (options: BindOptions) => Listener) {
     if (reusePort && !canSharePort) throw new Error("Deno can share a port only with --unstable-net");
-    this.#options = options;
-    this.#listener = tls === undefined
-      ? Deno.listen({ hostname, port, reusePort })
-      // `freePort` fails if another server has the port. With `SO_REUSEPORT` alone, two servers of one user could share
-      // it by mistake.
-      : this.#listenWithTls(reusePort ? port : freePort(hostname, port), tls);
+    // `freePort` fails if another server has the port. With `SO_REUSEPORT` alone, two servers of one user could share
+    // it by mistake.
+    const options = tls === undefined
+      ? { hostname, port, reusePort }
+      : { hostname, port: reusePort ? port : freePort(hostname, port), reusePort: canSharePort, ...tls };
+    this.#bind = bind;
+    this.#listener = bind(options);
     this.addr = this.#listener.addr;
+    this.#options = { ...options, port: this.addr.port };
   }
 
-  /** Number of connections that the server has closed, and that still have a file descriptor. */
-  get closing(): number {
-    return this.#isClosed ? 0 : this.#encrypted.closing;
-  }
-
-  /** Waits for the next connection. Resolves with `undefined` once this is closed. */
-  async accept(): Promise<DuplexStream | undefined> {
-    while (!this.#isClosed) {
-      const connection = await acceptFrom<Deno.TcpConn | Deno.TlsConn>(this.#listener);
-      // Another listener has replaced this one.
-      if (connection === undefined) continue;
-      if ("handshake" in connection) return this.#encrypted.add(connection);
-      connection.setNoDelay();
-      return connection;
-    }
-    return undefined;
+  /** The present listener; `undefined` once this is closed. */
+  protected get listener(): Listener | undefined {
+    return this.#isClosed ? undefined : this.#listener;
   }
 
   /**
@@ -92,29 +89,61 @@ export class ServerListener {
    */
   useCertificate(certificate: Certificate): void {
     if (this.#isClosed) throw new Error("the server is closed");
-    if (this.#options.tls === undefined) throw new Error("the server was started without one");
+    if (!("cert" in this.#options)) throw new Error("the server was started without one");
     if (!canSharePort) throw new Error("Deno can change the certificate of a server only with --unstable-net");
-    const next = this.#listenWithTls(this.addr.port, certificate);
+    this.#replace({ ...this.#options, ...certificate });
+  }
+
+  /** Replaces a listener that has failed, unless this is closed. */
+  reopen(): void {
+    if (!this.#isClosed) this.#replace(this.#options);
+  }
+
+  #replace(options: BindOptions): void {
+    const next = this.#bind(options);
     this.#listener.close();
     this.#listener = next;
+    this.#options = options;
   }
 
   /** Accepts no more connections. */
   close(): void {
-    if (this.#isClosed) return;
+    this.listener?.close();
     this.#isClosed = true;
-    this.#listener.close();
   }
+}
+
+/** Accepts connections at one address until it is closed. */
+export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.TlsListener> {
+  readonly #encrypted = new TlsConnections();
 
   /**
-   * Listens for TLS. Deno cannot change the certificate of a listener, so the server opens another listener at the same
-   * port before it closes the first one. Linux then resets the connections that the first one has yet to accept, unless
-   * `net.ipv4.tcp_migrate_req` is 1. While 20 clients connected without a pause, each change reset at most one of them,
-   * and none with that setting.
+   * Begins to listen.
+   *
+   * @param options the address, and the certificate if there is one
+   * @throws {Deno.errors.AddrInUse} If another server listens there.
    */
-  #listenWithTls(port: number, certificate: Certificate): Deno.TlsListener {
-    const { hostname, alpnProtocols } = this.#options;
-    return Deno.listenTls({ hostname, port, ...certificate, alpnProtocols, reusePort: canSharePort });
+  constructor(options: ListenOptions) {
+    const { alpnProtocols } = options;
+    super(options, (bound) => "cert" in bound ? Deno.listenTls({ ...bound, alpnProtocols }) : Deno.listen(bound));
+  }
+
+  /** Number of connections that the server has closed, and that still have a file descriptor. */
+  get closing(): number {
+    return this.listener === undefined ? 0 : this.#encrypted.closing;
+  }
+
+  /** Waits for the next connection. Resolves with `undefined` once this is closed. */
+  async accept(): Promise<DuplexStream | undefined> {
+    while (this.listener !== undefined) {
+      const connection = await acceptFrom<Deno.TcpConn | Deno.TlsConn>(this.listener);
+      // Another listener has replaced this one.
+      if (connection === undefined) continue;
+      if ("handshake" in connection) return this.#encrypted.add(connection);
+      connection.setNoDelay();
+      return connection;
+    }
+    return undefined;
   }
 }
 

@@ -1,12 +1,8 @@
 /** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
 import assert from "node:assert/strict";
-import { ClientAccess } from "../../../lib/auth/client_access.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../lib/bus/event/event.ts";
-import { Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { WorkPaths } from "../../../lib/hub/routes/work.ts";
-import { MemoryBudget } from "../../../lib/internal/memory.ts";
-import { ActiveResponses } from "../../../lib/serving/active_responses.ts";
+import { createHubHandler, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { type Job, type Jobs, MemoryBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -155,32 +151,17 @@ Deno.test("requests for the same list share it", async () => {
   await using jobs = bus.work("g", "a");
   await jobs.ready;
   await bus.publish("a", "x");
-  const hub = new Hub(bus);
-  const active = new ActiveResponses(new ClientAccess(undefined, false), () => {}, () => {});
-  const accessNow = () => Promise.resolve(undefined);
-  const never = () => () => {};
-  const context = {
-    bus,
-    hub,
-    responses: active,
-    access: undefined,
-    accessNow,
-    address: undefined,
-    whenGone: never,
-    keep: never,
-  };
-  const paths = new WorkPaths({ maxBytes: 1, memory: new MemoryBudget(1) }, () => {});
+  await using handler = await createHubHandler(bus);
   let lists = 0;
   const { groups } = bus;
   const [list, jobsOf] = [groups.list.bind(groups), groups.jobs.bind(groups)];
   groups.list = () => (lists++, list());
   groups.jobs = (...request) => (lists++, jobsOf(...request));
-  const ask = (path: string) => paths.respond(new Request(`http://localhost/work/${path}`), path, context);
+  const ask = (path: string) => handler(new Request(`http://localhost/work/${path}`));
   const responses = await Promise.all(["", "", "", "g", "g", "g"].map(ask));
   assert.equal(lists, 2);
   const lengths = await Promise.all(responses.map(async (response) => (await response.json()).length));
   assert.deepEqual(lengths, [1, 1, 1, 1, 1, 1]);
-  await hub.close();
 });
 
 Deno.test("listing the groups of a server that is not a hub fails, and the error names the address", async () => {
@@ -219,7 +200,7 @@ Deno.test("a wrong request for a group is answered with the reason", async () =>
       ["POST", "/g?topic=a", 400, /unknown parameter "topic"; use filter=/],
       ["GET", "/g?state=old", 400, /state= takes waiting, running, retrying, dead/],
       ["PUT", "/g", 405, /this path takes GET or POST or DELETE, not PUT/],
-      ["POST", "/g/x/ack", 404, /ack is not an answer; use retry, fail, release, extend/],
+      ["POST", "/g/x/ack", 404, /its answers are retry, fail, release, extend/],
       ["GET", "/g/x/y/z", 404, /a job is \/work\/GROUP\/JOB/],
     ] as const
   ) {

@@ -59,11 +59,6 @@ Deno.test("no page of another site can show an answer in a frame", async () => {
   }
 });
 
-Deno.test("the hub refuses a malformed chunk and names the mistake", async () => {
-  await using hub = await HubProcess.start();
-  const lines = ["POST /pub/n HTTP/1.1", `Host: 127.0.0.1:${hub.port}`, "Transfer-Encoding: chunked"];
-  assert.match(await askRaw(hub.port, lines, "x\r\n"), /^HTTP\/1\.1 400 .*\r\n\r\na chunk has no size\n$/s);
-});
 
 Deno.test("a topic and a filter may be percent-encoded", async () => {
   await using hub = await HubProcess.start();
@@ -100,7 +95,7 @@ Deno.test("a request that cannot be served is answered with a suitable status an
   for (
     const [method, path, status, line, headers] of [
       ["POST", "/pub/a..b", 400, /^the topic "a\.\.b" has an empty segment/],
-      ["POST", "/pub/", 400, /^the topic "" is empty/],
+      ["POST", "/pub/", 400, /^the topic is missing/],
       ["POST", "/pub/>", 400, /^the topic ">" is a filter, not a topic: no segment may be \* or >, or end with :\*$/],
       ["POST", "/pub/a.*", 400, /^the topic "a\.\*" is a filter, not a topic/],
       ["POST", "/pub/a:*", 400, /^the topic "a:\*" is a filter, not a topic/],
@@ -114,7 +109,7 @@ Deno.test("a request that cannot be served is answered with a suitable status an
       ["PUT", "/pub/color", 405, /^this path takes POST, not PUT$/, { allow: "POST" }],
       ["HEAD", "/pub/color", 405, /^$/, { allow: "POST" }],
       ["GET", "/sub/a.>.b", 400, /^the filter "a\.>\.b" has > before its end/],
-      ["GET", "/sub/", 400, /^the filter "" is empty/],
+      ["GET", "/sub/", 400, /^the filter is missing/],
       ["GET", "/sub/%ff", 400, /^the path is not UTF-8/],
       ["GET", "/sub/color?replay=-1", 400, /^replay= takes all, latest or a number of events, not /],
       ["GET", "/sub/color?replay=some", 400, /^replay= takes all, latest or a number of events, not /],

@@ -1,11 +1,8 @@
 /** `POST /pub/TOPIC`: the headers of an event, and the key that identifies a repeated request. */
 import assert from "node:assert/strict";
-import { OriginPolicy } from "../../../lib/auth/origin_policy.ts";
 import type { PublishOptions } from "../../../lib/bus/bus.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../lib/bus/event/event.ts";
-import { Hub } from "../../../lib/hub/hub.ts";
-import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { HubServer } from "../../../lib/hub/routes/server.ts";
+import { createHubHandler, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
 import { MemoryBudget } from "../../../lib/internal/memory.ts";
 import { readBody } from "../../../lib/serving/http_event.ts";
@@ -72,7 +69,8 @@ Deno.test("headers that an event cannot have are refused with the reason", async
 
 Deno.test("a hub refuses further large events while many wait for the bus, but takes small ones", async () => {
   await using bus = new MemoryBus();
-  const hub = new Hub(bus);
+  await using handler = await createHubHandler(bus, { maxMessageBytes: MAX_PAYLOAD_BYTES });
+  const { hub } = handler;
   const held = Promise.withResolvers<void>();
   let waiting = 0;
   hub.publish = async (topic, payload) => {
@@ -80,19 +78,9 @@ Deno.test("a hub refuses further large events while many wait for the bus, but t
     await held.promise;
     return await bus.publish(topic, payload.length.toString());
   };
-  const server = new HubServer({
-    bus,
-    hub,
-    originPolicy: new OriginPolicy({ loopback: true, allowed: [] }),
-    anonymous: false,
-    maxConnections: 10,
-    maxMessageBytes: MAX_PAYLOAD_BYTES,
-  });
   const post = async (body: Uint8Array<ArrayBuffer>) => {
     const request = new Request("http://localhost/pub/n", { method: "POST", body });
-    const response = await server.handle(request, { address: undefined, whenGone: () => () => {} });
-    assert(response instanceof Response);
-    return response.status;
+    return (await handler(request)).status;
   };
   const large = new Uint8Array(MAX_PAYLOAD_BYTES);
   const answers: Promise<number>[] = [];
@@ -106,7 +94,6 @@ Deno.test("a hub refuses further large events while many wait for the bus, but t
   held.resolve();
   assert.deepEqual(new Set(await Promise.all(answers)), new Set([201]));
   assert.equal(await post(large), 201);
-  await server.close();
 });
 
 Deno.test("a token must allow to publish the type of a CloudEvent", async () => {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { serveHub, type ServeHubOptions } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
+import { transportOption } from "../transport.ts";
 
 /** A hub on a bus in memory. */
 export class Served extends AsyncDisposableStack {
@@ -15,7 +16,7 @@ export class Served extends AsyncDisposableStack {
   }
 
   static async start(options: ServeHubOptions = {}, bus = new MemoryBus()): Promise<Served> {
-    const hub = await serveHub(bus, { port: 0, dashboard: false, ...options });
+    const hub = await serveHub(bus, { port: 0, ...transportOption(), ...options });
     const served = new Served(bus, hub.url);
     served.use(bus);
     served.use(hub);

@@ -1,13 +1,11 @@
 /** Presence: which clients a hub lists, and what it reports when they join and leave. */
 import assert from "node:assert/strict";
 import { type BusEvent, MemoryBus } from "../../../mod.ts";
-import { Hub, type ServedHub, serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { clientTable } from "../../../lib/cli/commands/clients.ts";
 import { ClientAccess } from "../../../lib/auth/client_access.ts";
 import type { ConnectionStatus, PresenceChange } from "../../../lib/serving/connection_status.ts";
 import { ActiveResponses } from "../../../lib/serving/active_responses.ts";
-import { OriginPolicy } from "../../../lib/auth/origin_policy.ts";
-import { HubServer } from "../../../lib/hub/routes/server.ts";
 import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { Queue } from "../../../lib/internal/async/queue.ts";
 import { ollie } from "../../support/ollie.ts";
@@ -154,7 +152,7 @@ Deno.test("a client that polls stays connected between two requests, and leaves 
   const request = new Request("http://localhost/");
   const reader = { request, access: undefined, kind: "poll", filters: ["color"], mayRead: () => true } as const;
   const nothing = (): Promise<BusEvent | undefined> => Promise.resolve(undefined);
-  const poll = () => answers.wait(reader, 60_000, () => () => {}, nothing);
+  const poll = () => answers.wait(reader, 60_000, nothing);
   await Promise.all([poll(), poll()]);
   await Promise.all([poll(), poll()]);
   assert.deepEqual([answers.size, answers.clients.length], [0, 2]);
@@ -165,17 +163,13 @@ Deno.test("a client that polls stays connected between two requests, and leaves 
 
 Deno.test("requests for the list of clients share it", async () => {
   await using bus = new MemoryBus();
-  const hub = new Hub(bus);
+  await using handler = await createHubHandler(bus);
   let lists = 0;
-  Object.defineProperty(hub, "connections", { get: () => (lists++, []) });
-  const originPolicy = new OriginPolicy({ loopback: true, allowed: [] });
-  const server = new HubServer({ bus, hub, originPolicy, anonymous: false, maxConnections: 1, maxMessageBytes: 1 });
-  const peer = { address: "127.0.0.1", whenGone: () => () => {} };
-  const ask = () => server.handle(new Request("http://localhost/connections"), peer);
+  Object.defineProperty(handler.hub, "connections", { get: () => (lists++, []) });
+  const ask = () => handler(new Request("http://localhost/connections"));
   const answers = await Promise.all([ask(), ask(), ask()]);
   assert.equal(lists, 1);
-  for (const answer of answers) assert.equal(answer instanceof Response && await answer.text(), "[]\n");
-  await server.close();
+  for (const answer of answers) assert.equal(await answer.text(), "[]\n");
 });
 
 Deno.test("a client cannot fill the list of clients with long filters", async () => {

@@ -11,6 +11,7 @@ import { steppedClock } from "../../support/turns.ts";
 import { ManualSocket } from "../manual_socket.ts";
 import { OPCODE, RawWebSocket } from "../raw_websocket.ts";
 import { ServedDirectory } from "../served_directory.ts";
+import { transportOption } from "../transport.ts";
 
 const COUNT = 20;
 
@@ -175,7 +176,7 @@ class HeldBus extends MemoryBus {
 
 Deno.test("a client that leaves while its hub closes gets code 1001 if its last event was not published", async () => {
   await using bus = new HeldBus();
-  await using served = await serveHub(bus, { port: 0, dashboard: false });
+  await using served = await serveHub(bus, { port: 0, ...transportOption() });
   const port = Number(new URL(served.url).port);
   using busy = await RawWebSocket.connect(port);
   using leaving = await RawWebSocket.connect(port);

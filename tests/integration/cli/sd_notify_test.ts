@@ -46,7 +46,7 @@ Deno.test("the hub's main process notifies its service manager when clients can 
   assert.equal(await manager.stdout.next(), `${hub.pid} READY=1`);
   const [, url] = /STATUS=Listening on (http:\S+)$/.exec(await manager.stdout.next() ?? "") ?? [];
   assert.equal(await (await fetch(`${url}/healthz`)).text(), "ok\n");
-  assert.equal(await hub.stderr.next(), `ollie hub: listening on ${url}`);
+  assert.equal(await hub.stderr.next(), `ollie hub: listening on ${url} (transport deno)`);
   hub.signal("SIGTERM");
   assert.equal((await hub.status).code, 0);
   assert.deepEqual(await hub.stderr.rest(), []);
@@ -89,7 +89,7 @@ Deno.test("a server reports a manager that it cannot notify, and continues", asy
     await hub.stderr.next(),
     `ollie hub: cannot notify the service manager at ${directory.path}/missing: no such file or directory`,
   );
-  const [, url] = /listening on (\S+)$/.exec(await hub.stderr.next() ?? "") ?? [];
+  const [, url] = /listening on (\S+)/.exec(await hub.stderr.next() ?? "") ?? [];
   assert.equal(await (await fetch(`${url}/healthz`)).text(), "ok\n");
 });
 

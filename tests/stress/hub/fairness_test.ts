@@ -4,6 +4,9 @@ import { until } from "../../support/deadline.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
+import { useTransport } from "../../hub/transport.ts";
+
+useTransport("ws");
 
 Deno.test("a client gets its answer while ten others wait for long work", async () => {
   await using hub = await HubProcess.start();

@@ -5,6 +5,9 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { LEFT_BYTES, underLoad } from "./load.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { useTransport } from "../../hub/transport.ts";
+
+useTransport("ws");
 
 Deno.test("the hub closes clients that do not read and frees their memory, while others receive every event", async () => {
   const clients = 20;

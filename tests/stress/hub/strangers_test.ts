@@ -8,8 +8,13 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { encodeFrame, handshakeText, OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
+import { useTransport } from "../../hub/transport.ts";
+
+useTransport("ws");
 
 const utf8 = new TextEncoder();
+
+const TIMEOUT = "HTTP/1.1 408 Request Timeout";
 
 /** Connections that are closed at the end of the block. */
 class Connections implements Disposable {
@@ -48,7 +53,7 @@ async function startWithFiles(
 ): Promise<{ running: Running; port: number }> {
   const running = new Running(["sh", "-c", `ulimit -n ${files}; exec "$@"`, "-", ...OLLIE, subcommand, ...args]);
   const line = await running.stderr.next();
-  const port = Number(/listening on .*:(\d+)$/.exec(line ?? "")?.[1]);
+  const port = Number(/listening on \S*:(\d+)/.exec(line ?? "")?.[1]);
   assert(port > 0, line);
   return { running, port };
 }
@@ -56,7 +61,7 @@ async function startWithFiles(
 Deno.test("a hub without free file descriptors reports it once, serves its clients, and accepts new ones", async () => {
   using directory = temporaryDirectory();
   const files = 200;
-  const { running, port } = await startWithFiles(files, "hub", "--listen", "127.0.0.1:0", directory.path);
+  const { running, port } = await startWithFiles(files, "hub", "-l", "127.0.0.1:0", "--transport=ws", directory.path);
   await using _ = running;
   using before = await RawWebSocket.connect(port);
   await before.subscribe("color");
@@ -76,6 +81,29 @@ Deno.test("a hub without free file descriptors reports it once, serves its clien
   const response = await fetch(`http://127.0.0.1:${port}/pub/color`, { method: "POST", body: "green" });
   assert.equal((await response.text(), response.status), 201);
   assert.equal((await before.hear()).payload, "green");
+  running.signal("SIGTERM");
+  assert.equal((await running.status).code, 0);
+  assert.deepEqual(await running.stderr.rest(), []);
+});
+
+Deno.test("a hub on the transport deno serves again once it has free file descriptors, and its WebSockets stay", async () => {
+  const files = 200;
+  const { running, port } = await startWithFiles(files, "hub", "--listen", "127.0.0.1:0");
+  await using _ = running;
+  using before = await RawWebSocket.connect(port);
+  await before.subscribe("color");
+  {
+    using strangers = new Connections();
+    // The hub does not listen for a moment.
+    await strangers.open(port, 2 * files).catch(() => {});
+    assert.match(
+      await running.stderr.next() ?? "",
+      /^ollie hub: cannot accept a connection: too many open files; raise the limit/,
+    );
+  }
+  const publish = () => fetch(`http://127.0.0.1:${port}/pub/color`, { method: "POST", body: "red" });
+  await until("a response", () => publish().then((response) => response.json(), () => {}).then(Boolean));
+  assert.equal((await before.hear()).payload, "red");
   running.signal("SIGTERM");
   assert.equal((await running.status).code, 0);
   assert.deepEqual(await running.stderr.rest(), []);
@@ -119,7 +147,7 @@ Deno.test("the hub closes a connection with an unfinished request, but not one t
   for (const [at, name] of Object.keys(unfinished).entries()) {
     await t.step(name, async () => {
       const said = await ending(strangers.all[at]);
-      assert.equal(said, name.startsWith("a second") ? "HTTP/1.1 200 OK" : "");
+      assert.equal(said, name.startsWith("a second") ? "HTTP/1.1 200 OK" : /body|chunk/.test(name) ? "" : TIMEOUT);
     });
   }
   await t.step("an unfinished message", async () => assert.equal(await message.frame(), undefined));
@@ -134,7 +162,7 @@ Deno.test("unfinished TLS handshakes do not take all files that a hub can open, 
   using directory = temporaryDirectory();
   const { cert, key } = certificate(directory.path);
   const files = 200;
-  const listen = ["--listen", "127.0.0.1:0", "--cert", cert, "--key", key];
+  const listen = ["--listen", "127.0.0.1:0", "--transport", "ws", "--cert", cert, "--key", key];
   const running = new Running([
     "sh",
     "-c",
@@ -150,7 +178,7 @@ Deno.test("unfinished TLS handshakes do not take all files that a hub can open, 
     await running.stderr.next() ?? "",
     /^ollie hub: this process cannot open enough files for \d+ connections, and accepts \d+:/,
   );
-  const port = Number(/:(\d+)$/.exec(await running.stderr.next() ?? "")?.[1]);
+  const port = Number(/:(\d+) /.exec(await running.stderr.next() ?? "")?.[1]);
   const connect = async () => {
     const caCerts = [Deno.readTextFileSync(cert)];
     // By its address, since "localhost" may resolve to another one first.
@@ -215,7 +243,7 @@ Deno.test("clients that do not read their answers make room for the next", async
   await until("the next client has a place", async () => await health() === "ok\n");
 });
 
-Deno.test("fragments of an endless message are not kept, and the connection closes at 64 MiB", async () => {
+Deno.test("fragments of an endless message are not kept, and the connection closes", async () => {
   await using hub = await HubProcess.start();
   using bystander = await RawWebSocket.connect(hub.port);
   await bystander.subscribe("color");
@@ -232,17 +260,15 @@ Deno.test("fragments of an endless message are not kept, and the connection clos
       most = Math.max(most, hub.memory);
     }
   })().catch(() => {});
-  const { code, reason } = await peer.ending() ?? assert.fail("there was no close frame");
-  assert.deepEqual([code, reason], [1009, "this message is too large: 1048576 bytes are allowed"]);
+  assert.equal((await peer.ending())?.code, 1009);
   await sending;
-  assert(sent >= 64 * 1024 * 1024 - size, `${sent} bytes were sent`);
   assert(most - before < 50_000_000, `${most - before} bytes more than before`);
   using publisher = await RawWebSocket.connect(hub.port);
   await publisher.say({ type: "color", payload: "red" });
   assert.equal((await bystander.hear()).payload, "red");
 });
 
-Deno.test("a message in 500,000 fragments is received, and takes the memory of one message", async () => {
+Deno.test("a message in 500,000 fragments closes its connection, and takes little memory", async () => {
   await using hub = await HubProcess.start();
   using peer = await RawWebSocket.connect(hub.port);
   const before = hub.memory;
@@ -254,7 +280,7 @@ Deno.test("a message in 500,000 fragments is received, and takes the memory of o
     frames.set([i === 0 ? 1 : i === count - 1 ? 0x80 : 0, 0x81, 0, 0, 0, 0, text[i]], 7 * i);
   }
   await writeAll(peer.connection, frames);
-  assert.equal((await peer.hear()).payload.length, count - 30);
+  assert.equal((await peer.ending())?.code, 1008);
   assert(hub.memory - before < 50_000_000, `${hub.memory - before} bytes more than before`);
 });
 

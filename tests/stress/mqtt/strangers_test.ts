@@ -8,7 +8,6 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
 import { MemoryBudget } from "../../../lib/internal/memory.ts";
 import { Input } from "../../../lib/internal/network/input.ts";
-import { WebSocketStream } from "../../../lib/mqtt/client.ts";
 import { type ConnectionHost, MqttConnection } from "../../../lib/mqtt/connection.ts";
 import { serveMqtt, Tokens } from "../../../lib/mqtt/mod.ts";
 import { PacketStream } from "../../../lib/mqtt/protocol/packet_stream.ts";
@@ -286,26 +285,6 @@ Deno.test("other connections have their turn while a hundred strangers complete 
   const turns = await turnsDuring(Promise.all(strangers.map((stranger) => stranger.readConnect())));
   assert(turns >= 50, `there were ${turns} turns`);
   await yieldToEventLoop();
-});
-
-Deno.test("other connections have their turn while a client sends many empty WebSocket frames", async () => {
-  const count = 200_000;
-  const frame = [0x82, 0x80, 0, 0, 0, 0];
-  const stream = streamOf(Uint8Array.from({ length: frame.length * count }, (_, i) => frame[i % frame.length]));
-  const frames = new WebSocketStream(stream, new Input(stream));
-  using _clock = steppedClock(0.001);
-  let turns = 0;
-  const timer = setInterval(() => turns++, 0);
-  assert.equal(await frames.read(new Uint8Array(1)), null);
-  clearInterval(timer);
-  assert(turns > 0);
-  await yieldToEventLoop();
-});
-
-Deno.test("a large packet over WebSocket is written in pieces, so a slow client is not taken for one that does not read", async () => {
-  const stream = streamOf(new Uint8Array());
-  const written = await new WebSocketStream(stream, new Input(stream)).write(new Uint8Array(1_000_000));
-  assert(written > 0 && written < 100_000, `${written} bytes`);
 });
 
 Deno.test("a client that leaves a byte after a large packet keeps no large buffer", async () => {

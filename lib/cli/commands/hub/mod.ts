@@ -4,7 +4,7 @@
  * @module
  */
 import { withoutLogin } from "../../../bus/address.ts";
-import { readPage } from "../../../hub/routes/dashboard.ts";
+import type { HubTransport } from "../../../hub/serve.ts";
 import { RESERVED_FILES } from "../../../internal/network/accept.ts";
 import { AddressRange, hostAndPort, isLoopback } from "../../../internal/network/address.ts";
 import { CommandError, UsageError } from "../../errors.ts";
@@ -44,6 +44,8 @@ const SPARE_FILES = 2 * RESERVED_FILES;
 /** Maximum time for the answer to `--check`, in milliseconds. Docker's limit for a health check is the same. */
 const CHECK_MS = 30_000;
 
+const TRANSPORTS = ["deno", "ws"] as const satisfies readonly HubTransport[];
+
 const options = {
   listen: { short: "l", value: "[HOST:]PORT", help: "listen at this address (default: 127.0.0.1:8080)" },
   check: {
@@ -52,6 +54,12 @@ const options = {
   "reuse-port": {
     help:
       "share the port with other hubs that have this option; to replace a hub without refusing a client, start a new one, then stop the old one",
+  },
+  transport: {
+    value: "NAME",
+    suggestions: TRANSPORTS,
+    help:
+      "serve with deno, which has HTTP/2, or with ws, which withstands hostile clients (default: ws beyond loopback or with --trust-proxy, else deno)",
   },
   ...FILE_OPTIONS,
   anonymous: { help: "also accept clients without a token" },
@@ -149,6 +157,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const allowedOrigins = values["allow-origin"].map(parseOrigin);
   const irohOptions = parseIrohOptions(values, port);
   const trustedProxies = values["trust-proxy"].map(checkProxy);
+  const transport = parseTransport(values.transport ?? (loopback && trustedProxies.length === 0 ? "deno" : "ws"));
   const served = await readServedBus(bus, given, values.retain);
   const clients = new MessageChannel();
   // The library of Iroh can be loaded only before the process drops its permissions, and not in the worker.
@@ -167,6 +176,7 @@ export async function run(args: readonly string[]): Promise<number> {
     settings: {
       hostname,
       port,
+      transport,
       reusePort: values["reuse-port"],
       files: await readHubFiles(values),
       changes: changes.port2,
@@ -175,11 +185,10 @@ export async function run(args: readonly string[]): Promise<number> {
       trustedProxies,
       maxBuffer,
       maxConnections,
-      openConnections: connectionsToOpen(maxConnections, values.cert),
+      openConnections: connectionsToOpen(maxConnections, transport === "ws" ? values.cert : undefined),
       maxMessage,
       maxSubscriptions,
       verbose: values.verbose,
-      page: await readPage(),
       clients: clients.port2,
     },
     kept: pathsOf(values).length === 0 ? [] : ["read"],
@@ -188,7 +197,10 @@ export async function run(args: readonly string[]): Promise<number> {
       if (iroh !== undefined) console.log(iroh.address);
       return addresses;
     },
-    remark: () => values.verbose ? `serving ${bus === "mem:" ? "mem:, which keeps nothing" : bus}` : undefined,
+    details: [
+      `transport ${transport}`,
+      ...values.verbose ? [`serving ${bus === "mem:" ? "mem:, which keeps nothing" : withoutLogin(bus)}`] : [],
+    ].join(", "),
   }, [clients.port2, changes.port2]);
 }
 
@@ -209,6 +221,12 @@ function connectionsToOpen(maxConnections: number, certificate: string | undefin
     { level: "warning" },
   );
   return most;
+}
+
+function parseTransport(text: string): HubTransport {
+  const transport = TRANSPORTS.find((name) => name === text);
+  if (transport !== undefined) return transport;
+  throw new UsageError(`--transport takes ${TRANSPORTS.join(" or ")}, not ${JSON.stringify(text)}`);
 }
 
 function checkProxy(text: string): string {

@@ -4,8 +4,7 @@
  * @module
  */
 import { firstOf, type TokenVerifier } from "../../../auth/access.ts";
-import { Page, type PageFiles } from "../../../hub/routes/dashboard.ts";
-import { type ServeHubOptions, serveHubWith } from "../../../hub/serve.ts";
+import { type HubTransport, serveHub, type ServeHubOptions } from "../../../hub/serve.ts";
 import { hostAndPort } from "../../../internal/network/address.ts";
 import { type LogDetails, logLine } from "../../output/failure.ts";
 import { followChanges, type FollowedFiles, parseTokenSource, readTokenFile } from "../../sandbox/file_changes.ts";
@@ -19,6 +18,8 @@ export interface HubSettings extends FollowedFiles {
   readonly hostname: string;
   /** The port there. */
   readonly port: number;
+  /** The server below the routes. */
+  readonly transport: HubTransport;
   /** Whether to share the port with other hubs. */
   readonly reusePort: boolean;
   /** Whether clients without a token may connect. */
@@ -39,8 +40,6 @@ export interface HubSettings extends FollowedFiles {
   readonly maxSubscriptions: number;
   /** Whether to log connections and refused requests. */
   readonly verbose: boolean;
-  /** The dashboard's files. */
-  readonly page: PageFiles;
   /** Receives a port for each client over Iroh, with the time that the client may be silent, in milliseconds. */
   readonly clients: MessagePort;
 }
@@ -59,6 +58,7 @@ serveSandboxed<HubSettings>(WHO, async (settings, supervisor) => {
   const options: ServeHubOptions = {
     hostname,
     port,
+    transport: settings.transport,
     reusePort: settings.reusePort,
     tls,
     tokens,
@@ -90,7 +90,7 @@ serveSandboxed<HubSettings>(WHO, async (settings, supervisor) => {
   const serving = listenOrNameOwner(
     hostAndPort(hostname, port),
     { hostname, port },
-    () => serveHubWith(bus, new Page(settings.page), options),
+    () => serveHub(bus, options),
   );
   // Do not wait for the bus once the server is stopped, since the bus may be away for long.
   await using served = await Promise.race([serving, supervisor.stopped.then(() => undefined)]);

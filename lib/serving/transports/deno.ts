@@ -1,0 +1,75 @@
+/**
+ * The transport `deno`: `Deno.serve` and `Deno.upgradeWebSocket`. It speaks HTTP/2 over TLS. It limits neither the size
+ * of a message nor the time for a request, so it is for clients that the operator trusts.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../internal/async/timers.ts";
+import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
+import { oncePerMinute } from "../../internal/network/accept.ts";
+import { type Certificate, ReplaceableListener } from "../../internal/network/listener.ts";
+import { type HttpServer, type HttpServerOptions, IDLE_MS, type Peer } from "./transport.ts";
+
+/** Time until the server listens again after an error, in milliseconds. */
+const RETRY_MS = 100;
+
+/**
+ * Returns the client of a request to `Deno.serve`.
+ *
+ * @param request the very request that `Deno.serve` has made: Deno cannot upgrade a copy
+ * @param info the second argument of a handler of `Deno.serve`
+ */
+export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.Addr }): Peer<WebSocket> {
+  const from = info?.remoteAddr;
+  return {
+    address: from !== undefined && "hostname" in from ? from.hostname : undefined,
+    upgrade(protocol, onSocket) {
+      const { socket, response } = Deno.upgradeWebSocket(request, { idleTimeout: IDLE_MS / 1000 });
+      // With its own option, Deno would not find the subprotocol in a list without spaces.
+      if (protocol !== undefined) response.headers.set("sec-websocket-protocol", protocol);
+      onSocket(socket);
+      return response;
+    },
+  };
+}
+
+/**
+ * Starts a server. `Deno.serve` ends when the process runs out of file descriptors. This one then serves again, and its
+ * WebSockets stay open.
+ *
+ * @throws {Deno.errors.AddrInUse} If another server listens there.
+ */
+export function serveOnDeno({ handle, log, ...address }: HttpServerOptions<WebSocket>): HttpServer {
+  const warn = oncePerMinute(log);
+  const stopping = Promise.withResolvers<void>();
+  const finishing = new Set<Promise<void>>();
+  const listener = new ReplaceableListener(address, (options) => {
+    const server = Deno.serve({ ...options, onListen() {} }, (request, info) => {
+      return handle(request, denoPeer(request, info));
+    });
+    const finished: Promise<void> = server.finished.catch(serveAgain).finally(() => finishing.delete(finished));
+    finishing.add(finished);
+    return { addr: server.addr, close: () => void server.shutdown().catch(() => {}) };
+  });
+
+  async function serveAgain(error: unknown): Promise<void> {
+    const remedy = isOutOfFiles(error) ? "; raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)" : "";
+    warn("accept", `cannot accept a connection: ${reasonOf(error)}${remedy}`);
+    await waitAtMost(RETRY_MS, stopping.promise);
+    try {
+      listener.reopen();
+    } catch (error) {
+      await serveAgain(error);
+    }
+  }
+
+  return {
+    addr: listener.addr,
+    useCertificate: (certificate: Certificate) => listener.useCertificate(certificate),
+    async shutdown() {
+      listener.close();
+      stopping.resolve();
+      await Promise.all(finishing);
+    },
+  };
+}

@@ -1,0 +1,329 @@
+/**
+ * The transport `ws`: `node:http` with the npm package `ws`, for clients that may be hostile. It closes a connection
+ * whose client is silent, never finishes a request, or does not read. `ws_socket.ts` has its WebSockets.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import { createServer, type IncomingMessage, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { stackOf } from "../../internal/errors.ts";
+import { MemoryBudget, SendBufferBudget } from "../../internal/memory.ts";
+import { acceptAll } from "../../internal/network/accept.ts";
+import { closeStream, type DuplexStream } from "../../internal/network/input.ts";
+import { ServerListener } from "../../internal/network/listener.ts";
+import { NodeStream } from "../../internal/network/node_stream.ts";
+import { type Handler, type HttpServer, type HttpServerOptions, type Peer, wantsWebSocket } from "./transport.ts";
+import { isOverdue, PATIENCE_MS, WsHandshakes, type WsSocket } from "./ws_socket.ts";
+
+/** How long a connection stays open for another request, and how long its client may read nothing, in milliseconds. */
+const IDLE_MS = 60_000;
+
+/** How long a client may read nothing of a response before a new connection can replace its own, in milliseconds. */
+const UNREAD_MS = 1000;
+
+/** Time between two checks of the time limits, in milliseconds. */
+const CHECK_MS = 500;
+
+const MAX_HEAD_BYTES = 32 * 1024;
+
+/** Maximum number of requests of a connection that wait for earlier ones. */
+const MAX_PIPELINED = 100;
+
+/** Maximum bytes of all incomplete messages together; or a few of the largest messages, if that is more. */
+const INCOMPLETE_BYTES = 256 * 1024 * 1024;
+const INCOMPLETE_MESSAGES = 8;
+
+/** Maximum bytes of the long frames and bodies that clients have yet to read. One for many clients counts once. */
+const UNREAD_BYTES = 1024 * 1024 * 1024;
+
+/** The response to a connection that exceeds the limit. */
+const FULL = Buffer.from(
+  "HTTP/1.1 503 Service Unavailable\r\nretry-after: 5\r\ncontent-length: 0\r\nconnection: close\r\n\r\n",
+);
+
+/** Options of {@linkcode WsConnections}. */
+export interface WsOptions {
+  /** Whether the clients speak TLS. */
+  readonly isSecure: boolean;
+  /** Maximum bytes of a message that the server accepts. */
+  readonly maxMessageBytes: number;
+  /** Receives messages for the operator, as sentences. */
+  readonly log: (message: string) => void;
+}
+
+/**
+ * Starts a server. At the maximum number of connections, a new one replaces the one that has kept the server waiting
+ * longest.
+ *
+ * @throws {Deno.errors.AddrInUse} If another server listens there.
+ */
+export function serveOnWs(
+  options: HttpServerOptions<WsSocket> & { readonly maxMessageBytes: number; readonly maxConnections: number },
+): HttpServer {
+  const { tls, maxConnections, handle, log } = options;
+  const listener = new ServerListener({ ...options, alpnProtocols: ["http/1.1"] });
+  const connections = new WsConnections({ ...options, isSecure: tls !== undefined });
+  const accepting = acceptAll<DuplexStream>({
+    accept: () => listener.accept(),
+    maxConnections,
+    connections: () => connections.size,
+    closing: () => listener.closing,
+    evict: () => connections.evict(),
+    serve: (connection) => connections.serve(connection, handle),
+    refuse: tls === undefined
+      ? (connection) => connection.write(FULL).catch(() => {}).finally(() => closeStream(connection))
+      : closeStream,
+    log,
+  });
+  return {
+    addr: listener.addr,
+    useCertificate: (certificate) => listener.useCertificate(certificate),
+    async shutdown() {
+      listener.close();
+      await Promise.all([connections.shutdown(), accepting]);
+    },
+  };
+}
+
+/** A connection, and how far its client is. */
+class Connection extends NodeStream {
+  readonly handle: Handler<WsSocket>;
+  /** Number of requests that have not been answered. */
+  requests = 0;
+  /** The request that is being answered. */
+  request: IncomingMessage | undefined;
+  /** When that request began, or the last one ended, and the bytes that had been received by then. */
+  since = performance.now();
+  bytesBefore = 0;
+  socket: WsSocket | undefined;
+  /** When a check last found that the client had read something, or had nothing to read. */
+  #readAt = this.since;
+  #sentBefore = 0;
+
+  constructor(stream: DuplexStream, unread: SendBufferBudget, handle: Handler<WsSocket>) {
+    super(stream, unread);
+    this.handle = handle;
+  }
+
+  /** Whether the server waits for the client: to send a request or its body, or to read a response. */
+  get isWaiting(): boolean {
+    return this.request?.complete !== true || performance.now() - this.#readAt > UNREAD_MS;
+  }
+
+  begin(request: IncomingMessage | undefined): void {
+    this.request = request;
+    this.since = performance.now();
+    this.bytesBefore = this.bytesRead;
+  }
+
+  check(now: number): void {
+    if (this.writableLength === 0 || this.bytesSent > this.#sentBefore) this.#readAt = now;
+    this.#sentBefore = this.bytesSent;
+    if (now - this.#readAt > IDLE_MS) this.destroy();
+    else if (this.socket !== undefined) this.socket.check(now);
+    else if (this.#isLate(now - this.since)) this.destroy();
+  }
+
+  #isLate(milliseconds: number): boolean {
+    if (this.request === undefined) return milliseconds > (this.writableEnded ? PATIENCE_MS : IDLE_MS);
+    return !this.request.complete && isOverdue(milliseconds, this.bytesRead - this.bytesBefore);
+  }
+}
+
+/** Speaks HTTP and WebSocket on connections that the caller has accepted. */
+export class WsConnections {
+  readonly #options: WsOptions;
+  readonly #all = new Set<Connection>();
+  /** The connections that are not WebSockets, in the order of their last responses. */
+  readonly #plain = new Set<Connection>();
+  readonly #unread = new SendBufferBudget(UNREAD_BYTES);
+  readonly #handshakes: WsHandshakes;
+  readonly #server = createServer({
+    maxHeaderSize: MAX_HEAD_BYTES,
+    headersTimeout: PATIENCE_MS,
+    requestTimeout: 0,
+    keepAliveTimeout: 0,
+    connectionsCheckingInterval: CHECK_MS,
+    // The HTTP client of Java offers h2c with each first request. That request is an ordinary one.
+    ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => wantsWebSocket(headers.upgrade) },
+  });
+  readonly #checks = setInterval(() => {
+    const now = performance.now();
+    for (const connection of this.#all) connection.check(now);
+  }, CHECK_MS);
+  #closing: PromiseWithResolvers<void> | undefined;
+
+  /** @param options the limit of a message, and the log */
+  constructor(options: WsOptions) {
+    this.#options = options;
+    const { maxMessageBytes } = options;
+    const memory = new MemoryBudget(Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * maxMessageBytes));
+    this.#handshakes = new WsHandshakes(maxMessageBytes, memory);
+    this.#server.on("request", (request, response) => this.#respond(request, response));
+    this.#server.on("upgrade", (request, stream, head) => {
+      // From here on, `node:http` leaves the stream alone.
+      stream.on("error", () => {});
+      stream.unshift(head);
+      // The responses to earlier requests would come after the handshake.
+      if (connectionOf(stream).requests > 0) return stream.destroy();
+      this.#respond(request, undefined);
+    });
+    Object.assign(this.#server, { httpAllowHalfOpen: true });
+    // This starts its timer for `headersTimeout`.
+    this.#server.emit("listening");
+  }
+
+  /** Number of open connections. */
+  get size(): number {
+    return this.#all.size;
+  }
+
+  /**
+   * Serves a client.
+   *
+   * @param stream the connection, which this closes
+   * @param handle responds to its requests
+   * @returns the same connection. Its `destroy` closes it at once, and it emits `close`
+   */
+  serve(stream: DuplexStream, handle: Handler<WsSocket>): Duplex {
+    const connection = new Connection(stream, this.#unread, handle);
+    this.#all.add(connection);
+    this.#plain.add(connection);
+    connection.on("close", () => this.#forget(connection));
+    this.#server.emit("connection", connection);
+    if (this.#closing !== undefined) connection.destroy();
+    return connection;
+  }
+
+  /** Closes the connection that has kept the server waiting longest. Returns whether there was one. */
+  evict(): boolean {
+    const longest = this.#plain.values().find(({ isWaiting }) => isWaiting);
+    if (longest !== undefined) this.#forget(longest.destroy());
+    return longest !== undefined;
+  }
+
+  /** Closes each connection once its request has been answered. Resolves when all have closed, also the WebSockets. */
+  async shutdown(): Promise<void> {
+    this.#closing ??= Promise.withResolvers();
+    for (const connection of this.#plain) if (connection.requests === 0) connection.destroy();
+    if (this.#all.size > 0) await this.#closing.promise;
+    clearInterval(this.#checks);
+    this.#server.close();
+  }
+
+  #forget(connection: Connection): void {
+    this.#all.delete(connection);
+    this.#plain.delete(connection);
+    if (this.#all.size === 0) this.#closing?.resolve();
+  }
+
+  /** Responds to a request. A request for a WebSocket has no `outgoing`. */
+  async #respond(incoming: IncomingMessage, outgoing: ServerResponse | undefined): Promise<void> {
+    const connection = connectionOf(incoming.socket);
+    if (++connection.requests > MAX_PIPELINED) return void connection.destroy();
+    if (outgoing?.socket === null) {
+      // Each response may be large, so make it only when the one before has been sent.
+      const turn = new Promise((resolve) => outgoing.once("socket", resolve));
+      connection.hold(turn);
+      await turn;
+    }
+    connection.begin(incoming);
+    const gone = new AbortController();
+    const abort = () => gone.abort();
+    // A client that sends no more may still read a response. But it may have gone, so it gets none that takes long.
+    connection.on("close", abort).on("end", abort);
+    if (connection.readableEnded) abort();
+    let isUpgraded = false;
+    const peer: Peer<WsSocket> = {
+      address: connection.connection.remoteAddr?.hostname,
+      upgrade: (protocol, onSocket) => {
+        if (outgoing !== undefined) return new Response("this is not a WebSocket handshake\n", { status: 400 });
+        isUpgraded = true;
+        this.#plain.delete(connection);
+        connection.socket = this.#handshakes.accept(incoming, connection, protocol);
+        if (connection.socket !== undefined) onSocket(connection.socket);
+        return new Response(null, { status: 101 });
+      },
+    };
+    try {
+      const request = requestOf(incoming, this.#options.isSecure, gone.signal);
+      const response = request === undefined
+        ? new Response("cannot read this request: its method or its host is malformed\n", { status: 400 })
+        : await connection.handle(request, peer);
+      if (!isUpgraded) await send(response, outgoing ?? refusalOf(incoming), gone.signal);
+    } catch (error) {
+      this.#options.log(`internal error: ${stackOf(error)}`);
+      connection.destroy();
+    }
+    connection.off("close", abort).off("end", abort);
+    connection.requests--;
+    if (connection.request === incoming) connection.begin(undefined);
+    if (this.#plain.delete(connection)) this.#plain.add(connection);
+    // Drop the rest of the body. Closing a connection with unread bytes resets it, and the client may lose the response.
+    if (!isUpgraded) incoming.resume();
+    if (this.#closing !== undefined && !isUpgraded) connection.destroy();
+  }
+}
+
+function connectionOf(stream: Duplex): Connection {
+  // The server has no other streams.
+  return stream as Connection;
+}
+
+/** Converts a request; `undefined` if a `Request` cannot have its method or its URL. */
+function requestOf(incoming: IncomingMessage, isSecure: boolean, signal: AbortSignal): Request | undefined {
+  const { method, url = "/", rawHeaders, headers: { host = "localhost" } } = incoming;
+  // Each character of the target is a byte.
+  const target = url.replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`).replace(/^\*$/, "/");
+  try {
+    return new Request(target.startsWith("/") ? `${isSecure ? "https" : "http"}://${host}${target}` : target, {
+      method,
+      headers: rawHeaders.flatMap((name, at): [string, string][] => at % 2 === 0 ? [[name, rawHeaders[at + 1]]] : []),
+      // A handler that cancels the body may still respond.
+      body: method === "GET" || method === "HEAD"
+        ? undefined
+        : ReadableStream.from(incoming.iterator({ destroyOnReturn: false })),
+      signal,
+    });
+  } catch {
+    return undefined;
+  }
+}
+
+/** Makes the response to a request for a WebSocket that the handler refuses. It is the last one of its connection. */
+function refusalOf(incoming: IncomingMessage): ServerResponse {
+  const socket: Socket = incoming.socket;
+  const outgoing = new ServerResponse(incoming);
+  outgoing.shouldKeepAlive = false;
+  outgoing.assignSocket(socket);
+  return outgoing.once("finish", () => socket.end().resume());
+}
+
+/** Sends a response, and its body as it is produced. Cancels a body of unknown length when `gone` is aborted. */
+async function send({ status, headers, body }: Response, outgoing: ServerResponse, gone: AbortSignal): Promise<void> {
+  const connection = outgoing.req.socket;
+  const reader = body?.getReader();
+  const cancel = () => reader?.cancel().catch(() => {});
+  let sent = () => {};
+  const stop = () => sent();
+  connection.on("close", stop);
+  try {
+    outgoing.writeHead(status, [...headers].flat());
+    if (reader !== undefined && !headers.has("content-length")) {
+      outgoing.flushHeaders();
+      if (gone.aborted) cancel();
+      else gone.addEventListener("abort", cancel);
+    }
+    for (let piece; (piece = (await reader?.read())?.value) !== undefined && !connection.destroyed;) {
+      await new Promise<void>((resolve) => outgoing.write(piece, sent = () => resolve()));
+    }
+    if (!connection.destroyed) await new Promise<void>((resolve) => outgoing.end(sent = resolve));
+  } catch {
+    // The stream has failed, and the client must not take its end for the end of the body.
+    connection.destroy();
+  }
+  connection.off("close", stop);
+  await cancel();
+}
