@@ -5,13 +5,14 @@
  * @module
  */
 import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
+import { topicOf } from "../bus/event/type_and_id.ts";
 import type { Job } from "../bus/job.ts";
 import type { Jobs } from "../bus/work.ts";
 import { compileFilters, filterCovers, filterList } from "../filter/filter.ts";
 
 /** Options of {@linkcode Access}. */
 export interface AccessOptions {
-  /** The name of the client. Only this client can subscribe to `direct:NAME`. */
+  /** The name of the client. Only this client receives events of the type `direct` whose id is this name. */
   readonly name?: string;
   /**
    * Filters of the topics that the client may publish.
@@ -52,7 +53,10 @@ const MAX_NAMED = 5;
 /** A topic or a filter for one client alone. */
 const DIRECT = /^direct:([^.]+)/;
 
-/** Returns the name of the only client that may read a topic; `undefined` if the topic is not for a single client. */
+/**
+ * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
+ * not for a single client.
+ */
 export function recipientOf(topic: string): string | undefined {
   return DIRECT.exec(topic)?.[1];
 }
@@ -74,6 +78,8 @@ export function recipientOf(topic: string): string | undefined {
 export class Access {
   /** The name of the client, if it is known. */
   readonly name: string | undefined;
+  /** The name as it is written in a topic, such as `alice@example%2Ecom`. No other name is written so. */
+  readonly recipient: string | undefined;
   /** Whether the client may report the buses that an event has been on. */
   readonly mayLink: boolean;
   /** When the permissions end, in milliseconds since 1970; `undefined` if they do not. */
@@ -92,6 +98,7 @@ export class Access {
    */
   constructor({ name, publish = [">"], subscribe = [">"], work = ["*"], link = false, expires }: AccessOptions) {
     this.name = name;
+    this.recipient = name === undefined ? undefined : recipientOf(topicOf({ type: "direct", id: name }));
     this.mayLink = link;
     this.expires = expires;
     this.#mayPublish = compileFilters(publish);
@@ -123,7 +130,7 @@ export class Access {
   maySubscribe(filter: string): boolean {
     if (filter === PRESENCE_TOPIC) return this.mayReadPresence;
     const [, name = "*"] = DIRECT.exec(filter) ?? [];
-    if (name !== "*") return name === this.name;
+    if (name !== "*") return name === this.recipient;
     return this.#subscribe.some((allowed) => filterCovers(allowed, filter));
   }
 
@@ -142,7 +149,7 @@ export class Access {
    */
   mayReceive(topic: string): boolean {
     const name = recipientOf(topic);
-    return name === undefined || name === this.name;
+    return name === undefined || name === this.recipient;
   }
 
   /** Whether the client may work in a group, list it, and change its jobs. */
@@ -162,13 +169,13 @@ export class Access {
 
   /** Those that match the events for this client alone. */
   get direct(): readonly string[] {
-    return this.name === undefined ? [] : [`direct:${this.name}`, `direct:${this.name}.>`];
+    return this.recipient === undefined ? [] : [`direct:${this.recipient}`, `direct:${this.recipient}.>`];
   }
 
   /** Whether the client may read an event: one of the allowed filters matches it. */
   mayRead(topic: string): boolean {
     const name = recipientOf(topic);
-    return name === undefined ? this.#maySubscribeTo(topic) : name === this.name;
+    return name === undefined ? this.#maySubscribeTo(topic) : name === this.recipient;
   }
 }
 
@@ -180,8 +187,8 @@ export class Access {
  * @param id as the client sent it, if it did
  */
 export function ownDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
-  // A name has no space.
-  return id === undefined || access === undefined ? id : `${access.name ?? ""} ${id}`;
+  // A topic has no space.
+  return id === undefined || access === undefined ? id : `${access.recipient ?? ""} ${id}`;
 }
 
 /**

@@ -157,20 +157,13 @@ function parseKeys(text: string): JSONWebKeySet {
  */
 function accessIn(payload: JWTPayload, claim: string): Access {
   const { sub, exp = 0, [claim]: value } = payload;
-  if (typeof sub !== "string" || sub === "") throw new TokensError('the claim "sub" is not the name of a client');
+  // The name is one word in logs, headers and keys.
+  if (typeof sub !== "string" || !/^[^\s\p{Cc}\p{Cs}]+$/u.test(sub)) {
+    throw new TokensError('the claim "sub" is not the name of a client');
+  }
   const words = (Array.isArray(value) ? value.map(String) : String(value ?? "").split(/\s+/)).filter((word) =>
     word !== ""
   );
   if (words.length === 0) throw new TokensError(`the claim ${JSON.stringify(claim)} is missing or empty`);
-  return new Access({ name: nameOf(sub), expires: exp * 1000, ...parsePermissions(words) });
-}
-
-/** Returns the name of a client as a part of a topic. Characters that such a name cannot have are percent-encoded. */
-function nameOf(subject: string): string {
-  const utf8 = new TextEncoder();
-  return subject.replace(
-    /[^\w@~+-]/gu,
-    (character) =>
-      Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join(""),
-  );
+  return new Access({ name: sub, expires: exp * 1000, ...parsePermissions(words) });
 }

@@ -148,8 +148,8 @@ export async function parseTokenLine(line: string): Promise<TokenLine | undefine
   if (name === undefined || name.includes("=")) {
     throw new TokensError(`the name after the token is missing; write ${TOKEN_LINE}`);
   }
-  if (/[.:*>]/.test(name)) {
-    throw new TokensError(`the name ${JSON.stringify(name)} has one of .:*>; use another name`);
+  if (/[:*>]/.test(name)) {
+    throw new TokensError(`the name ${JSON.stringify(name)} has one of :*>; use another name`);
   }
   const hash = hashed ?? await hashOf(token);
   return { hash, id: hash.slice(0, 8), access: accessOf(name, words), words };

@@ -112,7 +112,7 @@ Deno.test("a token with a wrong claim or signature is refused, and the operator 
     assert.equal(await tokens.accessOf(forged), undefined, forged);
   }
   const mail = await tokens.accessOf(await provider.token({ sub: "ann@example.com", ollie: ["pub=>"] }));
-  assert.equal(mail?.name, "ann@example%2Ecom");
+  assert.equal(mail?.name, "ann@example.com");
   assert(mail.mayPublish("color") && !mail.maySubscribe("color") && !mail.mayWork("resize") && !mail.mayLink);
 });
 

@@ -95,7 +95,7 @@ export class ReadablePositions {
    * @returns a promise if the hub has to look it up on the bus
    */
   of(access: Access): ResumePosition | Promise<ResumePosition> {
-    const known = access.direct.length === 0 ? [] : [this.#find(access.direct, access.name)];
+    const known = access.direct.length === 0 ? [] : [this.#find(access.direct, access.recipient)];
     if (access.common.length > 0 || known.length === 0) known.push(this.#find(access.common, undefined));
     const newest = () => newestOf(known);
     const beginnings = known.flatMap(({ beginning }) => beginning ?? []);

@@ -90,7 +90,7 @@ Deno.test("ollie token reports a wrong command line, and changes nothing", async
       [["revoke", file, "alice", "--link"], 2, "the options for permissions go with add, not revoke"],
       [["add", file, "alice", "--expires", "2020-01-01"], 2, "--expires takes a time in the future"],
       [["add", file, "alice", "--topics", "a..b"], 1, 'the filter "a..b" has an empty segment'],
-      [["add", file, "a.b"], 1, 'the name "a.b" has one of .:*>; use another name'],
+      [["add", file, "a:b"], 1, 'the name "a:b" has one of :*>; use another name'],
       [["add", file, "ann sub=>", "--topics", "color"], 1, '"ann sub=>" is not one word; write it without spaces'],
       [["add", file, "ann", "--topics", "color\nplain bob"], 1, '"pub=color\\nplain bob" is not one word'],
       [["add", file, "", "--link"], 1, '"" is not one word'],
