@@ -41,7 +41,7 @@ import { Scheduler } from "./delivery/scheduler.ts";
 import { UnreadFrames } from "./delivery/send_queue.ts";
 import { guarded } from "./guarded.ts";
 import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
-import { BATCH_PROTOCOL, UNAUTHORIZED } from "./protocol/subprotocols.ts";
+import { BATCH_PROTOCOL, PLAIN_PROTOCOL, UNAUTHORIZED } from "./protocol/subprotocols.ts";
 import { OpenGroups } from "./session/open_groups.ts";
 import { ClientRequests } from "./session/requests.ts";
 import { ClientSession } from "./session/session.ts";
@@ -167,6 +167,7 @@ export class Hub {
       access,
       address,
       batches: batch ? this.#batches : undefined,
+      hasSubprotocol: batch || ("protocol" in socket && socket.protocol === PLAIN_PROTOCOL),
       onClose: () => this.#forget(session),
     });
     const begun = this.#isReady ? undefined : this.#begun;

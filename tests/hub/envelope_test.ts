@@ -6,9 +6,7 @@ import {
   envelopeOf,
   isControl,
   parseEnvelope,
-  partsOf,
   payloadOf,
-  topicOf,
   withPosition,
 } from "../../lib/hub/protocol/envelope.ts";
 
@@ -65,32 +63,6 @@ Deno.test("JSON that is nested too deeply for a reader's stack is sent as bytes"
     () => parseEnvelope(`{"type":"deep","payload":${nested(4000)}}`),
     /not JSON that can be read: .*too complex/,
   );
-});
-
-Deno.test("a topic becomes a type, or a type and an id", () => {
-  for (
-    const [topic, type, id] of [
-      ["color", "color", ""],
-      ["message.sent:conv-123", "message.sent", "conv-123"],
-      ["a:b", "a", "b"],
-      ["a:b:c", "a", "b:c"],
-      ["a:b.c", "a:b.c", ""],
-      ["a:b.c:d", "a:b.c", "d"],
-      ["a:", "a:", ""],
-      [":a", ":a", ""],
-    ]
-  ) {
-    assert.deepEqual(partsOf(topic), { type, id });
-    assert.equal(topicOf({ type, id }), topic);
-  }
-  assert.throws(() => topicOf({ type: "a", id: "b.c" }), /the id "b\.c" holds a dot/);
-  assert.throws(() => topicOf({ type: "a:b", id: "c" }), /the type "a:b" ends with an id already/);
-});
-
-Deno.test("property: every topic can be read back from its type and id", () => {
-  fc.assert(fc.property(fc.string({ unit: fc.constantFrom("a", ".", ":", "é") }), (topic) => {
-    assert.equal(topicOf(partsOf(topic)), topic);
-  }));
 });
 
 Deno.test("a payload is a JSON value, a string, or base64", () => {

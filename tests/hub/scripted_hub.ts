@@ -3,6 +3,7 @@
  * messages.
  */
 import assert from "node:assert/strict";
+import { BATCH_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
 import { Queue } from "../../lib/internal/async/queue.ts";
 import { within } from "../support/deadline.ts";
 
@@ -54,7 +55,9 @@ export class ScriptedHub implements AsyncDisposable {
         const refusal = options.refuse?.(request);
         if (refusal !== undefined) return refusal;
         const protocols = request.headers.get("sec-websocket-protocol")?.split(/, */) ?? [];
-        const { socket, response } = Deno.upgradeWebSocket(request, { protocol: protocols[0] });
+        const { socket, response } = Deno.upgradeWebSocket(request, {
+          protocol: protocols.find((name) => name === BATCH_PROTOCOL),
+        });
         const peer = new Peer(socket, protocols);
         this.#all.add(peer);
         peer.closed.then(() => this.#all.delete(peer));

@@ -16,7 +16,7 @@
  *
  * @module
  */
-import { percentEncoded, TopicError } from "./topic.ts";
+import { MAX_TOPIC_BYTES, percentEncoded, TopicError } from "./topic.ts";
 
 /** The name of an event in an application. */
 export interface TypeAndId {
@@ -35,11 +35,15 @@ const ENCODED = /[.\s\0-\x1f\x7f-\x9f*%]/g;
 /** Length beyond which no topic can hold an id. Decoding layer after layer of a longer one could take seconds. */
 const MAX_ID_CHARACTERS = 255;
 
+/** Length beyond which an id is refused before it is encoded. Encoding a million dots would stall a server. */
+const MAX_ENCODED_CHARACTERS = 1000;
+
 /**
  * Returns the topic of a type and an id. It does not check the rules of topics.
  *
  * @param name the type, and the id
- * @throws {TopicError} If the type ends with an id of its own, so that {@linkcode partsOf} would find another one.
+ * @throws {TopicError} If the type ends with an id of its own, so that {@linkcode partsOf} would find another one;
+ * or if the id has over 1,000 characters.
  *
  * @example
  * ```ts
@@ -54,6 +58,9 @@ export function topicOf({ type, id }: TypeAndId): string {
   if (id === "") return type;
   if (partsOf(type).id !== "") {
     throw new TopicError(`the type ${JSON.stringify(type)} ends with an id already, so it cannot have another`);
+  }
+  if (id.length > MAX_ENCODED_CHARACTERS) {
+    throw new TopicError(`the id has ${id.length} characters: a topic must be at most ${MAX_TOPIC_BYTES} bytes long`);
   }
   return `${type}:${needsEncoding(id) ? id.replace(ENCODED, percentEncoded) : id}`;
 }

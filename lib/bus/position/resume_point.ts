@@ -53,7 +53,8 @@ const MAX_GAPS = 1000;
 /** A start position, as members of a `__subscribe`. */
 export type ReplayFrom =
   | ResumeFrom
-  | { readonly replay: "all" | "latest" | number; readonly since?: string };
+  | { readonly replay: "all" | "latest" | number }
+  | { readonly since: string };
 
 /** An event that has been received. */
 interface Seen extends EventKey {

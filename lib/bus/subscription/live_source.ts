@@ -6,7 +6,7 @@
  */
 import { notifyInTurns } from "../../internal/async/event_loop.ts";
 import type { Selection } from "../bus.ts";
-import { GapError } from "../errors.ts";
+import { GapError, type UnreadableEventError } from "../errors.ts";
 import type { BusEvent } from "../event/event.ts";
 import { withinLimit } from "../event/payload.ts";
 import { formatTime, systemClock } from "../event/time.ts";
@@ -87,6 +87,12 @@ export abstract class LiveSource {
     notifyInTurns(this.#readers.match(event.topic), (reader, turn) => reader.deliver(given, turn));
   }
 
+  /** Reports an event that cannot be delivered to the readers whose filters match its topic. */
+  protected reportUnreadable(topic: string, error: UnreadableEventError): void {
+    const given = new QueuedEvent(error);
+    notifyInTurns(this.#readers.match(topic), (reader, turn) => reader.deliver(given, turn));
+  }
+
   /**
    * Reports to all readers that events may be lost.
    *
@@ -111,7 +117,7 @@ export abstract class LiveSource {
  * @param address the address of the bus
  * @param cause what the server did
  */
-function outageGap(address: string, cause = "was away"): GapError {
+export function outageGap(address: string, cause = "was away"): GapError {
   const time = formatTime(systemClock());
   const gap = new GapError(address, { after: undefined, until: { id: `${time}-unmarked`, time } });
   gap.message = `${address} ${cause}, and events that were published meanwhile are lost: only a stream keeps them`;

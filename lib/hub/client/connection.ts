@@ -2,11 +2,20 @@
  * One connection to a hub, from the attempt to connect until it closes. It reports the end once, for any cause: the
  * hub, the network, or silence. A broken network reports nothing, so an idle connection is checked with a `__ping`.
  *
+ * A connection opens once it is clear which protocol the server speaks:
+ *
+ * | the server | is |
+ * | --- | --- |
+ * | has selected `ollie.batch.v1`, or is behind a port or a worker | a hub |
+ * | answers the offer that the client sends to any other | a hub |
+ * | does not answer it in time | a bare server, until it answers |
+ *
  * @module
  */
 import { waitAtMost } from "../../internal/async/timers.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { messageOf } from "../../internal/errors.ts";
+import { AGREEMENT, OFFER } from "../protocol/founding.ts";
 import { BATCH_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { ClientSocket, OtherWebSocket, Transport } from "./transport.ts";
 
@@ -14,6 +23,8 @@ import type { ClientSocket, OtherWebSocket, Transport } from "./transport.ts";
 export interface ConnectionTiming {
   /** Maximum time to connect. */
   readonly connectMs: number;
+  /** Time for the server to agree to the extensions, in addition to the time that the handshake has taken. */
+  readonly agreeMs: number;
   /** Time without a frame from the hub before the client sends a `__ping`. */
   readonly idleMs: number;
   /** Maximum time from then until another frame. */
@@ -24,6 +35,8 @@ export interface ConnectionTiming {
 export interface ConnectionHandlers {
   /** The connection has opened. */
   opened(): void;
+  /** The server was taken for a bare one, but has agreed to the extensions after all. */
+  agreedLate(): void;
   /** An envelope has been received. */
   received(text: string): void;
   /**
@@ -47,6 +60,8 @@ export interface Ending {
 
 /** Maximum time for the hub to close its end, too, in milliseconds. */
 const CLOSE_MS = 2000;
+/** Time between two looks at the bytes that a socket has yet to send, in milliseconds. */
+const POLL_MS = 1;
 const NORMAL_CLOSURE = 1000;
 const CONNECTING = 0;
 const OPEN = 1;
@@ -56,9 +71,18 @@ export class ClientConnection {
   readonly #handlers: ConnectionHandlers;
   readonly #timing: ConnectionTiming;
   readonly #closed = Promise.withResolvers<void>();
+  readonly #startedAt = performance.now();
+  readonly #mustBeHub: boolean;
+  /** Makes another attempt if the handshake fails. */
+  #fallback: (() => ClientSocket) | undefined;
   #socket: ClientSocket | undefined;
+  /** Limits the wait for the handshake, then for the agreement, then for any frame. */
   #timer: Timer;
+  #pollTimer: Timer | undefined;
+  /** Callbacks of {@linkcode whenSent}. */
+  readonly #unsent: (() => void)[] = [];
   #opened = false;
+  #isBare = false;
   #ended = false;
   #heardAt = 0;
   /** Number of pings since the last frame. */
@@ -70,19 +94,20 @@ export class ClientConnection {
    * @param transport where the socket comes from
    * @param handlers the callbacks, never called before the constructor has returned
    * @param timing the timeouts
+   * @param mustBeHub whether the server has been a hub before, so that its silence does not make it a bare server
    */
-  constructor(transport: Transport, handlers: ConnectionHandlers, timing: ConnectionTiming) {
+  constructor(transport: Transport, handlers: ConnectionHandlers, timing: ConnectionTiming, mustBeHub: boolean) {
     this.#handlers = handlers;
     this.#timing = timing;
+    this.#mustBeHub = mustBeHub;
+    this.#fallback = transport.connectWithoutSubprotocol?.bind(transport);
     this.#timer = setTimeout(() => this.#end(`it did not answer within ${timing.connectMs} ms`), timing.connectMs);
-    try {
-      this.#socket = transport.connect();
-    } catch (error) {
-      // Such as a missing permission.
-      queueMicrotask(() => this.#end(messageOf(error)));
-      return;
-    }
-    this.#listen(this.#socket);
+    this.#connect(() => transport.connect());
+  }
+
+  /** Whether it is open to a server that has not agreed to the extensions. */
+  get isBare(): boolean {
+    return this.isOpen && this.#isBare;
   }
 
   /** Whether it is open. */
@@ -98,6 +123,22 @@ export class ClientConnection {
     else if (socket.readyState === OPEN) socket.send(text);
   }
 
+  /** Calls back once the socket has handed all frames to the network; never, if the connection closes before. */
+  whenSent(callback: () => void): void {
+    if (this.#unsent.push(callback) === 1) this.#poll();
+  }
+
+  /** A WebSocket has no event for an empty buffer. */
+  #poll(): void {
+    this.#pollTimer = setTimeout(() => {
+      const socket = this.#socket;
+      const isSending = socket && "bufferedAmount" in socket &&
+        (socket.bufferedAmount > 0 || socket.readyState !== OPEN);
+      if (isSending) return this.#poll();
+      for (const callback of this.#unsent.splice(0)) callback();
+    }, POLL_MS);
+  }
+
   /** Closes it. Resolves when the hub has closed its end, too, after two seconds at most. */
   async close(): Promise<void> {
     const isOpen = this.isOpen;
@@ -110,37 +151,75 @@ export class ClientConnection {
     this.#end(reason);
   }
 
+  #connect(connect: () => ClientSocket): void {
+    try {
+      this.#socket = connect();
+    } catch (error) {
+      // Such as a missing permission.
+      return queueMicrotask(() => this.#end(messageOf(error)));
+    }
+    this.#listen(this.#socket);
+  }
+
   #listen(socket: ClientSocket): void {
     // Each kind of socket has its own overloads, which cannot be called on their union.
     const target: Pick<OtherWebSocket, "addEventListener"> = socket;
-    target.addEventListener("open", () => this.#open());
+    target.addEventListener("open", () => this.#greet(socket));
     target.addEventListener("message", (event) => this.#receive("data" in event ? event.data : undefined));
     // On some platforms, no "close" follows an "error".
-    target.addEventListener("error", (event) => {
-      this.#closed.resolve();
-      this.#end(...failureOf(event));
-    });
-    target.addEventListener("close", (event) => {
-      this.#closed.resolve();
-      this.#end(...closureOf(event));
-    });
+    target.addEventListener("error", (event) => this.#lose(socket, ...failureOf(event)));
+    target.addEventListener("close", (event) => this.#lose(socket, ...closureOf(event)));
     if ("start" in socket) socket.start();
     const state = "send" in socket ? socket.readyState : OPEN;
     if (state === CONNECTING) return;
-    queueMicrotask(() => state === OPEN ? this.#open() : this.#end("it is closed"));
+    queueMicrotask(() => state === OPEN ? this.#greet(socket) : this.#end("it is closed"));
   }
 
-  #open(): void {
+  /** The socket has failed or closed. */
+  #lose(socket: ClientSocket, reason: string, more: Pick<Ending, "code" | "status">): void {
+    if (socket !== this.#socket) return;
+    const fallback = this.#fallback;
+    this.#fallback = undefined;
+    // A browser does not report why a handshake has failed.
+    if (fallback !== undefined && !this.#ended && more.status === undefined) return this.#connect(fallback);
+    this.#closed.resolve();
+    this.#end(reason, more);
+  }
+
+  /** The socket has opened. */
+  #greet(socket: ClientSocket): void {
     if (this.#ended) return;
+    this.#fallback = undefined;
+    if (!("send" in socket) || socket.protocol === BATCH_PROTOCOL) return this.#agree();
+    socket.send(OFFER);
+    if (this.#mustBeHub) return;
+    clearTimeout(this.#timer);
+    const halfMs = (this.#timing.agreeMs + performance.now() - this.#startedAt) / 2;
+    // After a pause of the process, a timer runs before the answer is read. So one timer is not enough.
+    this.#timer = setTimeout(() => this.#timer = setTimeout(() => this.#openBare(), halfMs), halfMs);
+  }
+
+  /** A bare server answers no `__ping`, so its silence is not watched. */
+  #openBare(): void {
+    this.#opened = this.#isBare = true;
+    this.#handlers.opened();
+  }
+
+  #agree(): void {
+    const isLate = this.#isBare;
+    if (this.#opened && !isLate) return;
     this.#opened = true;
+    this.#isBare = false;
     clearTimeout(this.#timer);
     this.#heardAt = performance.now();
     this.#watch(this.#timing.idleMs);
-    this.#handlers.opened();
+    if (isLate) this.#handlers.agreedLate();
+    else this.#handlers.opened();
   }
 
   #receive(data: unknown): void {
     if (this.#ended) return;
+    if (data === AGREEMENT) return this.#agree();
     this.#heardAt = performance.now();
     this.#pings = 0;
     if (typeof data !== "string") return this.#end("it sent a frame that is not text, so it is not a hub");
@@ -180,6 +259,7 @@ export class ClientConnection {
     if (this.#ended) return;
     this.#ended = true;
     clearTimeout(this.#timer);
+    clearTimeout(this.#pollTimer);
     const socket = this.#socket;
     if (socket === undefined) return;
     if (!("send" in socket)) {

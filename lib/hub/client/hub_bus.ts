@@ -11,7 +11,9 @@ import { BusError, GapError, SlowConsumerError, UnreadableEventError } from "../
 import { BusEvent, type EventKey } from "../../bus/event/event.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { checkedPayload, withinLimit } from "../../bus/event/payload.ts";
+import { formatTime, increasing, systemClock } from "../../bus/event/time.ts";
 import { BEFORE_ALL, type Position, startPosition } from "../../bus/position/position.ts";
+import { outageGap } from "../../bus/subscription/live_source.ts";
 import { checkWindow, RemoteSubscription } from "../../bus/subscription/remote.ts";
 import type { Arrival } from "../../bus/subscription/subscription.ts";
 import { checkTopic, RESERVED_PREFIX } from "../../bus/event/topic.ts";
@@ -35,6 +37,8 @@ const MAX_AHEAD_BYTES = 4 * 1024 * 1024;
  */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
+const clock = increasing(systemClock);
+
 /** Options of a {@linkcode HubBus}. */
 export interface HubBusOptions {
   /** Token for the hub, if the address has none. */
@@ -55,6 +59,9 @@ export interface HubBusOptions {
  *
  * A subscription reconnects and resumes without an error. On a hub whose bus stores no events (`mem:`) it cannot
  * resume, and fails with a {@linkcode BusError}. A slow subscriber loses no event and has some MiB in memory at most.
+ *
+ * A server that knows only the founding protocol carries new events of single topics, at most once. After a reconnect,
+ * a subscription reports a gap and continues. All that needs an extension fails with a {@linkcode BusError}.
  *
  * @example
  * ```ts
@@ -213,8 +220,6 @@ class HubSubscription extends RemoteSubscription {
   /** Its start position, if that does not depend on the hub. */
   readonly #position: Position | undefined;
   readonly #wantsPosition: boolean;
-  /** Stored events from before this time are dropped: a hub that does not know `since` sends them, too. */
-  #since: string | undefined;
 
   constructor(
     transport: Transport,
@@ -228,7 +233,6 @@ class HubSubscription extends RemoteSubscription {
     this.#release = release;
     this.#position = from === "start" ? BEFORE_ALL : startPosition(from);
     this.#wantsPosition = from === "now" && windowMs !== undefined;
-    this.#since = typeof from === "object" && "since" in from ? from.since : undefined;
     this.#client = new HubClient(transport, {
       event: (topic, received) => this.#receive(topic, received),
       opened: () => {
@@ -236,7 +240,6 @@ class HubSubscription extends RemoteSubscription {
         if (filters.length === 0) this.#beganWithoutFilters(until);
       },
       began: (place, settled) => {
-        this.#since = undefined;
         if (this.#wantsPosition) return this.#began(positionAt(place, settled));
         // No event has been received. Events that were removed before now are not a gap when the subscriber resumes.
         this.#began(from === "start" && place ? { ...BEFORE_ALL, gone: place } : this.#position);
@@ -271,11 +274,11 @@ class HubSubscription extends RemoteSubscription {
   }
 
   #receive(topic: string, received: Received): void {
-    const { time } = received;
-    if (this.#since !== undefined && time !== undefined && time < this.#since) return;
     let event;
     try {
-      event = new BusEvent(eventPartsOf(this.#transport.name, topic, received));
+      event = new BusEvent(
+        eventPartsOf(this.#transport.name, topic, received.at === undefined ? dated(received) : received),
+      );
     } catch (error) {
       if (!(error instanceof BusError)) throw error;
       return this.fail(error);
@@ -304,6 +307,7 @@ class HubSubscription extends RemoteSubscription {
   }
 
   #missed(reason: string): void {
+    if (this.#client.isBare && !this.#isPaused) return this.put(outageGap(this.#transport.name));
     this.fail(
       this.#isPaused
         ? new SlowConsumerError(
@@ -335,6 +339,12 @@ class HubSubscription extends RemoteSubscription {
     super.release();
     this.#release();
   }
+}
+
+/** Adds an id and a time to an event from a bare server, as other buses without storage do. */
+function dated(received: Received): Received {
+  const time = formatTime(clock());
+  return { ...received, at: `${time}-unmarked`, time };
 }
 
 /** Returns the position that a hub has reported. */

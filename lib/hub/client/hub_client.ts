@@ -10,9 +10,12 @@
 import type { Published } from "../../bus/bus.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import type { Timer } from "../../bus/event/time.ts";
+import { TopicError } from "../../bus/event/topic.ts";
+import { topicOf } from "../../bus/event/type_and_id.ts";
 import { retryDelay, waitAtMost } from "../../internal/async/timers.ts";
-import { EnvelopeError, isControl, topicOf } from "../protocol/envelope.ts";
+import { isControl } from "../protocol/envelope.ts";
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
+import { bareFrameOf, lacks, readBareEvent } from "./bare_server.ts";
 import { revokedError } from "./connect_error.ts";
 import { ClientConnection, type Ending } from "./connection.ts";
 import { type ClientTiming, type HubClientHandlers, type HubClientOptions, TIMING } from "./options.ts";
@@ -34,6 +37,8 @@ const TOO_MANY_ERRORS = 1008;
  * {@linkcode add} and {@linkcode remove} change its filters. After a reconnect its subscriptions resume: no event is
  * missed, and none is received twice. Where the hub's bus stores no events the client cannot resume, and calls
  * {@linkcode HubClientHandlers.missed}.
+ *
+ * At a bare server, the client uses only the founding protocol, and refuses all that needs an extension.
  */
 export class HubClient {
   readonly #transport: Transport;
@@ -48,6 +53,8 @@ export class HubClient {
   #attempts = 0;
   /** Whether the server has answered as a hub does. */
   #isHub = false;
+  /** Whether the server has agreed to the extensions, on any connection. */
+  #hasAgreed = false;
   #paused = false;
   #closing: Promise<void> | undefined;
   #failure: BusError | undefined;
@@ -70,6 +77,11 @@ export class HubClient {
   /** Whether it is connected. */
   get isOpen(): boolean {
     return this.#connection?.isOpen ?? false;
+  }
+
+  /** Whether it is connected to a bare server: one that has not agreed to the extensions. */
+  get isBare(): boolean {
+    return this.#connection?.isBare ?? false;
   }
 
   /** Subscribes to a filter, unless the client is subscribed to it. */
@@ -107,6 +119,9 @@ export class HubClient {
    * Publishes an event. The client sends events in the order of these calls. It sends an event again if the connection
    * closed before the hub acknowledged it. Such an event may be on the bus twice, but none is lost.
    *
+   * A bare server acknowledges nothing. There the client sends each event once, and returns an empty id and time when
+   * the event has left the socket.
+   *
    * @param topic topic of the event
    * @param envelope envelope of the event, without a `ref`
    * @returns id and time of the event, once the hub has acknowledged it
@@ -137,6 +152,7 @@ export class HubClient {
    */
   identity(): Promise<string> {
     if (this.#closing !== undefined) throw this.#closedError();
+    if (this.isBare) throw this.#noIdentityError();
     return this.#identification.ask();
   }
 
@@ -194,18 +210,41 @@ export class HubClient {
     return this.#failure ?? new BusError(`the connection to ${this.#transport.name} was closed`);
   }
 
+  #noIdentityError(): BusError {
+    return new BusError(`cannot identify the bus at ${this.#transport.name}: ${lacks("identity")}`);
+  }
+
   // The connection.
 
   #connect(): void {
-    this.#connection = new ClientConnection(this.#transport, {
-      opened: () => {
-        this.#subscriptions.sync();
-        this.#identification.connected();
-        this.#handlers.opened?.();
+    this.#connection = new ClientConnection(
+      this.#transport,
+      {
+        opened: () => this.#opened(),
+        agreedLate: () => {
+          this.#hasAgreed = true;
+          this.#subscriptions.agreedLate();
+          this.#identification.connected();
+        },
+        received: (text) => this.isBare ? this.#receiveBare(text) : this.#receive(text),
+        ended: (ending) => this.#ended(ending),
       },
-      received: (text) => this.#receive(text),
-      ended: (ending) => this.#ended(ending),
-    }, this.#timing);
+      this.#timing,
+      this.#hasAgreed,
+    );
+  }
+
+  #opened(): void {
+    if (this.isBare) {
+      // No answer will show that the server works.
+      this.#attempts = 0;
+      this.#identification.fail(this.#noIdentityError());
+    } else {
+      this.#hasAgreed = true;
+    }
+    this.#subscriptions.sync();
+    if (this.#hasAgreed) this.#identification.connected();
+    this.#handlers.opened?.();
   }
 
   #ended(ending: Ending): void {
@@ -240,6 +279,7 @@ export class HubClient {
     this.#connection = undefined;
     this.#subscriptions.disconnected();
     this.#identification.disconnected();
+    if (!this.#hasAgreed) this.#queue.abandonSent("the connection closed while it was sent; it may have arrived");
     this.#queue.reset(wasTooLarge);
   }
 
@@ -249,16 +289,29 @@ export class HubClient {
    */
   #send(): void {
     const connection = this.#connection;
-    if (connection?.isOpen && this.#subscriptions.isAsked) this.#queue.flush((frame) => connection.send(frame));
+    if (!connection?.isOpen || !this.#subscriptions.isAsked) return;
+    if (!connection.isBare) return this.#queue.flush((frame) => connection.send(frame));
+    this.#queue.flush((envelope, topic, ref) => {
+      const frame = bareFrameOf(this.#transport.name, topic, envelope);
+      if (typeof frame === "string") connection.send(frame);
+      connection.whenSent(() => {
+        this.#queue.answered(ref, typeof frame === "string" ? { id: "", time: "" } : frame);
+        this.#send();
+      });
+    });
   }
 
   #subscriptionsOf(options: HubClientOptions): ClientSubscriptions {
     const isOpen = () => this.isOpen;
+    const isBare = () => this.isBare;
     return new ClientSubscriptions(
       {
         hub: this.#transport.name,
         get isOpen() {
           return isOpen();
+        },
+        get isBare() {
+          return isBare();
         },
         tell: (type, payload, ref) => this.tell(type, payload, ref),
         settled: () => this.#send(),
@@ -283,6 +336,13 @@ export class HubClient {
     if (received.type !== "__error") this.#attempts = 0;
     if (isControl(received)) this.#control(received);
     else this.#event(received, text);
+  }
+
+  #receiveBare(text: string): void {
+    const event = readBareEvent(text, this.#parse);
+    if (event === undefined) return this.#handlers.error?.("the server sent a frame that is not an envelope");
+    const { topic, received } = event;
+    if (this.#closing === undefined && !isControl(received)) this.#handlers.event(topic, received, text);
   }
 
   #control({ type, payload }: Received): void {
@@ -335,7 +395,7 @@ export class HubClient {
     try {
       topic = topicOf(received);
     } catch (error) {
-      if (!(error instanceof EnvelopeError)) throw error;
+      if (!(error instanceof TopicError)) throw error;
       return this.#connection?.fail(`it sent an envelope without a topic: ${error.message}`);
     }
     const { at, time = "" } = received;

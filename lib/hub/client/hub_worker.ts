@@ -6,11 +6,13 @@
  */
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { BusError } from "../../bus/errors.ts";
+import { TopicError } from "../../bus/event/topic.ts";
+import { topicOf } from "../../bus/event/type_and_id.ts";
 import { Job, type JobAnswer } from "../../bus/job.ts";
 import type { Jobs, WorkOptions } from "../../bus/work.ts";
 import { ExactJson } from "../../internal/text/json.ts";
 import { WorkerJobs } from "../../work/worker_jobs.ts";
-import { EnvelopeError, topicOf } from "../protocol/envelope.ts";
+import { lacks } from "./bare_server.ts";
 import type { Ending } from "./connection.ts";
 import { connectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
@@ -109,6 +111,9 @@ class HubWorker {
     const { group, filters } = this.#where;
     const { from, retries, backoffMs, order, worker, sync } = this.#options;
     this.#limit = this.#wanted;
+    if (this.#client.isBare) {
+      return this.#fail(new BusError(`cannot join the group ${group} at ${this.#url}: ${lacks("work groups")}`));
+    }
     this.#client.tell("__work", {
       group,
       topic: filters,
@@ -212,7 +217,7 @@ class HubWorker {
         }),
       );
     } catch (error) {
-      if (!(error instanceof BusError || error instanceof EnvelopeError)) throw error;
+      if (!(error instanceof BusError || error instanceof TopicError)) throw error;
       this.#fail(new BusError(error.message, { cause: error }));
     }
   }

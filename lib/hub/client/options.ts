@@ -80,7 +80,7 @@ export interface HubClientOptions {
   readonly from?: SubscribeOptions["from"];
   /** Where the subscriptions end, if they do. The client stays connected. */
   readonly until?: SubscribeOptions["until"];
-  /** Texts that an event must contain. An older hub ignores them. They need an `until`. */
+  /** Texts that an event must contain. They need an `until`. */
   readonly texts?: readonly string[];
   /**
    * Whether the subscriptions begin again at `from` after a reconnect, instead of resuming.
@@ -117,6 +117,7 @@ export interface ClientTiming extends ConnectionTiming {
 /** The default timeouts. */
 export const TIMING: ClientTiming = {
   connectMs: 10_000,
+  agreeMs: 1000,
   idleMs: 15_000,
   answerMs: 10_000,
   retryMs: RETRY_MS,

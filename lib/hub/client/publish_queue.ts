@@ -88,13 +88,13 @@ export class PublishQueue {
   }
 
   /** Sends events until the maximum is in flight. */
-  flush(send: (frame: string) => void): void {
+  flush(send: (frame: string, topic: string, ref: number) => void): void {
     for (; this.#unsent <= this.#last; this.#unsent++) {
       const event = this.#events.get(this.#unsent);
       if (event === undefined) continue;
       if (this.#sentBytes > 0 && (this.#oneByOne || this.#sentBytes + event.bytes > WINDOW_BYTES)) return;
       this.#sentBytes += event.bytes;
-      send(event.frame);
+      send(event.frame, event.topic, this.#unsent);
     }
   }
 
@@ -134,6 +134,17 @@ export class PublishQueue {
     this.#sentBytes = 0;
     const [next = this.#last + 1] = this.#events.keys();
     this.#unsent = next;
+  }
+
+  /**
+   * Rejects the events in flight, so that they are not sent again.
+   *
+   * @param reason why they may not have arrived, and the remedy
+   */
+  abandonSent(reason: string): void {
+    for (const [ref, { topic }] of this.#events) {
+      if (ref < this.#unsent) this.answered(ref, new BusError(`${this.#failureOf(topic)}: ${reason}`));
+    }
   }
 
   /** Rejects all events. */

@@ -45,8 +45,6 @@ export interface Answer {
   readonly time: string | undefined;
   /** A moment: the hub has sent every event that had arrived before it. `undefined` if the hub reports none. */
   readonly settled: string | undefined;
-  /** Where the subscription ends, if it does and the hub knows that. */
-  readonly until: string | undefined;
 }
 
 /**
@@ -128,7 +126,7 @@ export function eventPartsOf(hub: string, topic: string, received: Received): Ev
  * @param payload a JSON value
  */
 export function readAnswer(payload: unknown): Answer {
-  const { topic, ref, reason, refused, identity, after, at, time, settled, until } = membersOf(payload);
+  const { topic, ref, reason, refused, identity, after, at, time, settled } = membersOf(payload);
   const position = typeof at === "string" ? { id: at, time: typeof time === "string" ? time : "" } : undefined;
   return {
     topic,
@@ -140,7 +138,6 @@ export function readAnswer(payload: unknown): Answer {
     position: at === null ? null : position,
     time: momentIn(time),
     settled: momentIn(settled),
-    until: typeof until === "string" ? until : undefined,
   };
 }
 

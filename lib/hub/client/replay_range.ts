@@ -23,6 +23,11 @@ export class ReplayRange {
     this.#until = until;
   }
 
+  /** Whether the subscriptions begin now and do not end. */
+  get isLive(): boolean {
+    return this.from === "now" && this.#until === undefined;
+  }
+
   /** The stored events to begin with; `undefined` if there are none, or a position says which. */
   get stored(): ReplayFrom | undefined {
     const { from } = this;
@@ -30,8 +35,7 @@ export class ReplayRange {
     if (from === "latest") return { replay: "latest" };
     if (typeof from === "string") return undefined;
     if ("last" in from) return { replay: from.last };
-    // A hub that does not know `since` replays all events.
-    return "since" in from ? { replay: "all", since: from.since } : undefined;
+    return "since" in from ? { since: from.since } : undefined;
   }
 
   /**

@@ -6,13 +6,17 @@
  * none is received twice. If the hub cannot resume, the subscriptions begin again from now, and the client reports that
  * events may have been missed.
  *
+ * A bare server takes one topic in a request, and does not answer. There a filter counts as in force once it is sent.
+ *
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
 import type { EventKey } from "../../bus/event/event.ts";
 import { isAfter, startPosition } from "../../bus/position/position.ts";
 import { type ReplayFrom, ResumePoint } from "../../bus/position/resume_point.ts";
-import { FilterTree } from "../../filter/filter.ts";
+import { FilterTree, isLiteral } from "../../filter/filter.ts";
+import { joinedOf } from "../protocol/founding.ts";
+import { filterRefusal } from "./bare_server.ts";
 import type { HubClientOptions } from "./options.ts";
 import type { Answer } from "./received.ts";
 import type { ReplayRange } from "./replay_range.ts";
@@ -23,6 +27,8 @@ export interface SubscriptionsClient {
   readonly hub: string;
   /** Whether the client is connected. */
   readonly isOpen: boolean;
+  /** Whether it is connected to a bare server. */
+  readonly isBare: boolean;
   /** Sends a control envelope. */
   tell(type: string, payload: unknown, ref?: string): void;
   /**
@@ -181,6 +187,17 @@ export class ClientSubscriptions {
     this.#ask = undefined;
   }
 
+  /** The server that was taken for a bare one is a hub. Asks it again for all filters, now with positions. */
+  agreedLate(): void {
+    for (const filter of this.#held) {
+      // The hub may have taken an id such as * for a wildcard.
+      if (!isLiteral(joinedOf(filter))) this.#client.tell("__unsubscribe", { topic: joinedOf(filter) });
+      if (this.#wanted.has(filter)) this.#held.delete(filter);
+    }
+    this.#refused.clear();
+    this.sync();
+  }
+
   #syncSoon(): void {
     if (this.#syncIsDue) return;
     this.#syncIsDue = true;
@@ -194,13 +211,17 @@ export class ClientSubscriptions {
   sync(): void {
     if (!this.#client.isOpen) return;
     const dropped = [...this.#held].filter((filter) => !this.#wanted.has(filter));
-    if (dropped.length > 0) {
+    if (this.#client.isBare) {
+      for (const filter of dropped) this.#client.tell("__unsubscribe", { topic: joinedOf(filter) });
+    } else if (dropped.length > 0) {
       this.#client.tell("__unsubscribe", { topic: dropped });
-      for (const filter of dropped) this.#held.delete(filter);
     }
+    for (const filter of dropped) this.#held.delete(filter);
     const missing = [...this.#wanted].filter(([filter]) => !this.#held.has(filter) && !this.#refused.has(filter));
-    if (this.#ask === undefined && missing.length > 0) this.#askFor(missing);
-    this.#hasMoreToAsk = missing.some(([filter]) => !this.#ask?.has.has(filter));
+    const { isBare } = this.#client;
+    if (isBare) this.#subscribeAtBareServer(missing);
+    else if (this.#ask === undefined && missing.length > 0) this.#askFor(missing);
+    this.#hasMoreToAsk = !isBare && missing.some(([filter]) => !this.#ask?.has.has(filter));
     this.#waiters.resolve((filter) => this.#held.has(filter) || !this.#wanted.has(filter));
     this.#client.settled();
   }
@@ -216,6 +237,24 @@ export class ClientSubscriptions {
     const beginning = this.#resumePoint.resume() ?? this.#range.stored;
     if (beginning === undefined) this.#askAnew(had, "the hub reports no positions");
     else this.#subscribe({ filters: had, kind: "again" }, beginning);
+  }
+
+  #subscribeAtBareServer(missing: readonly (readonly [filter: string, Wanted])[]): void {
+    const sent: Wanted[] = [];
+    for (const [filter, wanted] of missing) {
+      // The callback for a refusal may have removed filters.
+      if (!this.#wanted.has(filter)) continue;
+      const reason = filterRefusal(filter, this.#range);
+      if (reason !== undefined) {
+        this.#refuse([filter], reason);
+      } else {
+        this.#client.tell("__subscribe", { topic: joinedOf(filter) });
+        this.#held.add(filter);
+        sent.push(wanted);
+      }
+    }
+    if (sent.some(({ had }) => had)) this.#client.missed("the server keeps no events");
+    if (sent.some(({ had }) => !had)) this.#client.began(undefined, undefined);
   }
 
   #beginning(): ReplayFrom {
@@ -246,14 +285,10 @@ export class ClientSubscriptions {
   }
 
   /** The hub has sent `__subscribed`. */
-  accepted({ position, settled, until }: Answer): void {
+  accepted({ position, settled }: Answer): void {
     const ask = this.#ask;
     if (ask === undefined) return;
     this.#ask = undefined;
-    if (this.#range.until() !== undefined && until === undefined) {
-      this.#refuse(ask.filters, 'this hub does not know "until", so the subscription would not end; update the hub');
-      return this.sync();
-    }
     // Has no effect if an event has been received: that is the resume point.
     if (position !== undefined) this.#resumePoint.begin(position);
     if (settled !== undefined) this.#resumePoint.settled(settled, position ?? undefined);

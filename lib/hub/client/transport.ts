@@ -5,7 +5,7 @@
  * @module
  */
 import { TOKEN_PROTOCOL_PREFIX } from "../../auth/credentials.ts";
-import { BATCH_PROTOCOL } from "../protocol/subprotocols.ts";
+import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 import { connectFailureReason } from "./connect_error.ts";
 import { type HubResponse, requestTo } from "./http_request.ts";
@@ -43,6 +43,11 @@ export interface Transport {
    */
   connect(): ClientSocket;
   /**
+   * Does the same without offering a subprotocol. Browsers and Node fail a handshake in which the server selects none
+   * of those that they have offered.
+   */
+  connectWithoutSubprotocol?(): ClientSocket;
+  /**
    * Finds out why a connection could not be made.
    *
    * @param reason as its socket has reported it
@@ -70,11 +75,15 @@ export interface Transport {
 /** Connects to a hub's address, each time by a new WebSocket. */
 export function transportTo(address: HubAddress): Transport {
   const { url, token } = address;
-  const protocols = token === undefined ? [BATCH_PROTOCOL] : [BATCH_PROTOCOL, `${TOKEN_PROTOCOL_PREFIX}${token}`];
+  // Some servers select the first subprotocol without knowing it. Only a hub selects the second.
+  const protocols = [PLAIN_PROTOCOL, BATCH_PROTOCOL];
+  if (token !== undefined) protocols.push(`${TOKEN_PROTOCOL_PREFIX}${token}`);
   return {
     name: url,
     canReconnect: true,
     connect: () => new WebSocket(url, protocols),
+    // Without its token, the client might be let in as an anonymous one.
+    connectWithoutSubprotocol: token === undefined ? () => new WebSocket(url) : undefined,
     explain: (reason, status) => connectFailureReason(address, reason, status),
     request: (method, path, body) => requestTo(address, method, path, body),
   };

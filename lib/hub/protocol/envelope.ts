@@ -5,9 +5,10 @@
  * { "type": "message.sent", "id": "conv-123", "payload": { "text": "hello" } }
  * ```
  *
- * An event's topic is its `type` if `id` is empty, else `type:id`. So an id is the end of a topic's last segment. A
- * payload is a JSON value. {@linkcode payloadOf} makes bytes of it and {@linkcode envelopeOf} reads them, so that every
- * JSON value and every byte string passes every interface unchanged.
+ * `lib/bus/event/type_and_id.ts` converts between an event's topic and its `type` and `id`.
+ *
+ * A payload is a JSON value. {@linkcode payloadOf} makes bytes of it and {@linkcode envelopeOf} reads them, so that
+ * every JSON value and every byte string passes every interface unchanged.
  *
  * @module
  */
@@ -19,6 +20,7 @@ import { parseDue } from "../../bus/event/parse_time.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
 import { payloadOfJson } from "../../bus/event/readable_payload.ts";
 import { RESERVED_PREFIX, wordOfTopic } from "../../bus/event/topic.ts";
+import { partsOf } from "../../bus/event/type_and_id.ts";
 import { isVia, MAX_HOPS } from "../../bus/identity.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { fromBase64 } from "../../internal/text/base64.ts";
@@ -49,6 +51,8 @@ export interface Envelope {
   readonly due?: string;
   /** Asks for an answer, which repeats the value. */
   readonly ref?: unknown;
+  /** Whether this is a control message with just `type`, `"id": ""` and `payload`, as in the founding protocol. */
+  readonly isFounding?: true;
 }
 
 /** Maximum characters of a `ref`, as JSON. The hub keeps it until it answers. */
@@ -129,6 +133,7 @@ export function parseEnvelope(text: string): Envelope {
   if (deduplication_id !== undefined) envelope.deduplication_id = deduplication_id;
   if (dueTime !== undefined) envelope.due = dueTime;
   if (ref !== undefined) envelope.ref = refIn(json.exact(ref, "ref"));
+  if (isRead && members.id === "" && Object.keys(members).length === 3) envelope.isFounding = true;
   return envelope;
 }
 
@@ -154,43 +159,6 @@ function refIn(ref: unknown): unknown {
  */
 export function isControl({ type }: Envelope): boolean {
   return type.startsWith(RESERVED_PREFIX);
-}
-
-/**
- * Returns the topic of an envelope.
- *
- * @param envelope any
- * @throws {EnvelopeError} If {@linkcode partsOf} would find another `type` and `id` in the topic.
- *
- * @example
- * ```ts
- * import { topicOf } from "./envelope.ts";
- * import assert from "node:assert/strict";
- *
- * assert.equal(topicOf({ type: "message.sent", id: "conv-123" }), "message.sent:conv-123");
- * assert.equal(topicOf({ type: "color", id: "" }), "color");
- * ```
- */
-export function topicOf({ type, id }: Pick<Envelope, "type" | "id">): string {
-  if (id === "") return type;
-  if (id.includes(".")) {
-    throw new EnvelopeError(`the id ${JSON.stringify(id)} holds a dot, which would begin another segment of the topic`);
-  }
-  if (partsOf(type).id !== "") {
-    throw new EnvelopeError(`the type ${JSON.stringify(type)} ends with an id already, so it cannot have another`);
-  }
-  return `${type}:${id}`;
-}
-
-/**
- * Returns the type and id of a topic: the inverse of {@linkcode topicOf}.
- *
- * @param topic any string
- */
-export function partsOf(topic: string): Pick<Envelope, "type" | "id"> {
-  const colon = topic.indexOf(":", topic.lastIndexOf(".") + 1);
-  if (colon <= 0 || colon === topic.length - 1) return { type: topic, id: "" };
-  return { type: topic.slice(0, colon), id: topic.slice(colon + 1) };
 }
 
 /**

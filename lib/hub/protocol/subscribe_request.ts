@@ -4,11 +4,12 @@
  * @module
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
+import { topicOf, topicOfJoined } from "../../bus/event/type_and_id.ts";
 import { resumeAfter } from "../../bus/position/position.ts";
 import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
-import { checkFilter, FilterError } from "../../filter/filter.ts";
+import { checkFilter, FilterError, isLiteral } from "../../filter/filter.ts";
 import type { Work } from "../../internal/async/event_loop.ts";
-import { EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS } from "./envelope.ts";
+import { type Envelope, EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS } from "./envelope.ts";
 
 /**
  * Maximum characters of an id or a time, as JSON. The hub keeps them until the replay is done, and a client may send
@@ -42,10 +43,11 @@ export interface SubscribeRequest {
  *
  * @param payload a JSON value
  * @param ref the `ref` of the envelope
+ * @param isFounding as for {@linkcode parseTopic}
  * @throws {EnvelopeError} If a member is missing or wrong.
  */
-export function* parseSubscribe(payload: unknown, ref: unknown): Work<SubscribeRequest> {
-  const filters = yield* parseFilters(payload);
+export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): Work<SubscribeRequest> {
+  const filters = yield* parseTopic(payload, isFounding);
   const { topic, after, settled = false, listed, replay, since, until, text, via = false } = membersOf(payload);
   for (const [name, value] of Object.entries({ after, settled, listed })) {
     if (value === undefined || JSON.stringify(value).length <= MAX_KEPT_CHARACTERS) continue;
@@ -83,15 +85,36 @@ export function* parseSubscribe(payload: unknown, ref: unknown): Work<SubscribeR
   };
 }
 
+/** Whether a `__subscribe` or an `__unsubscribe` has exactly the form of the founding protocol. */
+export function hasFoundingForm({ isFounding, payload }: Envelope): boolean {
+  const members = membersOf(payload);
+  const { topic } = members;
+  return isFounding === true && typeof topic === "string" && topic.indexOf(":") > 0 &&
+    Object.keys(members).length === 1;
+}
+
 /**
- * Reads the filters of a `__subscribe` or an `__unsubscribe`.
+ * Reads the filters of a `__subscribe` or an `__unsubscribe`. A list holds filters. A string is `type:id`, unless it
+ * has a wildcard.
  *
  * @param payload a JSON value
+ * @param isFounding whether the request is one of the founding protocol, in which no id is a wildcard
+ * @throws {EnvelopeError} As {@linkcode parseFilters} does.
+ * @throws {TopicError} If an id is too long.
+ */
+export function parseTopic(payload: unknown, isFounding: boolean): Work<readonly string[]> {
+  const { topic } = membersOf(payload);
+  return parseFilters(typeof topic === "string" ? filterOf(topic, isFounding) : topic);
+}
+
+/**
+ * Reads a filter or a list of filters.
+ *
+ * @param topic a JSON value
  * @returns each filter once, at least one
  * @throws {EnvelopeError} If there are none, or one of them is not a filter.
  */
-export function* parseFilters(payload: unknown): Work<readonly string[]> {
-  const { topic } = membersOf(payload);
+export function* parseFilters(topic: unknown): Work<readonly string[]> {
   const filters: readonly unknown[] = Array.isArray(topic) ? topic : [topic];
   const parsed = new Set<string>();
   for (const filter of filters) {
@@ -102,6 +125,12 @@ export function* parseFilters(payload: unknown): Work<readonly string[]> {
   }
   if (parsed.size === 0) throw noFilters();
   return [...parsed];
+}
+
+function filterOf(joined: string, isFounding: boolean): string {
+  if (!isFounding) return isLiteral(joined) ? topicOfJoined(joined) : joined;
+  const colon = joined.indexOf(":");
+  return topicOf({ type: joined.slice(0, colon), id: joined.slice(colon + 1) });
 }
 
 function noFilters(): EnvelopeError {

@@ -47,7 +47,7 @@ export function* parseWork(payload: unknown): Work<WorkRequest> {
   if (sync !== undefined && typeof sync !== "boolean") throw new EnvelopeError('"sync" takes true or false');
   return {
     group: groupIn(members),
-    filters: topic === undefined ? undefined : yield* parseFilters(payload),
+    filters: topic === undefined ? undefined : yield* parseFilters(topic),
     jobs: jobsIn(jobs),
     options: {
       ...retries === undefined ? {} : { retries: countIn("retries", retries) },

@@ -8,6 +8,7 @@ import { type Access, ownDeduplicationId } from "../../auth/access.ts";
 import { BusError } from "../../bus/errors.ts";
 import { canonicalTime } from "../../bus/event/parse_time.ts";
 import { checkTopic, TopicError } from "../../bus/event/topic.ts";
+import { topicOf } from "../../bus/event/type_and_id.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import { FilterError } from "../../filter/filter.ts";
 import {
@@ -26,9 +27,11 @@ import { type ConnectionStatus, listedFilters } from "../../serving/connection_s
 import { type FilterOwner, MOST_FILTERS } from "../../serving/filter_quota.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
-import { type Envelope, EnvelopeError, isControl, parseEnvelope, payloadOf, topicOf } from "../protocol/envelope.ts";
+import { frameOf } from "../delivery/frames.ts";
+import { type Envelope, EnvelopeError, isControl, parseEnvelope, payloadOf } from "../protocol/envelope.ts";
+import { AGREEMENT, OFFER } from "../protocol/founding.ts";
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
-import { parseFilters, parseSubscribe } from "../protocol/subscribe_request.ts";
+import { hasFoundingForm, parseSubscribe, parseTopic } from "../protocol/subscribe_request.ts";
 import { SessionJobs } from "./jobs.ts";
 import { ClientPublisher } from "./publisher.ts";
 import type { ClientSession } from "./session.ts";
@@ -194,6 +197,8 @@ export class ClientRequests implements FilterOwner {
       if (refAtEnd(data) === undefined) this.session.closeSocket(1001, "the hub is ending");
       return;
     }
+    // The client waits only briefly for this answer, so it must not wait for the bus.
+    if (data === OFFER) return this.session.tellFrame(frameOf(AGREEMENT));
     if (this.#working !== undefined || (bytes > LONG_BYTES && isTurnOver())) {
       this.#wait(data, bytes);
       this.#working ??= this.#finish();
@@ -253,8 +258,9 @@ export class ClientRequests implements FilterOwner {
       this.#shared.options.log?.(`internal error: ${stackOf(error)}`);
       return this.session.close(1011, "the hub has failed to handle a message");
     }
-    const topic = error instanceof EnvelopeError ? error.topic : undefined;
-    this.session.refuse(error.message, topic ?? (envelope && subjectOf(envelope)), ref);
+    const subject = envelope && subjectOf(envelope);
+    const culprit = error instanceof EnvelopeError && typeof subject !== "string" ? error.topic : undefined;
+    this.session.refuse(error.message, culprit ?? subject, ref);
   }
 
   *#control(envelope: Envelope): Work {
@@ -264,9 +270,9 @@ export class ClientRequests implements FilterOwner {
     try {
       switch (type) {
         case "__subscribe":
-          return yield* this.#subscribe(payload, ref);
+          return yield* this.#subscribe(payload, ref, this.#isFounding(envelope));
         case "__unsubscribe":
-          return yield* this.#subscriptions.cancel(yield* parseFilters(payload));
+          return yield* this.#subscriptions.cancel(yield* parseTopic(payload, this.#isFounding(envelope)));
         case "__work":
           return yield* this.#jobs.work(payload, ref);
         case "__done":
@@ -293,8 +299,13 @@ export class ClientRequests implements FilterOwner {
     }
   }
 
-  *#subscribe(payload: unknown, ref: unknown): Work {
-    const request = yield* parseSubscribe(payload, ref);
+  #isFounding(request: Envelope): boolean {
+    return !this.session.hasSubprotocol && hasFoundingForm(request);
+  }
+
+  *#subscribe(payload: unknown, ref: unknown, isFounding: boolean): Work {
+    const request = yield* parseSubscribe(payload, ref, isFounding);
+    if (!isFounding && this.session.details === "founding") this.session.details = "none";
     this.#isSubscribing = true;
     try {
       const { access } = this.session;

@@ -40,6 +40,8 @@ export interface ClientSessionOptions {
   readonly address: string | undefined;
   /** Joins frames, for a client that accepts batches. */
   readonly batches: BatchCache | undefined;
+  /** Whether the handshake has selected one of Ollie's subprotocols. */
+  readonly hasSubprotocol: boolean;
   /** Is called when the session has closed. */
   readonly onClose: () => void;
 }
@@ -70,7 +72,9 @@ export class ClientSession implements HubConnection {
   /** The replays that have yet to begin. */
   readonly pendingReplays = new PendingReplays();
   /** What the client receives besides the events themselves. */
-  details: Details = "none";
+  details: Details;
+  /** Whether the handshake has selected one of Ollie's subprotocols. */
+  readonly hasSubprotocol: boolean;
   /** Whether the client asked for `__settled`. */
   reportsSettled = false;
   readonly #shared: HubContext;
@@ -89,7 +93,10 @@ export class ClientSession implements HubConnection {
    * @param shared parts of the hub
    * @param options of this client
    */
-  constructor(shared: HubContext, { id, socket, adapter, access, address, batches, onClose }: ClientSessionOptions) {
+  constructor(shared: HubContext, options: ClientSessionOptions) {
+    const { id, socket, adapter, access, address, batches, hasSubprotocol, onClose } = options;
+    this.hasSubprotocol = hasSubprotocol;
+    this.details = hasSubprotocol ? "none" : "founding";
     this.id = id;
     this.socket = socket;
     this.access = access;
@@ -323,6 +330,7 @@ export class ClientSession implements HubConnection {
 
   /** Reports removed events, and which request they were for, if that is known. */
   tellGap({ message, after, until: { id, time } }: GapError, topic?: unknown, ref?: unknown): void {
+    if (this.details === "founding") return this.tellError(this.access ? gapWithoutIds(time).reason : message);
     if (this.access !== undefined) return this.tell("__gap", { ...gapWithoutIds(time), topic, ref });
     this.tell("__gap", { reason: message, after: after ?? null, at: id, time, topic, ref });
   }

@@ -5,9 +5,10 @@
  * @module
  */
 import { RefusedEventError } from "../../bus/errors.ts";
+import { topicOf } from "../../bus/event/type_and_id.ts";
 import { checkFilter, FilterTree } from "../../filter/filter.ts";
 import { messageOf } from "../../internal/errors.ts";
-import { EnvelopeError, isControl, topicOf } from "../protocol/envelope.ts";
+import { EnvelopeError, isControl } from "../protocol/envelope.ts";
 import { parseHubAddress } from "../client/address.ts";
 import { HubClient } from "../client/hub_client.ts";
 import { membersOf, readReceived, type Received } from "../client/received.ts";

@@ -10,7 +10,7 @@ import { BusError } from "../../bus/errors.ts";
 import { checkTopic, PRESENCE_TOPIC, RESERVED_PREFIX } from "../../bus/event/topic.ts";
 import { checkGroupName, type Jobs, type WorkOptions } from "../../bus/work.ts";
 import { checkFilter, filterList, FilterTree } from "../../filter/filter.ts";
-import { partsOf } from "../protocol/envelope.ts";
+import { partsOf } from "../../bus/event/type_and_id.ts";
 import { parseHubAddress } from "../client/address.ts";
 import type { Ending } from "../client/connection.ts";
 import { HubClient } from "../client/hub_client.ts";

@@ -333,7 +333,7 @@ Deno.test("a subscription reports an unreadable event in its place and continues
 Deno.test("a subscription to a server that is not a hub fails and says so", async () => {
   for (
     const [envelope, reason] of [
-      [{ type: "n", payload: 1 }, /without "at" and "time", so it is not a hub/],
+      [{ type: "n", payload: 1, at: "1" }, /without "at" and "time", so it is not a hub/],
       [{ type: "n", payload: null, payload_base64: "?", at: "1", time: "x" }, /is not base64, so it is not a hub/],
     ] as const
   ) {

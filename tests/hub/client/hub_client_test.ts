@@ -51,12 +51,12 @@ function envelope(payload: unknown): string {
   return JSON.stringify({ type: "n", id: "", payload });
 }
 
-Deno.test("a client offers the batch protocol and its token", async () => {
+Deno.test("a client offers the batch protocol in second place, and its token", async () => {
   await using hub = new ScriptedHub();
   await using _plain = new Recorder(hub.url);
-  assert.deepEqual((await hub.next()).protocols, ["ollie.batch.v1"]);
+  assert.deepEqual((await hub.next()).protocols, ["ollie.v1", "ollie.batch.v1"]);
   await using _token = new Recorder(hub.url.replace("//", "//:s3cr.et~@"));
-  assert.deepEqual((await hub.next()).protocols, ["ollie.batch.v1", "ollie.token.s3cr.et~"]);
+  assert.deepEqual((await hub.next()).protocols, ["ollie.v1", "ollie.batch.v1", "ollie.token.s3cr.et~"]);
 });
 
 Deno.test("parseHubAddress rejects an invalid address with a reason that hides the token", () => {

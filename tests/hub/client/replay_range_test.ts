@@ -26,7 +26,7 @@ Deno.test("a subscription asks again for the same events if it reconnects before
   for (
     const [options, asked] of [
       [{ from: "latest" }, { replay: "latest" }],
-      [{ from: { since: timeOf(5) } }, { replay: "all", since: timeOf(5) }],
+      [{ from: { since: timeOf(5) } }, { since: timeOf(5) }],
       [{ from: { last: 2 }, until: "now" }, { replay: 2, until: "now" }],
       [{ from: "start", until: { before: timeOf(9) } }, { replay: "all", until: timeOf(9) }],
     ] as const
@@ -36,7 +36,7 @@ Deno.test("a subscription asks again for the same events if it reconnects before
       const peer = await hub.next();
       assert.deepEqual((await peer.expect("__subscribe")).payload, { topic: ["n"], ...asked, via: true });
       // A hub on a remote bus answers before it has sent an event.
-      peer.send({ type: "__subscribed", payload: { topic: ["n"], until: "until" in options ? "now" : undefined } });
+      peer.send({ type: "__subscribed", payload: { topic: ["n"] } });
       await subscription.ready;
       peer.close();
     }
@@ -80,28 +80,6 @@ Deno.test("a subscription with `until: now` ends at the same event, even if it r
   const endless = new ReplayRange({ from: "start" });
   endless.listed(timeOf(100));
   assert.equal(endless.until(performance.now() + 60_000), undefined);
-});
-
-Deno.test("a subscription with an end fails at a hub that does not know `until`", async () => {
-  await using hub = new ScriptedHub();
-  await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", { ...REJECT, from: "start", until: "now" });
-  const peer = await hub.next();
-  peer.events(1);
-  await peer.accept("1", timeOf(1));
-  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
-  await assert.rejects(subscription.next(), /^BusError: ws:.*: this hub does not know "until".*; update the hub$/);
-});
-
-Deno.test("a subscription since a time skips the earlier events of a hub that does not know `since`", async () => {
-  await using hub = new ScriptedHub();
-  await using bus = new HubBus(hub.url);
-  await using subscription = bus.subscribe("n", { ...REJECT, from: { since: timeOf(3) } });
-  const peer = await hub.next();
-  peer.events(1, 2, 3);
-  await peer.accept("3", timeOf(3));
-  peer.events(4);
-  assert.deepEqual(await textsOf(subscription, 2), ["3", "4"]);
 });
 
 Deno.test("a subscription without a filter ends if it has an end", async () => {

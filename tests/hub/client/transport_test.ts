@@ -1,6 +1,6 @@
 /** A Spoke over channels that the program has opened. */
 import assert from "node:assert/strict";
-import { Hub } from "../../../lib/hub/mod.ts";
+import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
 import { Spoke, type SpokeTransport } from "../../../lib/hub/spoke/mod.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -47,7 +47,7 @@ Deno.test("a Spoke uses a Worker with a hub, and does not terminate it", async (
 
 Deno.test("a Spoke with an open WebSocket is closed when the socket closes", async () => {
   await using hub = new ScriptedHub();
-  const socket = new WebSocket(hub.url);
+  const socket = new WebSocket(hub.url, BATCH_PROTOCOL);
   const peer = await hub.next();
   await using spoke = new Spoke(socket);
   spoke.addEventListener("n", () => {});

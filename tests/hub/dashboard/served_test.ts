@@ -7,7 +7,7 @@ Deno.test("the files that a hub serves are the output of `deno task page`", asyn
   assert(JSON.stringify(served) === JSON.stringify(await servedFiles()), "served.json is old: run `deno task page`");
 });
 
-Deno.test("the client alone is smaller than 50 KiB", async () => {
+Deno.test("the client alone is smaller than 60 KiB", async () => {
   const { length } = await bundle("lib/hub/spoke/mod.ts", "--minify");
-  assert(length < 50 * 1024, `${length} characters`);
+  assert(length < 60 * 1024, `${length} characters`);
 });

@@ -4,10 +4,13 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { HubBus } from "../../../lib/hub/mod.ts";
+import { BareServer } from "../../hub/bare_server.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";
 import { RestartedHub } from "../../hub/running_hub.ts";
 import { Running } from "../../support/ollie.ts";
+import { textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { bun, modules, node } from "../runtimes.ts";
 
@@ -25,7 +28,30 @@ const CLIENTS = [
   ["npm ws in Bun", bun, "ws_client.cjs"],
 ] as const;
 
+Deno.test("a bus publishes and subscribes at a bare server on npm ws, which selects the first subprotocol", async () => {
+  await using server = start(node, "bare_server.cjs");
+  const url = `ws://127.0.0.1:${await server.stdout.next()}/`;
+  await using bus = new HubBus(url);
+  await using events = bus.subscribe(["color", "room:Living%20Room"]);
+  await events.ready;
+  await bus.publish("room:Living%20Room", "on");
+  await using spoke = start(node, "echo.mjs", url);
+  assert.equal(await spoke.stdout.next(), "red");
+  assert.deepEqual(await textsOf(events, 2), ["on", "red"]);
+  assert.deepEqual(await server.stdout.take(2), [
+    '{"type":"room","id":"Living Room","payload":"on"}',
+    '{"type":"color","id":"","payload":"red"}',
+  ]);
+});
+
 for (const [name, runtime] of [["Node", node], ["Bun", bun]] as const) {
+  Deno.test(`a Spoke in ${name} works at a bare server that selects no subprotocol`, async () => {
+    await using server = new BareServer();
+    await using spoke = start(runtime, "echo.mjs", server.url);
+    assert.equal(await spoke.stdout.next(), "red");
+    assert.equal((await spoke.status).code, 0);
+  });
+
   Deno.test(`a Spoke in ${name} handles the jobs of a work group`, async () => {
     using directory = temporaryDirectory();
     await using hub = await HubProcess.start(directory.path);

@@ -16,7 +16,7 @@ import { type Finding, note, ok, problem } from "./finding.ts";
 /** How long a server may take to answer, in milliseconds. */
 const ANSWER_MS = 5000;
 
-/** What a hub answers to `GET /access`. An older hub reports less. */
+/** What a hub answers to `GET /access`. The server may not be a hub, so any member can be missing. */
 interface HubAccess {
   readonly name: string | undefined;
   readonly version: string | undefined;

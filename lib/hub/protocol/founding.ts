@@ -1,0 +1,45 @@
+/**
+ * The founding protocol: the part of the protocol that every server and client knows. It has envelopes with `type`,
+ * `id` and `payload` alone, and `__subscribe` and `__unsubscribe` for one `type:id`. It has no answers.
+ *
+ * All else is an extension. A server that knows no extension is a *bare server*.
+ *
+ * @module
+ */
+import type { BusEvent } from "../../bus/event/event.ts";
+import { jsonOnOneLine } from "../../bus/event/json.ts";
+import { readPayload } from "../../bus/event/readable_payload.ts";
+import { wordOfTopic } from "../../bus/event/topic.ts";
+import { partsOf } from "../../bus/event/type_and_id.ts";
+
+/**
+ * The frame by which a client asks for the extensions, if the handshake has not settled that. To a bare server it is a
+ * subscription to a topic without events.
+ */
+export const OFFER = '{"type":"__subscribe","id":"","payload":{"topic":"__ollie:v1"}}';
+
+/** A hub's answer to {@linkcode OFFER}. A bare server cannot forward it: the client has not subscribed to it. */
+export const AGREEMENT = '{"type":"__agreed","id":"","payload":null}';
+
+/**
+ * Returns the `type:id` by which a bare server knows a topic.
+ *
+ * @param topic a filter without a wildcard
+ */
+export function joinedOf(topic: string): string {
+  const { type, id } = partsOf(topic);
+  return `${type}:${id}`;
+}
+
+/**
+ * Writes an envelope that has only `type`, `id` and `payload`.
+ *
+ * @param event any
+ * @returns `undefined` if no JSON value stands for the payload
+ */
+export function foundingEnvelopeOf({ topic, payload }: Pick<BusEvent, "topic" | "payload">): string | undefined {
+  const read = readPayload(payload);
+  if (read === undefined) return undefined;
+  const json = read.json === undefined ? JSON.stringify(read.text) : jsonOnOneLine(read.text);
+  return `${JSON.stringify(partsOf(wordOfTopic(topic))).slice(0, -1)},"payload":${json}}`;
+}

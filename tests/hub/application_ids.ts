@@ -1,0 +1,20 @@
+/** Ids of applications that a topic cannot hold as they are, and ids that could be confused with them. */
+export const IDS: readonly string[] = [
+  "alice@example.com",
+  "alice@example%2Ecom",
+  "alice@example",
+  "Living Room",
+  "Living%20Room",
+  "a..b",
+  "a.b:",
+  "a:*",
+  "a.>",
+  "*",
+  "%2A",
+  ">",
+  "?",
+  "[a]",
+  "a",
+  "\\",
+  "é\n",
+];
