@@ -84,7 +84,9 @@ Deno.test("Redis still sends the events of a filter for a while after its last s
 Deno.test("Redis sends every topic that a filter matches", async () => {
   await using server = await TestRedis.start();
   await using publisher = new RedisBus(server.url(""));
-  const segment = fc.stringMatching(/^[ab*?[\]\\^:é-]{1,4}$/).filter((text) => !/(^|:)\*$/.test(text));
+  const segment = fc.stringMatching(/^([ab*?[\]\\^:é-]|:|%2E|%2A|%20|%25){1,4}$/).filter((text) =>
+    !/(^|:)\*$/.test(text)
+  );
   const topic = fc.array(segment, { minLength: 1, maxLength: 5 });
   // Each segment of the filter is that of the topic, or a wildcard that matches it.
   const wildcards = fc.array(fc.constantFrom("same", "any", "id", "rest"), { minLength: 5, maxLength: 5 });
@@ -93,7 +95,7 @@ Deno.test("Redis sends every topic that a filter matches", async () => {
       const filter = segments.map((text, at) => {
         if (kinds[at] === "any") return "*";
         if (kinds[at] === "rest" && at === segments.length - 1) return ">";
-        return kinds[at] === "id" ? text.replace(/(?<=.:).+$/, "*") : text;
+        return kinds[at] === "id" ? text.replace(at % 2 === 0 ? /(?<=.:).+$/ : /(?<=.:)[^:]+$/, "*") : text;
       }).join(".");
       assert(compileFilter(filter)(segments.join(".")), filter);
       await using bus = new RedisBus(server.url(""));

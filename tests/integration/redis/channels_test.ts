@@ -27,7 +27,7 @@ Deno.test("GraphQL Yoga receives the events of a stream, and channels deliver th
   const payloads = ['{"text":"hi"}', "plain", "", Uint8Array.of(255)];
   for (const payload of payloads) await stream.publish("message.sent:conv-1", payload);
   await within(whole, "the events");
-  assert.deepEqual(details, [{ text: "hi" }, "plain", null, "/w=="]);
+  assert.deepEqual(details, [{ text: "hi" }, "plain", "", "/w=="]);
 
   await using channels = new RedisBus(server.url(""));
   await using events = channels.subscribe("message.sent:*");
@@ -46,6 +46,18 @@ Deno.test("GraphQL Yoga receives the events of a stream, and channels deliver th
     "message.sent:conv-2 ",
     "message.sent:conv-3 from Ollie",
   ]);
+});
+
+Deno.test("channels keep topics that look like a type and an id", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url(""));
+  const topics = ["s:7.state", "s:7%2Estate", "a:1.b:2", "a:1%2Eb:2", "a:", "a", ":a", ":a.b", "a.:b", "k:%2A", "k:%"];
+  for (const topic of topics) {
+    await using events = bus.subscribe([topic, "end"]);
+    await events.ready;
+    await Promise.all([...topics, "end"].map((other) => bus.publish(other, "")));
+    assert.deepEqual((await take(events, 2)).map(({ topic }) => topic), [topic, "end"]);
+  }
 });
 
 Deno.test("channels report a gap when the server was down, and continue", async () => {
@@ -163,6 +175,7 @@ Deno.test("channels refuse events that they cannot carry", async () => {
   await using server = await TestRedis.start();
   await using bus = new RedisBus(server.url(""));
   await assert.rejects(bus.publish("n", "1", { headers: { a: "b" } }), RefusedEventError);
+  await assert.rejects(bus.publish("n", Uint8Array.of(255)), /a channel carries no binary/);
   assert.throws(() => bus.subscribe("n", { from: "start" }), /has only channels, which keep no events/);
   assert.throws(() => new RedisBus(server.url(""), { keepEvents: "1" }), BusError);
   assert.throws(() => new RedisBus(server.url(), { keepEvents: "7" + "x" }), /such as 100000, or an age such as 7d/);

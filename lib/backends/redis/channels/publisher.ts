@@ -7,6 +7,7 @@
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import { RefusedEventError } from "../../../bus/errors.ts";
 import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
+import { channelOf } from "./name.ts";
 import { channelText } from "./text.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
@@ -34,7 +35,8 @@ export class ChannelPublisher {
    * @param topic a valid topic
    * @param payload the payload
    * @param options of the event
-   * @throws {RefusedEventError} If the event has headers, or has been on another bus: a message has no place for them.
+   * @throws {RefusedEventError} If the event has headers or a binary payload, or has been on another bus: a message has
+   * no place for them.
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array, { headers, via }: PublishOptions = {}): Promise<Published> {
@@ -44,8 +46,15 @@ export class ChannelPublisher {
           "nor the list of buses that an event has been on; use a stream, as in redis://HOST/KEY, with --channels",
       );
     }
+    const message = channelText(payload);
+    if (message === undefined) {
+      throw new RefusedEventError(
+        `cannot publish ${JSON.stringify(topic)} to ${this.#server.address.shown}: a channel carries no binary or ` +
+          "deeply nested payload; use a stream, as in redis://HOST/KEY",
+      );
+    }
     const event = this.#events.add(payload);
-    this.#send(event, topic, payload);
+    this.#send(event, channelOf(topic), message);
     return event.result.promise;
   }
 
@@ -55,10 +64,10 @@ export class ChannelPublisher {
   }
 
   /** Sends an event, again and again while the server is away. */
-  async #send(event: UnacknowledgedEvent, topic: string, payload: Uint8Array): Promise<void> {
+  async #send(event: UnacknowledgedEvent, channel: string, message: string): Promise<void> {
     try {
       await this.#server.run(
-        (connection) => connection.send(["PUBLISH", topic, channelText(payload)]),
+        (connection) => connection.send(["PUBLISH", channel, message]),
         () => this.#events.has(event),
       );
       const time = formatTime(clock());

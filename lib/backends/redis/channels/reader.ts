@@ -1,13 +1,13 @@
 /**
- * The channels of Redis as a bus that keeps no events. A topic is a channel, and a payload is JSON, as in GraphQL
- * Yoga's event target.
+ * The channels of Redis as a bus that keeps no events. Each topic has a channel, and a payload is JSON, as in
+ * GraphQL Yoga's event target.
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
+import { BusError, UnreadableEventError } from "../../../bus/errors.ts";
 import { BusEvent } from "../../../bus/event/event.ts";
 import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
-import { checkTopic } from "../../../bus/event/topic.ts";
+import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../bus/event/topic.ts";
 import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
 import { LiveSource } from "../../../bus/subscription/live_source.ts";
 import { isLiteral } from "../../../filter/filter.ts";
@@ -16,12 +16,17 @@ import { ConnectionLostError, type RedisConnection } from "../connection.ts";
 import { isForbidden } from "../error_reason.ts";
 import { RedisServer } from "../redis_server.ts";
 import { itemsOf, RedisError, type Reply, textOf } from "../resp.ts";
+import { channelOf, patternOf, topicOfChannel } from "./name.ts";
 import { payloadOfMessage } from "./text.ts";
 
 /** Time between two pings, in milliseconds, which show that the server is there. */
 const PING_MS = 5000;
 
+/** Number of bytes of a channel's name that are read. No topic has so many, and another program may send 512 MB. */
+const NAME_BYTES = 1000;
+
 const clock = increasing(systemClock);
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Receives the messages of the channels that some subscriptions want, on a connection of its own. */
 export class ChannelReader extends LiveSource {
@@ -58,11 +63,11 @@ export class ChannelReader extends LiveSource {
   }
 
   override want(filter: string): Promise<void> | undefined {
-    return this.#interest.want(channelName(filter));
+    return this.#interest.want(nameOf(filter));
   }
 
   override unwant(filter: string): void {
-    this.#interest.unwant(channelName(filter));
+    this.#interest.unwant(nameOf(filter));
   }
 
   protected override release(): void {
@@ -103,13 +108,25 @@ export class ChannelReader extends LiveSource {
       return false;
     }
     const items = itemsOf(received);
-    const topic = textOf(items.at(-2));
-    const message = items.at(-1);
-    const isRepeated = this.#isRepeated(topic, items.length === 4 ? textOf(items[1]) : "");
-    if (isRepeated || !(message instanceof Uint8Array) || !isTopic(topic)) return true;
-    const time = formatTime(clock());
-    this.deliver(new BusEvent({ id: `${time}-unmarked`, time, topic, payload: payloadOfMessage(message) }));
+    const [name, message] = items.slice(-2);
+    const isRepeated = this.#isRepeated(textOf(name), items.length === 4 ? textOf(items[1]) : "");
+    if (!isRepeated && name instanceof Uint8Array && message instanceof Uint8Array) this.#take(name, message);
     return true;
+  }
+
+  #take(name: Uint8Array, message: Uint8Array): void {
+    const channel = textOf(name.subarray(0, NAME_BYTES));
+    // Redis and Sentinel send their own messages on such channels.
+    if (channel.startsWith(RESERVED_PREFIX)) return;
+    const topic = topicOfChannel(channel);
+    const time = formatTime(clock());
+    const event = { id: `${time}-unmarked`, time, topic };
+    const fault = faultOf(name, topic);
+    if (fault === undefined) return this.deliver(new BusEvent({ ...event, payload: payloadOfMessage(message) }));
+    const reason =
+      `cannot read a message of the channel ${JSON.stringify(channel)} at ${this.#server.address.shown}: ` +
+      `${fault}; publish it on another channel`;
+    this.reportUnreadable(topic, new UnreadableEventError(reason, { event }));
   }
 
   /**
@@ -132,18 +149,22 @@ function isMessage(received: Reply): boolean {
   return kind instanceof Uint8Array && /^p?message$/.test(textOf(kind));
 }
 
-/** Other programs use channels for other things. */
-function isTopic(channel: string): boolean {
+/** Returns why no event can have the topic of a channel; `undefined` if it can. */
+function faultOf(name: Uint8Array, topic: string): string | undefined {
   try {
-    checkTopic(channel);
-    return true;
-  } catch {
-    return false;
+    checkTopic(topic);
+    return channelOf(topic) === strictUtf8.decode(name) ? undefined : "no topic has this channel";
+  } catch (error) {
+    return error instanceof TopicError ? error.message : "its name is not UTF-8";
   }
 }
 
+/** The first character of a name shows its kind: `key:*` is a pattern, but also the channel of the id `*`. */
+const CHANNEL = "c";
+const PATTERN = "p";
+
 /** The pattern that includes all channels. */
-const ALL = "*";
+const ALL = `${PATTERN}*`;
 
 /**
  * Maximum numbers of channels and patterns. For further ones, the server sends all events. Each channel takes 0.2 KB of
@@ -247,7 +268,7 @@ class ChannelInterest extends Interest<WantedChannel> {
       await connection.send(command("SUBSCRIBE", name));
     } catch (error) {
       if (!(error instanceof BusError && error.cause instanceof RedisError && isForbidden(error.cause))) throw error;
-      const [shown, right] = [name, `&${name}`].map((text) => JSON.stringify(text));
+      const [shown, right] = [name.slice(1), `&${name.slice(1)}`].map((text) => JSON.stringify(text));
       throw new BusError(
         `cannot subscribe to ${shown} at ${this.#address}: the ACL of this user does not allow it; ` +
           `add the rights +@pubsub and ${right}`,
@@ -257,48 +278,16 @@ class ChannelInterest extends Interest<WantedChannel> {
   }
 }
 
+/** Returns the name of the channel or pattern for a filter. */
+function nameOf(filter: string): string {
+  return isLiteral(filter) ? `${CHANNEL}${channelOf(filter)}` : `${PATTERN}${patternOf(filter)}`;
+}
+
 function kindOf(name: string): keyof typeof MAX {
-  return isLiteral(name) ? "channels" : "patterns";
+  return name.startsWith(CHANNEL) ? "channels" : "patterns";
 }
 
 /** Returns a command for a channel or a pattern. The server replies to it once. */
 function command(verb: "SUBSCRIBE" | "UNSUBSCRIBE", name: string): string[] {
-  return [isLiteral(name) ? verb : `P${verb}`, name];
-}
-
-/** The wildcards of a filter. */
-const WILDCARD = /(?<=^|[.:])[*>](?=\.|$)/;
-
-/** Characters that mean something else in a pattern. */
-const SPECIAL = /[\\*?[]/g;
-
-/**
- * Maximum number of wildcards in a pattern. If a filter has more, the last one of the pattern stands for the rest of
- * the filter. Redis before 7.0.9 takes seconds to compare a topic with a pattern that has many, and a client of a hub
- * may choose the filter.
- */
-const MAX_WILDCARDS = 3;
-
-/**
- * Returns a channel, or a pattern that includes all channels for a filter. {@linkcode isLiteral} distinguishes them.
- *
- * A topic is the channel of the same name. A pattern may also select other topics than its filter, since its `*`
- * matches dots, too. So the bus matches each event again.
- *
- * @see https://redis.io/docs/latest/commands/psubscribe/
- * @param filter a valid filter
- *
- * @example
- * ```ts
- * import { channelName } from "./reader.ts";
- * import assert from "node:assert/strict";
- *
- * assert.equal(channelName("is.it?"), "is.it?");
- * assert.equal(channelName("is.it?.*.>"), "is.it\\?.*.*");
- * ```
- */
-export function channelName(filter: string): string {
-  if (isLiteral(filter)) return filter;
-  const parts = filter.split(WILDCARD).map((part) => part.replace(SPECIAL, "\\$&"));
-  return (parts.length > MAX_WILDCARDS + 1 ? [...parts.slice(0, MAX_WILDCARDS), ""] : parts).join("*");
+  return [name.startsWith(CHANNEL) ? verb : `P${verb}`, name.slice(1)];
 }

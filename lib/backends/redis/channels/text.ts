@@ -1,6 +1,5 @@
 /**
- * Payloads as messages of Redis channels, in the form of GraphQL Yoga's event target: the channel is the topic, and the
- * message is JSON.
+ * Payloads as messages of Redis channels, in the form of GraphQL Yoga's event target: the message is JSON.
  *
  * @see https://the-guild.dev/graphql/yoga-server/docs/features/subscriptions
  * @module
@@ -9,14 +8,14 @@ import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
 import { payloadOfJson, readPayload } from "../../../bus/event/readable_payload.ts";
 
 /**
- * Returns a payload as JSON: itself if it is JSON, other text as a string, and other bytes as a string in base64.
+ * Returns a payload as JSON: itself if it is JSON, and other text as a string.
  *
  * @param payload any bytes
+ * @returns `undefined` if it is not text, or is JSON that is too complex
  */
-export function channelText(payload: Uint8Array): string {
+export function channelText(payload: Uint8Array): string | undefined {
   const read = readPayload(payload);
-  if (read?.json !== undefined || payload.length === 0) return read?.text ?? "";
-  return JSON.stringify(read?.text ?? payload.toBase64());
+  return read === undefined || read.json !== undefined ? read?.text : JSON.stringify(read.text);
 }
 
 const QUOTE = 34;

@@ -53,7 +53,7 @@ for at = 1, #waiting, 2 do
   for field = 1, #stored, 2 do
     event[stored[field]] = stored[field + 1]
     bytes = bytes + #stored[field + 1]
-    if stored[field] ~= 'channel' then
+    if stored[field] ~= 'channel' and stored[field] ~= 'message' then
       fields[#fields + 1] = stored[field]
       fields[#fields + 1] = stored[field + 1]
     end
@@ -64,7 +64,7 @@ for at = 1, #waiting, 2 do
     if isNew then redis.call('DEL', KEYS[3]) end
     redis.call('HSET', KEYS[3], event.topic, id)
     redis.call('HINCRBY', KEYS[3], '', 1)
-    if event.channel then redis.pcall('PUBLISH', event.topic, event.channel) end
+    if event.channel then redis.pcall('PUBLISH', event.channel, event.message) end
     found[#found + 1] = id
   end
   redis.call('ZREM', KEYS[1], waiting[at])

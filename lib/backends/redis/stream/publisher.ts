@@ -8,6 +8,7 @@ import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import { newDelayedId } from "../../../bus/delayed.ts";
 import { BusError } from "../../../bus/errors.ts";
 import { Queue } from "../../../internal/async/queue.ts";
+import { channelOf } from "../channels/name.ts";
 import { channelText } from "../channels/text.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { type Argument, textOf } from "../resp.ts";
@@ -43,10 +44,10 @@ const NAME_SECONDS = 120;
  * Keys: the stream, the publisher's last batch, the last event of each topic, and the delayed events. In the third key,
  * the field without a name counts the events.
  *
- * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if there is a text for the channel. Then
+ * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if events go to channels, too. Then
  * for each event: topic, payload, deduplication id, number of further arguments for `XADD`, these arguments, and the
- * text for the channel. A delayed event has its id in place of the deduplication id, and its further arguments begin
- * with `due` and the time in milliseconds since 1970.
+ * channel and its message. A delayed event has its id in place of the deduplication id, and its further arguments
+ * begin with `due` and the time in milliseconds since 1970.
  */
 const PUBLISH_SCRIPT = `
 local last = redis.call('GET', KEYS[2])
@@ -63,7 +64,7 @@ while at <= #ARGV do
   if more > 0 and ARGV[at + 4] == 'due' then
     local key = KEYS[4] .. ':' .. name
     redis.call('HSET', key, 'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 6, at + 3 + more))
-    if ARGV[3] == '1' then redis.call('HSET', key, 'channel', ARGV[at + 4 + more]) end
+    if ARGV[3] == '1' then redis.call('HSET', key, 'channel', ARGV[at + 4 + more], 'message', ARGV[at + 5 + more]) end
     redis.call('ZADD', KEYS[4], ARGV[at + 5], name)
     id = name
   elseif not id then
@@ -75,12 +76,12 @@ while at <= #ARGV do
     latest[topic] = id
     added = added + 1
     if name ~= '' then redis.call('SET', ARGV[2] .. name, id, 'EX', ${NAME_SECONDS}) end
-    if ARGV[3] == '1' and type(redis.pcall('PUBLISH', topic, ARGV[at + 4 + more])) == 'table' then
+    if ARGV[3] == '1' and type(redis.pcall('PUBLISH', ARGV[at + 4 + more], ARGV[at + 5 + more])) == 'table' then
       id = '${NOT_ON_CHANNEL}' .. id
     end
   end
   ids[#ids + 1] = id
-  at = at + 4 + more + ARGV[3]
+  at = at + 4 + more + 2 * ARGV[3]
 end
 for topic, id in pairs(latest) do redis.call('HSET', KEYS[3], topic, id) end
 if added > 0 then redis.call('HINCRBY', KEYS[3], '', added) end
@@ -161,7 +162,10 @@ export class RedisPublisher {
     if (due !== undefined) fields.unshift("due", dueAt(due));
     const name = due === undefined ? deduplicationId : newDelayedId(due);
     const command = [topic, payload, name, fields.length, ...fields];
-    if (this.#options.channels) command.push(channelText(payload));
+    if (this.#options.channels) {
+      // The stream has the bytes themselves.
+      command.push(channelOf(topic), channelText(payload) ?? JSON.stringify(payload.toBase64()));
+    }
     this.#dropLate();
     this.#waiting.push({ event, command, due });
     this.#running ??= this.#run();
@@ -217,7 +221,8 @@ export class RedisPublisher {
 
   #notOnChannel(topic: Argument): BusError {
     const { shown } = this.#server.address;
-    const [name, right] = [topic, `&${topic}`].map((text) => JSON.stringify(text));
+    const channel = channelOf(`${topic}`);
+    const [name, right] = [channel, `&${channel}`].map((text) => JSON.stringify(text));
     return new BusError(
       `${shown} has stored the event, but the ACL of this user does not allow the channel ${name}; add the right ${right}`,
     );

@@ -1,0 +1,87 @@
+/**
+ * Converts between topics and the names of Redis channels. A channel is `type:id` as GraphQL Yoga writes it, so the id
+ * is not encoded, and all that follows the first colon is the id.
+ *
+ * | topic | channel |
+ * | --- | --- |
+ * | `color` | `color` |
+ * | `user:alice@example%2Ecom` | `user:alice@example.com` |
+ * | `key:%2A` | `key:*` |
+ * | `session:7%2Estate` | `session:7.state` |
+ * | `session:7.state` | `session 7.state` |
+ *
+ * A colon before the last segment of a topic begins no id. The channel has a space in its place, which no topic has.
+ *
+ * @module
+ */
+import { partsOf, topicOf } from "../../../bus/event/type_and_id.ts";
+import { isLiteral } from "../../../filter/filter.ts";
+
+/**
+ * Returns the channel of a topic.
+ *
+ * @param topic any string
+ */
+export function channelOf(topic: string): string {
+  const { type, id } = partsOf(topic);
+  const name = changeBeforeLastSegment(type, ":", " ");
+  return id === "" ? name : `${name}:${id}`;
+}
+
+/**
+ * Returns the topic of a channel: the inverse of {@linkcode channelOf}. The channel of another program may have a topic
+ * that breaks a rule.
+ *
+ * @param channel any string
+ */
+export function topicOfChannel(channel: string): string {
+  const colon = channel.indexOf(":");
+  const hasId = colon > 0 && colon < channel.length - 1;
+  const type = changeBeforeLastSegment(hasId ? channel.slice(0, colon) : channel, " ", ":");
+  return topicOf({ type, id: hasId ? channel.slice(colon + 1) : "" });
+}
+
+function changeBeforeLastSegment(name: string, from: string, to: string): string {
+  const last = name.lastIndexOf(".") + 1;
+  return `${name.slice(0, last).replaceAll(from, to)}${name.slice(last)}`;
+}
+
+/** The wildcards of a filter before its last segment. */
+const WILDCARD = /(?<=^|[.:])\*(?=\.)/;
+
+/** Characters that mean something else in a pattern. */
+const SPECIAL = /[\\*?[]/g;
+
+/**
+ * Maximum number of wildcards in a pattern. If a filter has more, the last one of the pattern stands for the rest of
+ * the filter. Redis before 7.0.9 takes seconds to compare a topic with a pattern that has many, and a client of a hub
+ * may choose the filter.
+ */
+const MAX_WILDCARDS = 3;
+
+/**
+ * Returns a pattern that includes all channels for a filter. It may also select other topics than the filter, since its
+ * `*` matches dots, too. So the bus matches each event again.
+ *
+ * @see https://redis.io/docs/latest/commands/psubscribe/
+ * @param filter a valid filter with a wildcard
+ *
+ * @example
+ * ```ts
+ * import { patternOf } from "./name.ts";
+ * import assert from "node:assert/strict";
+ *
+ * assert.equal(patternOf("is.it?.*.>"), "is.it\\?.*.*");
+ * assert.equal(patternOf("*.key:%2A"), "*.key:\\*");
+ * ```
+ */
+export function patternOf(filter: string): string {
+  const last = filter.lastIndexOf(".") + 1;
+  const texts = filter.slice(0, last).split(WILDCARD).map((text) => text.replaceAll(":", " "));
+  const before = texts.pop();
+  if (isLiteral(filter.slice(last))) texts.push(`${before}${channelOf(filter).slice(last)}`);
+  // Whether a % encodes a character depends on the rest of the id.
+  else texts.push(`${before}${filter.slice(last, -1).split("%", 1)[0]}`, "");
+  const parts = texts.map((text) => text.replace(SPECIAL, "\\$&"));
+  return (parts.length > MAX_WILDCARDS + 1 ? [...parts.slice(0, MAX_WILDCARDS), ""] : parts).join("*");
+}
