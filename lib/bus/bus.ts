@@ -41,6 +41,14 @@ export interface Bus extends Publisher {
   readonly catalog?: EventCatalog;
 
   /**
+   * Whether events keep the header `published-by`, in which a server names the token of their publisher. A server adds
+   * none if this is `false`. A bus that refuses headers needs that.
+   *
+   * @default {true}
+   */
+  readonly keepsPublisher?: boolean;
+
+  /**
    * Publishes a value as JSON. {@linkcode BusEvent.json} reads it.
    *
    * @param topic the event's topic

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Access } from "../auth/access.ts";
+import { withPublisher } from "../auth/publisher_header.ts";
 import type { Published } from "../bus/bus.ts";
 import { checkTopic } from "../bus/event/topic.ts";
 import { EVENT_BYTES } from "../bus/subscription/subscription.ts";
@@ -93,7 +94,7 @@ export class ClientPublisher {
    */
   async publish(message: Message): Promise<Published> {
     const { host, access } = this.#client;
-    const headers = headersOf(message.properties);
+    const headers = withPublisher(headersOf(message.properties), access, host.bus);
     return await host.bus.publish(checkedTopic(message, access), message.payload, { headers });
   }
 

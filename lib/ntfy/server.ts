@@ -6,6 +6,7 @@
 import type { Access, TokenVerifier } from "../auth/access.ts";
 import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../auth/client_access.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
+import { withPublisher } from "../auth/publisher_header.ts";
 import type { Bus } from "../bus/bus.ts";
 import { checkTopic } from "../bus/event/topic.ts";
 import { filterList } from "../filter/filter.ts";
@@ -133,10 +134,13 @@ export class NtfyServer {
   async #publish({ topic, payload, options }: NtfyMessage, login: Request): Promise<Response> {
     checkTopic(topic);
     // The permissions may have changed while the body arrived.
-    checkMayPublish(await this.#access.of(login), topic);
-    const published = await this.#options.bus.publish(topic, payload, options);
+    const access = await this.#access.of(login);
+    checkMayPublish(access, topic);
+    const { bus } = this.#options;
+    const headers = withPublisher(options.headers, access, bus);
+    const published = await bus.publish(topic, payload, { ...options, headers });
     const bytes = typeof payload === "string" ? utf8.encode(payload) : payload;
-    const { headers, due } = options;
+    const { due } = options;
     const message = formatMessage({ ...published, time: due ?? published.time, topic, payload: bytes, headers });
     return text(`${message}\n`);
   }

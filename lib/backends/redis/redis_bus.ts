@@ -74,6 +74,8 @@ export class RedisBus extends AbstractBus {
   readonly later?: DelayedEvents;
   /** Subscribes to live events by filters that change; `undefined` with a stream. */
   readonly select?: (options?: SubscribeOptions) => Selection;
+  /** Whether the bus has a stream. A channel carries no headers. */
+  readonly keepsPublisher: boolean;
   readonly #address: RedisAddress;
   readonly #server: RedisServer;
   readonly #stream: StreamParts | undefined;
@@ -99,6 +101,7 @@ export class RedisBus extends AbstractBus {
     this.#backlog = new Backlog(options.maxQueueBytes);
     const { key, shown } = this.#address;
     const { keepEvents, channels = false } = options;
+    this.keepsPublisher = key !== undefined;
     if (key === undefined) {
       if (keepEvents !== undefined || channels) {
         throw new BusError(`--keep-events and --channels need a stream, and ${shown} names none; add /KEY`);

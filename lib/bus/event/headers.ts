@@ -9,6 +9,9 @@ import type { EventHeaders } from "./event.ts";
 /** Maximum characters of the names and values of an event's headers together. */
 export const MAX_HEADER_CHARACTERS = 8192;
 
+/** The header in which a server names the token that published an event. NATS reserves names with `ollie-`. */
+export const PUBLISHED_BY = "published-by";
+
 /** A name: a token of RFC 9110, section 5.6.2, in lower case. */
 const NAME = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
 /** A value without control characters, and without white space at its ends. */

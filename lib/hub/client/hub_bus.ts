@@ -97,6 +97,8 @@ export class HubBus extends AbstractBus {
   readonly #workers = new Set<Jobs>();
   /** The work groups of the hub's bus. A hub that is not served by `serveHub` or `ollie hub` does not report them. */
   readonly groups: WorkGroups;
+  /** The hub replaces the header with the name of this bus's own token. */
+  readonly keepsPublisher = false;
   #publisher: HubClient | undefined;
   #closed = false;
 

@@ -8,6 +8,7 @@ import { ownDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
 import { checkMayPublish, checkMayReadMetrics, checkMayReadPresence, ClientAccess } from "../../auth/client_access.ts";
 import { loginResponse, protocolsOf, TOKEN_PROTOCOL_PREFIX, tokenOf } from "../../auth/credentials.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
+import { withPublisher } from "../../auth/publisher_header.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { timeAt } from "../../bus/event/time.ts";
@@ -243,6 +244,7 @@ export class HubServer {
     const access = await this.#access.of(request);
     checkMayPublish(access, topic);
     const deduplicationId = ownDeduplicationId(access, options.deduplicationId);
+    const headers = withPublisher(options.headers, access, this.#bus);
     const { length } = payload;
     if (length > LARGE_BYTES && this.#unpublishedBytes + length > UNPUBLISHED_BYTES) {
       throw new HttpError(503, "too many large events wait until the bus takes them; retry later", {
@@ -251,7 +253,7 @@ export class HubServer {
     }
     this.#unpublishedBytes += length;
     try {
-      const { id, time } = await this.hub.publish(topic, payload, { ...options, deduplicationId });
+      const { id, time } = await this.hub.publish(topic, payload, { ...options, headers, deduplicationId });
       return text(`${JSON.stringify({ id, time })}\n`, "application/json", 201);
     } finally {
       this.#unpublishedBytes -= length;

@@ -5,6 +5,7 @@
  * @module
  */
 import { type Access, ownDeduplicationId } from "../../auth/access.ts";
+import { withPublisher } from "../../auth/publisher_header.ts";
 import { BusError } from "../../bus/errors.ts";
 import { canonicalTime } from "../../bus/event/parse_time.ts";
 import { checkTopic, TopicError } from "../../bus/event/topic.ts";
@@ -338,7 +339,7 @@ export class ClientRequests implements FilterOwner {
     const topic = topicOf(envelope);
     checkTopic(topic);
     const payload = payloadOf(envelope);
-    const { ref, via, headers, deduplication_id, due } = envelope;
+    const { ref, via, deduplication_id, due } = envelope;
     if (this.session.access?.mayPublish(topic) === false) {
       throw new EnvelopeError(`${this.#name} may not publish ${JSON.stringify(topic)}`);
     }
@@ -353,6 +354,7 @@ export class ClientRequests implements FilterOwner {
     }
     const copied = this.#mayLink && envelope.time !== undefined ? canonicalTime(envelope.time) : undefined;
     const deduplicationId = ownDeduplicationId(this.session.access, deduplication_id);
+    const headers = withPublisher(envelope.headers, this.session.access, this.#shared.bus);
     this.#publisher.publish({
       topic,
       payload,

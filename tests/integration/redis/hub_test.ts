@@ -1,6 +1,7 @@
-/** Two hubs on one Redis stream. */
+/** Hubs on Redis. */
 import assert from "node:assert/strict";
-import { HubBus } from "../../../lib/hub/mod.ts";
+import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { take } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
 import { startHub } from "../../hub/running_hub.ts";
@@ -28,4 +29,18 @@ Deno.test("a client of one hub receives each event of another one while Redis is
   const received = await within(take(events, published.length), "the events");
   assert.deepEqual(received.map((event) => event.text()), [...published.keys()].map(String));
   assert.deepEqual(gaps, []);
+});
+
+Deno.test("a hub with tokens names the publisher on a stream, and publishes without the name on channels", async () => {
+  await using server = await TestRedis.start();
+  for (const [address, name] of [[server.url(), "ann"], [server.url(""), undefined]] as const) {
+    await using bus = new RedisBus(address);
+    await using hub = await serveHub(bus, { port: 0, tokens: await Tokens.parse("secret ann") });
+    await using client = new HubBus(hub.url.replace("http", "ws"), { token: "secret" });
+    await using events = client.subscribe("chat");
+    await events.ready;
+    await client.publish("chat", "x", { headers: { "published-by": "bob" } });
+    const [{ headers }] = await take(events, 1);
+    assert.equal(headers?.["published-by"], name);
+  }
 });
