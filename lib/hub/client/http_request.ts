@@ -38,6 +38,8 @@ export async function requestTo(
     method,
     body,
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+    // A WebSocket sends the cookie of `/login` to another origin, too.
+    credentials: "include",
     redirect: "manual",
     signal: AbortSignal.timeout(ANSWER_MS),
   });

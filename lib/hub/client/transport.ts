@@ -5,6 +5,7 @@
  * @module
  */
 import { TOKEN_PROTOCOL_PREFIX } from "../../auth/credentials.ts";
+import { BusError } from "../../bus/errors.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 import { connectFailureReason } from "./connect_error.ts";
@@ -72,9 +73,16 @@ export interface Transport {
   readonly idleMs?: number;
 }
 
-/** Connects to a hub's address, each time by a new WebSocket. */
+/**
+ * Connects to a hub's address, each time by a new WebSocket.
+ *
+ * @throws {BusError} If the platform has no `WebSocket`.
+ */
 export function transportTo(address: HubAddress): Transport {
   const { url, token } = address;
+  if (typeof WebSocket === "undefined") {
+    throw new BusError(`cannot connect to ${url}: this runtime has no WebSocket; use Node 22 or later`);
+  }
   // Some servers select the first subprotocol without knowing it. Only a hub selects the second.
   const protocols = [PLAIN_PROTOCOL, BATCH_PROTOCOL];
   if (token !== undefined) protocols.push(`${TOKEN_PROTOCOL_PREFIX}${token}`);

@@ -3,6 +3,8 @@
  *
  * @module
  */
+import { PUBLISHED_BY } from "../../bus/event/headers.ts";
+import { partsOf, type TypeAndId } from "../../bus/event/type_and_id.ts";
 
 /** Members of a {@linkcode SpokeEvent}. */
 export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
@@ -17,7 +19,7 @@ export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
 }
 
 /**
- * An event from a hub. Its `type` is the topic or filter that the listener was added for. Its `detail` is the payload
+ * An event from a hub. Its `type` is the name or filter that the listener was added for. Its `detail` is the payload
  * as a JSON value, or `null` for bytes that are not text.
  *
  * @typeParam Detail type of the payload
@@ -32,8 +34,12 @@ export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
  * ```
  */
 export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
-  /** Topic of the event. */
+  /** Topic of the event on the bus, where an id may be percent-encoded: `room:Living%20Room`. */
   readonly topic: string;
+  /** Type and id as the application published them: `{ type: "room", id: "Living Room" }`. */
+  readonly name: TypeAndId;
+  /** Name of the token that published the event, from the header `published-by`. No client of a hub can set it. */
+  readonly publisher: string | undefined;
   /** Id of the event on the bus, as `BusEvent.id`. Empty if the hub does not report it. */
   readonly id: string;
   /** Time of publication: ISO 8601, UTC. Empty if the hub does not report it. */
@@ -53,6 +59,8 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
     this.id = init.id ?? "";
     this.time = init.time ?? "";
     this.headers = init.headers ?? {};
+    this.name = partsOf(init.topic);
+    this.publisher = this.headers[PUBLISHED_BY];
   }
 }
 

@@ -7,20 +7,33 @@
  *
  * const spoke = new Spoke("ws://127.0.0.1:8080/"); // the default of `ollie hub`
  * spoke.addEventListener("message.*", ({ topic, detail }) => console.log(topic, detail));
- * spoke.dispatchEvent(new CustomEvent("message.sent:conv-123", { detail: { text: "hello" } }));
+ * await spoke.publish("message.sent", "conv-123", { text: "hello" });
  * ```
  *
  * @module
  */
-export { BusError } from "../../bus/errors.ts";
+export type { Published } from "../../bus/bus.ts";
+export { BusError, RefusedEventError, SlowConsumerError } from "../../bus/errors.ts";
 export { BusEvent, type EventHeaders, type EventParts } from "../../bus/event/event.ts";
 export { Job, type JobAnswer, type JobOwner } from "../../bus/job.ts";
 export type { Jobs, WorkOptions, WorkOrder } from "../../bus/work.ts";
 export { TopicError } from "../../bus/event/topic.ts";
+export type { TypeAndId } from "../../bus/event/type_and_id.ts";
+export type {
+  AnyEvents,
+  DeclaredName,
+  EventArguments,
+  EventMap,
+  PayloadIn,
+  PayloadNamed,
+  SubscribeArguments,
+  UndeclaredName,
+} from "../../bus/event/typed_events.ts";
 export { FilterError } from "../../filter/filter.ts";
 export { Spoke, type SpokeOptions, type SpokeStatusType, type SpokeTransport } from "./spoke.ts";
 export type { ClientSocket, OtherWebSocket, Transport } from "../client/transport.ts";
 export type { HubResponse } from "../client/http_request.ts";
 export { SpokeEvent, type SpokeEventInit, type SpokeListener, type SpokeStatus } from "./event.ts";
 export { SpokeState, type SpokeStateOptions } from "./state.ts";
+export type { SpokeSubscribeOptions, SpokeSubscription } from "./subscription.ts";
 export { SpokeRelay } from "./relay.ts";

@@ -10,8 +10,9 @@ import { checkFilter, FilterTree } from "../../filter/filter.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { EnvelopeError, isControl } from "../protocol/envelope.ts";
 import { parseHubAddress } from "../client/address.ts";
-import { HubClient } from "../client/hub_client.ts";
+import type { HubClient } from "../client/hub_client.ts";
 import { membersOf, readReceived, type Received } from "../client/received.ts";
+import { connect } from "./connect.ts";
 import type { SpokeOptions } from "./spoke.ts";
 import { transportTo } from "../client/transport.ts";
 
@@ -74,7 +75,7 @@ export class SpokeRelay {
    */
   constructor(url: string | URL, options: SpokeOptions = {}) {
     const transport = transportTo(parseHubAddress(url, options.token));
-    this.#client = new HubClient(transport, {
+    this.#client = connect(transport, {
       event: (topic, _received, text) => this.#subscribers.match(topic).forEach((port) => port.postMessage(text)),
       ended: ({ reason }) =>
         this.#tellAll("__error", { reason: `the connection to ${transport.name} ended: ${reason}` }),

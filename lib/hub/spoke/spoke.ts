@@ -6,18 +6,40 @@
  *
  * @module
  */
+import type { Published } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
-import { checkTopic, PRESENCE_TOPIC, RESERVED_PREFIX } from "../../bus/event/topic.ts";
-import { checkGroupName, type Jobs, type WorkOptions } from "../../bus/work.ts";
-import { checkFilter, filterList, FilterTree } from "../../filter/filter.ts";
+import { PRESENCE_TOPIC, RESERVED_PREFIX } from "../../bus/event/topic.ts";
 import { partsOf } from "../../bus/event/type_and_id.ts";
+import {
+  type AnyEvents,
+  type DeclaredName,
+  type EventMap,
+  filterOfName,
+  type OutgoingEvent,
+  outgoingEvent,
+  type PayloadIn,
+  type PayloadNamed,
+  type SubscribeArguments,
+  subscribeRequest,
+  type UndeclaredName,
+} from "../../bus/event/typed_events.ts";
+import { checkGroupName, type Jobs, type WorkOptions } from "../../bus/work.ts";
+import { filterList, FilterTree } from "../../filter/filter.ts";
 import { parseHubAddress } from "../client/address.ts";
 import type { Ending } from "../client/connection.ts";
-import { HubClient } from "../client/hub_client.ts";
+import type { HubClient } from "../client/hub_client.ts";
 import { workAtHub } from "../client/hub_worker.ts";
 import type { Received } from "../client/received.ts";
+import { connect } from "./connect.ts";
 import { SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
 import { SpokeState } from "./state.ts";
+import {
+  QueuedEvents,
+  replayingSource,
+  type Source,
+  type SpokeSubscribeOptions,
+  type SpokeSubscription,
+} from "./subscription.ts";
 import { type Transport, transportOver, transportTo } from "../client/transport.ts";
 
 /**
@@ -61,6 +83,9 @@ export type SpokeStatusType = "__connected" | "__disconnected" | "__missed" | "_
 /** A listener for events with any `detail`. */
 type AnyListener = SpokeListener<CustomEvent>;
 
+/** The name of some listeners, or a subscription. */
+type Receiver = string | QueuedEvents;
+
 /** A listener that has been added. */
 interface Registered {
   readonly listener: AnyListener;
@@ -75,17 +100,23 @@ interface Registered {
 /**
  * A client of a hub, as an `EventTarget`.
  *
- * - `addEventListener(topicOrFilter, listener)` subscribes. Removing the last listener unsubscribes. An event is
- *   dispatched as a {@linkcode SpokeEvent}, once for each filter with a listener that matches its topic.
- * - `dispatchEvent(new CustomEvent(topic, { detail }))` publishes `detail`. The event is not dispatched locally: the
- *   hub sends it to every subscriber, this `Spoke` included if it has a listener for it.
+ * - `addEventListener(name, listener)` subscribes. Removing the last listener unsubscribes. An event is dispatched as
+ *   a {@linkcode SpokeEvent}, once for each name with a listener that matches it.
+ * - {@linkcode Spoke.subscribe} returns events for a loop, and can begin with stored ones.
+ * - {@linkcode Spoke.publish} and `dispatchEvent(new CustomEvent(name, { detail }))` publish. The event is not
+ *   dispatched locally: the hub sends it to every subscriber, this `Spoke` included if it has subscribed.
+ *
+ * A name is `type` or `type:id`. The id begins after the first colon, and may be any text. To a subscriber, a name with
+ * a wildcard is a filter, such as `message.*` or `room:*`. An id that is passed as an argument of its own is never a
+ * wildcard.
  *
  * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
  * resume. If the bus stores its events, none is missed, and none is received twice. Events that are published without a
  * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It may be on
  * the bus twice, but is never lost.
  *
- * If the token expires or is revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
+ * If the hub refuses the token, the `Spoke` is closed, and `ready` rejects with the reason. If the token expires or is
+ * revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
  *
  * With an open socket, a port or a worker ({@linkcode SpokeTransport}) there is one connection. When that closes, the
  * `Spoke` dispatches `__disconnected` and is closed: `ready` rejects, and publishing throws a {@linkcode BusError}.
@@ -100,6 +131,9 @@ interface Registered {
  * | `__error` | a connection could not be made, or the hub refused a request |
  *
  * A listener for `__presence` subscribes to the hub's reports of clients that join and leave, if the token allows that.
+ *
+ * @typeParam Events the arguments of `publish` for each type, as {@linkcode EventMap} shows. Payloads are not checked
+ * when they arrive
  *
  * @example
  * ```ts
@@ -117,23 +151,27 @@ interface Registered {
  *   return response;
  * });
  *
- * const spoke = new Spoke(`ws://localhost:${server.addr.port}`);
+ * const spoke = new Spoke<{ said: [room: string, payload: { text: string }] }>(`ws://localhost:${server.addr.port}`);
  * const heard = new Promise((resolve) => {
- *   spoke.addEventListener("message.*", ({ topic, detail }) => resolve({ topic, detail }));
+ *   spoke.addEventListener("said:*", ({ name, detail }) => resolve(`${name.id}: ${detail.text}`));
  * });
- * spoke.dispatchEvent(new CustomEvent("message.sent:conv-123", { detail: { text: "hello" } }));
- * assert.deepEqual(await heard, { topic: "message.sent:conv-123", detail: { text: "hello" } });
+ * await spoke.publish("said", "Living Room", { text: "hello" });
+ * assert.equal(await heard, "Living Room: hello");
  *
  * await spoke.close();
  * await hub.close();
  * await server.shutdown();
  * ```
  */
-export class Spoke extends EventTarget {
+export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget {
   readonly #transport: Transport;
   readonly #client: HubClient;
   readonly #listeners = new Map<string, Registered[]>();
-  readonly #filters = new FilterTree<string>();
+  /** The receivers on the shared connection, by filters. Two names can have one filter: `color` and `color:`. */
+  readonly #receivers = new Map<string, Set<Receiver>>();
+  readonly #filters = new FilterTree<Receiver>();
+  /** All subscriptions, also those with a connection of their own. */
+  readonly #subscriptions = new Set<QueuedEvents>();
   /** Closes the `SpokeState`s of this `Spoke`, and cancels its workers. */
   readonly #closing = new AbortController();
 
@@ -143,22 +181,25 @@ export class Spoke extends EventTarget {
    * @param transport URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or an
    * open channel
    * @param options token and queue
-   * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
+   * @throws {BusError} If the URL is not a hub's, the token cannot be sent, or the platform has no `WebSocket`.
    */
   constructor(transport: SpokeTransport, options: SpokeOptions = {}) {
     super();
     this.#transport = transportOf(transport, options.token);
     const { name } = this.#transport;
-    this.#client = new HubClient(this.#transport, {
-      event: (topic, received) => this.#deliver(topic, received),
+    this.#client = connect(this.#transport, {
+      event: (topic, received, text) => this.#deliver(topic, received, text.length),
       opened: () => this.#announce("__connected", { reason: `connected to ${name}` }),
-      ended: (ending) => this.#disconnected(ending),
+      ended: (ending, retryMs) => this.#disconnected(ending, retryMs),
       refused: (filters, reason) => {
+        for (const events of this.#sharing(filters)) events.fail(new BusError(`${name}: ${reason}`));
         for (const topic of filters) this.#announce("__error", { reason, topic });
       },
-      missed: (reason) => this.#announce("__missed", { reason }),
-      gap: ({ reason }) => this.#announce("__missed", { reason }),
-      error: (reason) => this.#announce("__error", { reason }),
+      missed: (reason) => this.#gap("__missed", reason),
+      gap: ({ reason }) => this.#gap("__missed", reason),
+      // A hub reports an event that it cannot read. A relay also reports each reconnect, after which it resumes.
+      error: (reason) =>
+        this.#transport.canReconnect ? this.#gap("__error", reason) : this.#announce("__error", { reason }),
       control: (type, detail) => {
         if (type === PRESENCE_TOPIC) super.dispatchEvent(new SpokeEvent(type, { detail, topic: type }));
       },
@@ -187,8 +228,8 @@ export class Spoke extends EventTarget {
 
   /**
    * Resolves when the `Spoke` is connected and subscribed for all of its present listeners: they receive every event
-   * that is published from then on. Rejects with a {@linkcode BusError} if the hub refuses one of the filters, or the
-   * `Spoke` is closed.
+   * that is published from then on. Rejects with a {@linkcode BusError} if the hub refuses the token or one of the
+   * filters, or the `Spoke` is closed.
    */
   get ready(): Promise<void> {
     return this.#client.settled();
@@ -207,15 +248,27 @@ export class Spoke extends EventTarget {
     options?: AddEventListenerOptions | boolean,
   ): void;
   /**
-   * Adds a listener for a topic or a filter, and subscribes to it if it is the first.
+   * Adds a listener for declared events, and subscribes to them if it is the first.
    *
-   * @param type a topic or a filter, such as `message.sent:conv-123`, `message.*` or `>`
+   * @param type `type` or `type:id`; `type:*` for every id
+   * @param listener as for any `EventTarget`
+   * @param options as for any `EventTarget`
+   */
+  override addEventListener<Name extends DeclaredName<Events>>(
+    type: Name,
+    listener: SpokeListener<SpokeEvent<PayloadNamed<Events, Name>>> | null,
+    options?: AddEventListenerOptions | boolean,
+  ): void;
+  /**
+   * Adds a listener for a name or a filter, and subscribes to it if it is the first.
+   *
+   * @param type a name or a filter, such as `message.sent:conv-123`, `message.*` or `>`
    * @param listener as for any `EventTarget`
    * @param options as for any `EventTarget`
    * @throws {FilterError} If it is neither.
    */
   override addEventListener<Detail = unknown>(
-    type: string,
+    type: UndeclaredName<Events>,
     listener: SpokeListener<SpokeEvent<Detail>> | null,
     options?: AddEventListenerOptions | boolean,
   ): void;
@@ -229,7 +282,7 @@ export class Spoke extends EventTarget {
       ? { capture: options }
       : options ?? {};
     if (signal?.aborted) return;
-    if (!isOwn(type)) checkFilter(type);
+    const filter = isOwn(type) ? undefined : filterOfName(type);
     if (this.#find(type, listener, capture) !== undefined) return;
 
     const remove = () => this.removeEventListener(type, listener, { capture });
@@ -247,16 +300,13 @@ export class Spoke extends EventTarget {
       others.push(registered);
     } else {
       this.#listeners.set(type, [registered]);
-      if (!isOwn(type)) {
-        this.#filters.add(type, type);
-        this.#client.add(type);
-      }
+      if (filter !== undefined) this.#addReceiver(filter, type);
     }
     super.addEventListener(type, asListener(registered.inPlace), { capture, passive });
   }
 
   /**
-   * Removes a listener, and unsubscribes if it was the last for its topic or filter.
+   * Removes a listener, and unsubscribes if it was the last for its name or filter.
    *
    * @param type as it was given to {@linkcode Spoke.addEventListener}
    * @param listener the same
@@ -278,13 +328,11 @@ export class Spoke extends EventTarget {
       return;
     }
     this.#listeners.delete(type);
-    if (isOwn(type)) return;
-    this.#filters.delete(type, type);
-    this.#client.remove(type);
+    if (!isOwn(type)) this.#removeReceiver(filterOfName(type), type);
   }
 
   /**
-   * Publishes an event. Its `type` is the topic. Its `detail` is the payload, as JSON, with `null` for `undefined`. If
+   * Publishes an event. Its `type` is the name. Its `detail` is the payload, as JSON, with `null` for `undefined`. If
    * the hub refuses it, an `__error` follows.
    *
    * @param event such as `new CustomEvent("color", { detail: "red" })`
@@ -294,27 +342,98 @@ export class Spoke extends EventTarget {
    * @throws {TypeError} If the detail is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
    */
   override dispatchEvent(event: Event): boolean {
-    const topic = event.type;
-    checkTopic(topic);
-    const detail: unknown = "detail" in event ? event.detail : null;
-    const kind = {}.toString.call(detail).slice("[object ".length, -1);
-    // `JSON.stringify` writes bytes as an object, and a `Blob`, a `Map` or a `Promise` as {}.
-    const payload = !ArrayBuffer.isView(detail) && JSON.stringify(detail ?? null);
-    if (!payload || (payload === "{}" && kind !== "Object" && !Object(detail).toJSON)) {
-      throw new TypeError(`the detail of ${JSON.stringify(topic)} is not a JSON value: ${kind}`);
-    }
-    const envelope = `${JSON.stringify(partsOf(topic)).slice(0, -1)},"payload":${payload}}`;
-    this.#client.publish(topic, envelope).catch((error: BusError) => {
-      this.#announce("__error", { reason: error.message, topic });
+    const outgoing = outgoingEvent(event.type, ["detail" in event ? event.detail : null]);
+    this.#send(outgoing).catch((error: BusError) => {
+      this.#announce("__error", { reason: error.message, topic: event.type });
     });
     return true;
+  }
+
+  /**
+   * Publishes an event, and waits until the hub has acknowledged it, however long the hub is away.
+   *
+   * @param type type of the event; `type:id` if no id follows
+   * @param args its id, if the type has one, and its payload
+   * @returns the id and the time that the bus gave the event
+   * @throws {TopicError} If the type breaks a rule of topics, or the id is too long.
+   * @throws {TypeError} If the payload is not a JSON value, such as bytes or a `Map`.
+   * @throws {BusError} If the hub refuses the event or the token, the queue is full, or the `Spoke` is closed.
+   */
+  publish<Type extends keyof Events & string>(type: Type, ...args: Events[Type]): Promise<Published>;
+  /**
+   * Publishes a declared event by its name.
+   *
+   * @param name `type:id`
+   * @param payload a JSON value
+   */
+  publish<Name extends DeclaredName<Events>>(
+    name: Name,
+    payload: PayloadNamed<Events, Name>,
+  ): Promise<Published>;
+  async publish(name: string, ...args: unknown[]): Promise<Published> {
+    return await this.#send(outgoingEvent(name, args));
+  }
+
+  /**
+   * Subscribes to the events of a type and an id, for a `for await` loop. A subscription that begins with stored events
+   * has a connection of its own, which closes with the `Spoke`.
+   *
+   * @param type type of the events; a name or a filter if no id follows
+   * @param args their id, if the type has one, and options such as `{ from: { last: 50 } }`
+   * @throws {FilterError} If the filter is invalid.
+   * @throws {BusError} If it asks for stored events, and the `Spoke` cannot reconnect.
+   */
+  subscribe<Type extends keyof Events & string>(
+    type: Type,
+    ...args: SubscribeArguments<Events[Type], SpokeSubscribeOptions>
+  ): SpokeSubscription<PayloadIn<Events[Type]>>;
+  /**
+   * Subscribes to declared events by their name.
+   *
+   * @param name `type:id`; `type:*` for every id
+   * @param options of the subscription
+   */
+  subscribe<Name extends DeclaredName<Events>>(
+    name: Name,
+    options?: SpokeSubscribeOptions,
+  ): SpokeSubscription<PayloadNamed<Events, Name>>;
+  /**
+   * Subscribes to a filter.
+   *
+   * @param filter such as `message.*` or `>`
+   * @param options of the subscription
+   */
+  subscribe<Detail = unknown>(
+    filter: UndeclaredName<Events>,
+    options?: SpokeSubscribeOptions,
+  ): SpokeSubscription<Detail>;
+  subscribe(
+    name: string,
+    ...args: [(string | number | SpokeSubscribeOptions)?, SpokeSubscribeOptions?]
+  ): SpokeSubscription {
+    const { filter, options = {} } = subscribeRequest(name, args);
+    const { from = "now" } = options;
+    if (from !== "now" && this.url === "") {
+      throw new BusError(
+        `cannot replay ${JSON.stringify(name)} over ${this.#transport.name}: it is a single connection; ` +
+          "make a Spoke with the URL of the hub",
+      );
+    }
+    return new QueuedEvents(name, options, (events) => {
+      // The shared connection of a closed `Spoke` reports why it is closed.
+      const source = from === "now" || this.#closing.signal.aborted
+        ? this.#sharedSource(filter, events)
+        : replayingSource(this.#transport, filter, from, events);
+      this.#subscriptions.add(events);
+      return { ...source, cancel: () => (this.#subscriptions.delete(events), source.cancel()) };
+    });
   }
 
   /**
    * Follows the last event of each topic that matches a filter. The state has a connection of its own, which closes
    * with the `Spoke`.
    *
-   * @param filter a topic or a filter, such as `light.>`
+   * @param filter a name or a filter, such as `light.>`
    * @throws {FilterError} If it is neither.
    * @throws {BusError} If the `Spoke` cannot reconnect.
    */
@@ -359,13 +478,15 @@ export class Spoke extends EventTarget {
   }
 
   /**
-   * Closes the `Spoke`. Published events are still sent, for some seconds at most. An `__error` reports each
-   * event that could not be sent; nothing else is dispatched any more. A `Worker` is not terminated.
+   * Closes the `Spoke`, and cancels its subscriptions. Published events are still sent, for some seconds at most. An
+   * `__error` or a rejection of `publish` reports each event that could not be sent; nothing else is dispatched any
+   * more. A `Worker` is not terminated.
    *
    * @returns when the connection has closed
    */
   close(): Promise<void> {
     this.#closing.abort();
+    for (const events of this.#subscriptions) events.return();
     return this.#client.close();
   }
 
@@ -385,15 +506,60 @@ export class Spoke extends EventTarget {
     );
   }
 
-  #deliver(topic: string, { payload, at, time, headers }: Received): void {
-    for (const type of this.#filters.match(topic)) {
+  #send({ topic, json }: OutgoingEvent): Promise<Published> {
+    return this.#client.publish(topic, `${JSON.stringify(partsOf(topic)).slice(0, -1)},"payload":${json}}`);
+  }
+
+  #sharedSource(filter: string, events: QueuedEvents): Source {
+    this.#addReceiver(filter, events);
+    return { ready: this.#client.settled([filter]), cancel: () => this.#removeReceiver(filter, events) };
+  }
+
+  #addReceiver(filter: string, receiver: Receiver): void {
+    this.#receivers.set(filter, (this.#receivers.get(filter) ?? new Set<Receiver>()).add(receiver));
+    this.#filters.add(filter, receiver);
+    this.#client.add(filter);
+  }
+
+  #removeReceiver(filter: string, receiver: Receiver): void {
+    this.#filters.delete(filter, receiver);
+    const receivers = this.#receivers.get(filter);
+    receivers?.delete(receiver);
+    if (receivers?.size !== 0) return;
+    this.#receivers.delete(filter);
+    this.#client.remove(filter);
+  }
+
+  /** Returns the subscriptions to some filters on the shared connection. */
+  #sharing(filters: Iterable<string> = this.#receivers.keys()): QueuedEvents[] {
+    const receivers = [...filters].flatMap((filter) => [...this.#receivers.get(filter) ?? []]);
+    return receivers.filter((receiver) => typeof receiver !== "string");
+  }
+
+  #deliver(topic: string, received: Received, size: number): void {
+    const { payload, at, time, headers } = received;
+    for (const receiver of this.#filters.match(topic)) {
       // The listener that was called before this one may have removed it.
-      if (!this.#listeners.has(type)) continue;
-      super.dispatchEvent(new SpokeEvent(type, { detail: payload, topic, id: at, time, headers }));
+      if (typeof receiver !== "string") {
+        receiver.receive(topic, received, size);
+      } else if (this.#listeners.has(receiver)) {
+        super.dispatchEvent(new SpokeEvent(receiver, { detail: payload, topic, id: at, time, headers }));
+      }
     }
   }
 
-  #disconnected({ opened, reason, code }: Ending): void {
+  /** The hub does not report which filters a gap concerns, so each subscription of the connection has it. */
+  #gap(type: SpokeStatusType, reason: string): void {
+    for (const events of this.#sharing()) events.gap(reason);
+    this.#announce(type, { reason });
+  }
+
+  #disconnected({ opened, reason, code }: Ending, retryMs: number | undefined): void {
+    if (retryMs === undefined) {
+      for (const events of this.#sharing()) {
+        this.ready.catch((error) => events.fail(error));
+      }
+    }
     if (opened) this.#announce("__disconnected", { reason, code });
     else this.#announce("__error", { reason: `cannot connect to ${this.#transport.name}: ${reason}` });
   }
@@ -423,6 +589,6 @@ function asListener(listener: AnyListener): EventListenerOrEventListenerObject {
 }
 
 /** Calls a listener as an `EventTarget` does. */
-function call(target: Spoke, listener: AnyListener, event: CustomEvent): unknown {
+function call(target: EventTarget, listener: AnyListener, event: CustomEvent): unknown {
   return typeof listener === "function" ? listener.call(target, event) : listener.handleEvent(event);
 }

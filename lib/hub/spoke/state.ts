@@ -4,10 +4,11 @@
  * @module
  */
 import { isAfter } from "../../bus/position/position.ts";
-import { checkFilter } from "../../filter/filter.ts";
+import { filterOfName } from "../../bus/event/typed_events.ts";
 import { parseHubAddress } from "../client/address.ts";
-import { HubClient } from "../client/hub_client.ts";
+import type { HubClient } from "../client/hub_client.ts";
 import type { Received } from "../client/received.ts";
+import { connect } from "./connect.ts";
 import { SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
 import { type Transport, transportTo } from "../client/transport.ts";
 
@@ -25,7 +26,7 @@ export interface SpokeStateOptions {
  * It dispatches a `change` for each event that becomes the last one of its topic: first for those that the bus has
  * stored, then for those that follow. It reconnects whenever its connection closes, and then dispatches a `change` for
  * each topic that has changed meanwhile. A `CustomEvent` of the type `error` reports that the hub refuses the filter,
- * for example because its bus stores no events. It also reports that the token is not valid any more. Then the state
+ * for example because its bus stores no events. It also reports that the hub does not accept the token. Then the state
  * receives no more events.
  *
  * @typeParam Detail type of the payloads
@@ -68,16 +69,16 @@ export class SpokeState<Detail = unknown> extends EventTarget
    *
    * @param hub URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a
    * transport that can reconnect
-   * @param filter a topic or a filter, such as `light.>`
+   * @param filter a name such as `light:Living Room`, or a filter such as `light.>`
    * @param options token and signal
-   * @throws {FilterError} If it is neither a topic nor a filter.
+   * @throws {FilterError} If it is neither.
    * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
    */
   constructor(hub: string | URL | Transport, filter: string, { token, signal }: SpokeStateOptions = {}) {
     super();
-    checkFilter(filter);
+    const wanted = filterOfName(filter);
     const transport = typeof hub === "object" && "connect" in hub ? hub : transportTo(parseHubAddress(hub, token));
-    this.#client = new HubClient(transport, {
+    this.#client = connect(transport, {
       event: (topic, received) => this.#receive(topic, received),
       settled: () => this.#isByTime = true,
       listed: () => this.#isByTime = true,
@@ -86,7 +87,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
         if (retryMs === undefined) this.#reportError({ reason, code });
       },
     }, { from: "latest", beginsAnew: true });
-    this.#client.add(filter);
+    this.#client.add(wanted);
     this.#signal = signal;
     signal?.addEventListener("abort", this.#abort, { once: true });
     if (signal?.aborted) this.close();

@@ -138,14 +138,14 @@ Deno.test("a Spoke rejects invalid topics, filters and details with a reason", a
   const publish = (topic: string, detail?: unknown) => spoke.dispatchEvent(new CustomEvent(topic, { detail }));
   assert.throws(() => publish("a..b"), TopicError);
   assert.throws(() => publish("__connected"), TopicError);
-  assert.throws(() => publish("n", () => {}), /^TypeError: the detail of "n" is not a JSON value: Function$/);
+  assert.throws(() => publish("n", () => {}), /^TypeError: cannot publish "n": its payload \(Function\) is not JSON/);
   assert.throws(() => publish("n", 5n), TypeError);
   const bytes = [new ArrayBuffer(2), Uint8Array.of(1, 2), new DataView(new ArrayBuffer(2)), new Blob(["x"])];
   for (const detail of [...bytes, new Map([[1, 2]]), new Set([1]), Promise.resolve(1), new Error("x")]) {
-    const message = `the detail of "n" is not a JSON value: ${detail.constructor.name}`;
+    const message = `cannot publish "n": its payload (${detail.constructor.name}) is not JSON; convert it first`;
     assert.throws(() => publish("n", detail), { name: "TypeError", message });
   }
-  for (const filter of ["*", "a.>", "a.*", "message.sent:*"]) assert.throws(() => publish(filter), TopicError);
+  for (const filter of ["*", "a.>", "a.*"]) assert.throws(() => publish(filter), TopicError);
   assert.throws(() => publish("n", "x".repeat(2000)), /cannot publish "n" to ws:.*: it has 20\d\d bytes/);
   for (let i = 0; i < 9; i++) publish("n", "x".repeat(60));
   assert.throws(

@@ -1,0 +1,44 @@
+/**
+ * Connects a client that retries while its hub is away, but not when the hub refuses its token.
+ *
+ * @module
+ */
+import { BusError } from "../../bus/errors.ts";
+import { isForbidden } from "../client/connect_error.ts";
+import type { Ending } from "../client/connection.ts";
+import { HubClient } from "../client/hub_client.ts";
+import type { HubClientHandlers, HubClientOptions } from "../client/options.ts";
+import type { Transport } from "../client/transport.ts";
+
+/**
+ * Starts a client. If the hub refuses it, the client fails with the reason, and calls `ended` without a time to retry.
+ *
+ * @param transport source of its connections
+ * @param handlers callbacks of the client
+ * @param options of the client
+ */
+export function connect(transport: Transport, handlers: HubClientHandlers, options: HubClientOptions): HubClient {
+  let isAsking = false;
+
+  async function giveUp(ending: Ending): Promise<void> {
+    client.pause();
+    const reason = await transport.explain?.(ending.reason, ending.status) ?? ending.reason;
+    client.fail(new BusError(`cannot connect to ${transport.name}: ${reason}`));
+    handlers.ended?.({ ...ending, reason });
+  }
+
+  async function ended(ending: Ending, retryMs?: number): Promise<void> {
+    if (retryMs !== undefined && isForbidden(ending)) return await giveUp(ending);
+    handlers.ended?.(ending, retryMs);
+    if (retryMs === undefined || ending.opened || ending.status !== undefined || isAsking) return;
+    // The `WebSocket` of browsers and of Node hides the status. Only 401 counts here: a server that is not a hub, or a
+    // proxy, may forbid this path and still accept the next WebSocket.
+    isAsking = true;
+    const response = await transport.request?.("GET", "access").catch(() => undefined);
+    isAsking = false;
+    if (response?.status === 401 && !client.isOpen) await giveUp({ ...ending, status: 401 });
+  }
+
+  const client = new HubClient(transport, { ...handlers, ended }, options);
+  return client;
+}

@@ -1,0 +1,220 @@
+/**
+ * The events of one call of `Spoke.subscribe`, for a `for await` loop.
+ *
+ * @module
+ */
+import { BusError, SlowConsumerError } from "../../bus/errors.ts";
+import type { StartPosition } from "../../bus/position/position.ts";
+import { Queue } from "../../internal/async/queue.ts";
+import type { Received } from "../client/received.ts";
+import type { Transport } from "../client/transport.ts";
+import { connect } from "./connect.ts";
+import { SpokeEvent } from "./event.ts";
+
+/** Maximum characters of envelopes that are queued for a subscriber. */
+const MAX_QUEUED = 16 * 1024 * 1024;
+
+/** Options of {@linkcode Spoke.subscribe}. */
+export interface SpokeSubscribeOptions {
+  /**
+   * The stored events to begin with: `"start"` for all, `"latest"` for the last of each topic, `{ last: 50 }`,
+   * `{ since: time }` or `{ after: id }`. Live events follow, and none is missed or repeated in between. The bus must
+   * keep its events.
+   *
+   * @default {"now"}
+   */
+  readonly from?: StartPosition;
+  /** Cancels the subscription when it is aborted. */
+  readonly signal?: AbortSignal;
+  /**
+   * Receives a gap: events were removed, could not be read, or may have been missed while the hub was away. It is
+   * called in their place among the other events, then the subscription continues.
+   *
+   * @default `next()` rejects with the error
+   */
+  readonly onGap?: (gap: BusError) => void;
+}
+
+/**
+ * The events of a subscription. Leaving a `for await` loop cancels it.
+ *
+ * @typeParam Detail type of the payloads
+ */
+export interface SpokeSubscription<Detail = unknown> extends AsyncIterableIterator<SpokeEvent<Detail>, undefined> {
+  /** Resolves once no event published from then on can be missed. Rejects if the subscription ends before that. */
+  readonly ready: Promise<void>;
+
+  /**
+   * Returns the next event; `done` once the subscription is cancelled or the `Spoke` is closed.
+   *
+   * @throws {BusError} If the hub refuses the subscription or the token, the connection is lost for good, or there is a
+   * gap. The subscription then has no more events.
+   * @throws {SlowConsumerError} If more than 16 MiB of live events were waiting to be read.
+   */
+  next(): Promise<IteratorResult<SpokeEvent<Detail>, undefined>>;
+
+  /** Cancels the subscription. */
+  return(): Promise<IteratorResult<SpokeEvent<Detail>, undefined>>;
+}
+
+/** The connection from which a subscription receives its events. */
+export interface Source {
+  /** Resolves when the filter is in force. */
+  readonly ready: Promise<void>;
+  /** Stops and restarts the events, if no other subscription shares the connection. */
+  readonly flow?: { pause(): void; resume(): void };
+  /** Unsubscribes. */
+  cancel(): void;
+}
+
+/** An event or a gap that the subscriber has yet to read. */
+interface Queued {
+  readonly item: SpokeEvent | BusError;
+  readonly size: number;
+}
+
+/** Queues events, gaps and the final error in the order in which they happened. */
+export class QueuedEvents implements SpokeSubscription {
+  readonly ready: Promise<void>;
+  readonly #name: string;
+  readonly #options: SpokeSubscribeOptions;
+  readonly #source: Source;
+  readonly #queue = new Queue<Queued>();
+  readonly #cancel = () => void this.return();
+  #size = 0;
+  #hasEnded = false;
+  #failure: unknown;
+  /** Resolves at the next change. It exists only while a caller waits. */
+  #changed: PromiseWithResolvers<void> | undefined;
+
+  /**
+   * @param name the `type` of the events
+   * @param options of the subscription
+   * @param open subscribes; it must pass on nothing before it returns
+   */
+  constructor(name: string, options: SpokeSubscribeOptions, open: (events: QueuedEvents) => Source) {
+    this.#name = name;
+    this.#options = options;
+    this.#source = open(this);
+    this.ready = this.#source.ready;
+    this.ready.catch((error) => this.fail(error));
+    options.signal?.addEventListener("abort", this.#cancel);
+    if (options.signal?.aborted) queueMicrotask(this.#cancel);
+  }
+
+  /** Adds an event, whose envelope has `size` characters. */
+  receive(topic: string, { payload, at, time, headers }: Received, size: number): void {
+    if (this.#size > MAX_QUEUED && this.#source.flow === undefined) {
+      return this.fail(
+        new SlowConsumerError(
+          `cannot keep up with ${JSON.stringify(this.#name)}: more than 16 MiB of events are unread; ` +
+            "read faster, or cancel the subscription",
+        ),
+      );
+    }
+    this.#push(new SpokeEvent(this.#name, { detail: payload, topic, id: at, time, headers }), size);
+    if (this.#size > MAX_QUEUED) this.#source.flow?.pause();
+  }
+
+  /** Adds a gap. */
+  gap(reason: string): void {
+    const message = `cannot receive every event of ${JSON.stringify(this.#name)}: ${reason}`;
+    if (this.#options.onGap === undefined) this.fail(new BusError(`${message}; pass onGap to continue after a gap`));
+    else this.#push(new BusError(message), 0);
+  }
+
+  /** Ends the subscription with an error, which follows the queued events. */
+  fail(error: unknown): void {
+    if (this.#hasEnded) return;
+    this.#failure = error;
+    this.#end();
+  }
+
+  async next(): Promise<IteratorResult<SpokeEvent, undefined>> {
+    while (this.#queue.size > 0 || !this.#hasEnded) {
+      const queued = this.#queue.shift();
+      if (queued === undefined) {
+        this.#source.flow?.resume();
+        await (this.#changed ??= Promise.withResolvers()).promise;
+        continue;
+      }
+      this.#size -= queued.size;
+      if (queued.item instanceof SpokeEvent) return { done: false, value: queued.item };
+      try {
+        this.#options.onGap?.(queued.item);
+      } catch (error) {
+        this.return();
+        throw error;
+      }
+    }
+    const failure = this.#failure;
+    this.#failure = undefined;
+    if (failure !== undefined) throw failure;
+    return { done: true, value: undefined };
+  }
+
+  return(): Promise<IteratorResult<SpokeEvent, undefined>> {
+    this.#queue.clear();
+    this.#failure = undefined;
+    if (!this.#hasEnded) this.#end();
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  #push(item: Queued["item"], size: number): void {
+    if (this.#hasEnded) return;
+    this.#queue.push({ item, size });
+    this.#size += size;
+    this.#wake();
+  }
+
+  #end(): void {
+    this.#hasEnded = true;
+    this.#options.signal?.removeEventListener("abort", this.#cancel);
+    this.#source.cancel();
+    this.#wake();
+  }
+
+  #wake(): void {
+    this.#changed?.resolve();
+    this.#changed = undefined;
+  }
+}
+
+/**
+ * Opens a connection for a subscription that begins with stored events. On a shared connection, the client could not
+ * tell which of two overlapping subscriptions an event is replayed for, and all would have one resume point.
+ *
+ * @param transport one that can reconnect
+ * @param filter a valid filter
+ * @param from where the subscription begins
+ * @param events receives the events
+ */
+export function replayingSource(
+  transport: Transport,
+  filter: string,
+  from: StartPosition,
+  events: QueuedEvents,
+): Source {
+  const begun = Promise.withResolvers<void>();
+  const client = connect(transport, {
+    event(topic, received, text) {
+      // The hub answers after the stored events. If they fill the queue, that answer waits for the subscriber.
+      begun.resolve();
+      events.receive(topic, received, text.length);
+    },
+    refused: (_filters, reason) => events.fail(new BusError(`${transport.name}: ${reason}`)),
+    missed: (reason) => events.gap(reason),
+    gap: ({ reason }) => events.gap(reason),
+    error: (reason) => events.gap(reason),
+    ended(_ending, retryMs) {
+      if (retryMs === undefined) client.settled().catch((error) => events.fail(error));
+    },
+  }, { from });
+  client.add(filter);
+  client.settled().then(begun.resolve, begun.reject);
+  return { ready: begun.promise, flow: client, cancel: () => void client.close() };
+}
