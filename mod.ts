@@ -28,6 +28,7 @@
  * | `@ollie/ollie/nats` | `NatsBus`: a bus on NATS | Deno |
  * | `@ollie/ollie/redis` | `RedisBus`: a bus on Redis or Valkey | Deno |
  * | `@ollie/ollie/spoke` | `Spoke`: a hub as an `EventTarget`; `SpokeRelay`: one connection for the tabs of a page | anywhere |
+ * | `@ollie/ollie/pubsub` | `createPubSub`: typed events by `type:id`, over a `Spoke` or a bus | anywhere |
  * | `@ollie/ollie/filter` | `FilterTree`, `compileFilter`: matching topics | anywhere |
  * | `@ollie/ollie/cli` | `main`: the command line | Deno |
  *

@@ -12,7 +12,7 @@ const LAYERS = [
   ["auth"],
   ["serving"],
   ["backends/directory", "backends/memory", "backends/nats", "backends/redis", "hub", "ninep", "mqtt", "ntfy"],
-  ["iroh"],
+  ["iroh", "pubsub"],
   ["backends"],
   ["cli"],
 ];

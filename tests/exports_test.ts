@@ -65,12 +65,12 @@ for (const [name, file] of Object.entries(exports)) {
   });
 }
 
-Deno.test("only the exports ./nats and ./iroh load a package", () => {
+Deno.test("only the exports ./nats, ./iroh and ./pubsub load a package", () => {
   const withPackages = Object.entries(exports).filter(([, file]) => {
     const entry = file.slice(2);
     return [...loadedWith(entry, importsOf(entry))].some((path) => path.startsWith("npm:"));
   });
-  assert.deepEqual(withPackages.map(([name]) => name), ["./nats", "./iroh"]);
+  assert.deepEqual(withPackages.map(([name]) => name), ["./nats", "./iroh", "./pubsub"]);
 });
 
 Deno.test("the export ./spoke loads no server", () => {

@@ -7,6 +7,7 @@ const ROOT = new URL("../../", import.meta.url);
 interface Declaration {
   readonly name: string;
   readonly kind: string;
+  readonly location: { readonly filename: string };
   readonly jsDoc?: {
     readonly doc?: string;
     readonly tags?: readonly { readonly kind: string; readonly doc?: string }[];
@@ -38,13 +39,16 @@ const names = new Set(Array.from(documentation.values(), exportsIn).flat().map((
 
 for (const [module, text] of documentation) {
   Deno.test(`every function and class of ${module} but the errors has an example that runs`, () => {
-    const all = exportsIn(text).filter(({ kind, name }) =>
-      kind === "function" || (kind === "class" && !name.endsWith("Error"))
+    const all = exportsIn(text).filter(({ kind, name, location }) =>
+      // A package documents its own exports.
+      location.filename.startsWith(ROOT.href) && (kind === "function" || (kind === "class" && !name.endsWith("Error")))
     );
     assert(all.length > 0);
-    const without = all.filter(({ jsDoc }) =>
-      !jsDoc?.tags?.some(({ kind, doc }) => kind === "example" && /^```ts$/m.test(doc ?? ""))
+    const shown = all.filter(({ jsDoc }) =>
+      jsDoc?.tags?.some(({ kind, doc }) => kind === "example" && /^```ts$/m.test(doc ?? ""))
     );
+    // Each overload of a function is a declaration, and one example serves all.
+    const without = all.filter(({ name }) => !shown.some((other) => other.name === name));
     assert.deepEqual(without.map(({ name }) => name), []);
   });
 
