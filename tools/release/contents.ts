@@ -4,7 +4,7 @@
  * @module
  */
 import type { ArchivedFile } from "./archive.ts";
-import { bundle } from "./browser_bundle.ts";
+import served from "../../lib/hub/dashboard/served.json" with { type: "json" };
 import { ENTRY, ROOT } from "./program.ts";
 
 /** Files that belong in the archives although no document links to them. */
@@ -56,13 +56,8 @@ export async function contents(): Promise<ArchivedFile[]> {
     content: await print(args),
     executable: false,
   }));
-  return await Promise.all([...copied, ...printed, spokeForBrowsers()]);
-}
-
-/** Bundles `Spoke` into one file of JavaScript for pages, which cannot load its source. */
-async function spokeForBrowsers(): Promise<ArchivedFile> {
-  const script = await bundle("lib/hub/spoke/mod.ts", "--minify");
-  return { path: "spoke.js", content: new TextEncoder().encode(script), executable: false };
+  const spoke = { path: "spoke.js", content: new TextEncoder().encode(served["spoke.js"].join("\n")), executable: false };
+  return await Promise.all([...copied, ...printed, spoke]);
 }
 
 /** Returns the output of ollie from its source, since the executable may be for another machine. */

@@ -2,9 +2,25 @@
 import assert from "node:assert/strict";
 import served from "../../../lib/hub/dashboard/served.json" with { type: "json" };
 import { bundle, servedFiles } from "../../../tools/release/browser_bundle.ts";
+import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { MemoryBus } from "../../../mod.ts";
 
 Deno.test("the files that a hub serves are the output of `deno task page`", async () => {
   assert(JSON.stringify(served) === JSON.stringify(await servedFiles()), "served.json is old: run `deno task page`");
+});
+
+Deno.test("a hub with tokens serves /spoke.js without a token to a page of an allowed origin", async () => {
+  const origin = "https://shop.example";
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, {
+    port: 0,
+    tokens: await Tokens.parse("secret ann"),
+    allowedOrigins: [origin],
+  });
+  const response = await fetch(`${hub.url}/spoke.js`, { headers: { origin } });
+  assert.equal(await response.text(), served["spoke.js"].join("\n"));
+  assert.equal(response.headers.get("content-type"), "text/javascript; charset=utf-8");
+  assert.equal(response.headers.get("access-control-allow-origin"), origin);
 });
 
 Deno.test("the client alone is smaller than 60 KiB", async () => {
