@@ -190,7 +190,7 @@ jobs:
         with:
           name: npm
           path: dist/npm
-      - run: for package in dist/npm/platform-*.tgz dist/npm/ollie.tgz; do npm publish --access public "./$package"; done
+      - run: for package in dist/npm/{client,platform-*,ollie}.tgz; do npm publish --access public "./$package"; done
 
   # A published version of the module cannot be removed, so this is the last step.
   module:

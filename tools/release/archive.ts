@@ -71,3 +71,18 @@ function zip(files: readonly ArchivedFile[]): Uint8Array {
 function modeOf({ executable }: ArchivedFile): number {
   return executable ? 0o755 : 0o644;
 }
+
+/**
+ * Creates a package for `npm publish`.
+ *
+ * @param manifest the content of its `package.json`
+ * @param files its other files
+ */
+export async function npmPackage(
+  manifest: Record<string, unknown>,
+  files: readonly ArchivedFile[],
+): Promise<Uint8Array> {
+  const content = new TextEncoder().encode(`${JSON.stringify(manifest, undefined, 2)}\n`);
+  const all = [{ path: "package.json", content, executable: false }, ...files];
+  return await pack("tar.gz", all.map((file) => ({ ...file, path: `package/${file.path}` })));
+}

@@ -1,5 +1,6 @@
 /**
- * `deno task release`: builds an archive for each kind of machine, and a file with their SHA-256 sums.
+ * `deno task release`: builds an archive for each kind of machine, the npm package of the client, and a file with their
+ * SHA-256 sums.
  *
  * ```sh
  * deno task release                                       # all, into dist/release/
@@ -14,6 +15,7 @@ import { parseArgs } from "node:util";
 import { type ArchivedFile, pack } from "./archive.ts";
 import { contents } from "./contents.ts";
 import { compileOllie } from "./executable.ts";
+import { CLIENT_FILE, clientPackage } from "./npm_client.ts";
 import { archiveName, directoryName, type Target, TARGETS } from "./targets.ts";
 import project from "../../deno.json" with { type: "json" };
 
@@ -36,16 +38,16 @@ async function release(args: readonly string[]): Promise<void> {
   for (const target of targets) checkBase(target);
   await Deno.mkdir(output, { recursive: true });
   // Remove the files of an earlier release, so that they do not count as part of this one.
-  for (const name of [...TARGETS.map(archiveName), SUMS]) await remove(`${output}/${name}`);
+  for (const name of [...TARGETS.map(archiveName), CLIENT_FILE, SUMS]) await remove(`${output}/${name}`);
   const besides = await contents();
-  const sums = [];
-  for (const target of targets) {
-    const archive = await build(target, besides);
-    const name = archiveName(target);
+  const sums: string[] = [];
+  const write = async (name: string, archive: Uint8Array) => {
     await Deno.writeFile(`${output}/${name}`, archive);
     sums.push(`${createHash("sha256").update(archive).digest("hex")}  ${name}\n`);
     console.log(`${output}/${name}: ${(archive.length / 1e6).toFixed(1)} MB`);
-  }
+  };
+  for (const target of targets) await write(archiveName(target), await build(target, besides));
+  await write(CLIENT_FILE, await clientPackage());
   await Deno.writeTextFile(`${output}/${SUMS}`, sums.join(""));
 }
 

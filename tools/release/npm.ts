@@ -1,6 +1,6 @@
 /**
- * Builds the npm packages: `ollie`, and a package with the executable for each platform. npm installs the package for
- * the user's platform.
+ * Builds the npm packages: `ollie`, a package with the executable for each platform, and the client. npm installs the
+ * executable for the user's platform.
  *
  * ```sh
  * deno run --allow-all tools/release/npm.ts [REPOSITORY]   # from the archives in dist/release, into dist/npm
@@ -11,7 +11,8 @@
  * @module
  */
 import { ABOUT } from "./about.ts";
-import { type ArchivedFile, pack } from "./archive.ts";
+import { npmPackage } from "./archive.ts";
+import { clientPackage } from "./npm_client.ts";
 import { ROOT } from "./program.ts";
 import { directoryName, type Target, TARGETS } from "./targets.ts";
 import { unpack } from "./unpack.ts";
@@ -40,7 +41,7 @@ function nameFor({ os, cpu }: Target): string {
  */
 export async function platformPackage(target: Target, unpacked: string, repository?: string): Promise<Uint8Array> {
   const { executable, os, cpu } = target;
-  return await packageOf({
+  return await npmPackage({
     name: nameFor(target),
     ...COMMON,
     repository,
@@ -68,7 +69,7 @@ export async function mainPackage(unpacked: string, repository?: string): Promis
   const copied = ["LICENSE", "README.md", "ollie.1"].map(async (path) => {
     return { path, content: await Deno.readFile(`${unpacked}/${path}`), executable: false };
   });
-  return await packageOf({
+  return await npmPackage({
     name: ABOUT.name,
     ...COMMON,
     repository,
@@ -77,12 +78,6 @@ export async function mainPackage(unpacked: string, repository?: string): Promis
     man: ["ollie.1"],
     optionalDependencies: Object.fromEntries(TARGETS.map((target) => [nameFor(target), ABOUT.version])),
   }, [{ path: "ollie.cjs", content: launcher, executable: true }, ...await Promise.all(copied)]);
-}
-
-async function packageOf(manifest: Record<string, unknown>, files: readonly ArchivedFile[]): Promise<Uint8Array> {
-  const content = new TextEncoder().encode(`${JSON.stringify(manifest, undefined, 2)}\n`);
-  const all = [{ path: "package.json", content, executable: false }, ...files];
-  return await pack("tar.gz", all.map((file) => ({ ...file, path: `package/${file.path}` })));
 }
 
 if (import.meta.main) {
@@ -98,6 +93,7 @@ if (import.meta.main) {
         await platformPackage(target, unpacked, repository),
       );
     }
+    await Deno.writeFile(`${output}/client.tgz`, await clientPackage(repository));
     const [target] = TARGETS;
     await Deno.writeFile(`${output}/ollie.tgz`, await mainPackage(`${directory}/${directoryName(target)}`, repository));
   } finally {

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { examplesIn } from "../docs/examples.ts";
 import { examplesOf } from "../docs/page.ts";
 import { startHub } from "../../hub/running_hub.ts";
@@ -10,11 +9,10 @@ import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "./browser.ts";
 
-/** Opens a page from a site of its own, which also has `spoke.js`, beside a hub with the events of a sensor. */
+/** Opens a page from a site of its own, beside a hub with the events of a sensor. */
 async function openPage(
   html: string,
   test: (tab: Page, bus: DirectoryBus) => Promise<void>,
-  spoke = "",
 ): Promise<void> {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
@@ -22,10 +20,7 @@ async function openPage(
   let port = 0;
   await using site = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },
-    ({ url }) =>
-      url.endsWith("/spoke.js")
-        ? new Response(spoke, { headers: { "content-type": "text/javascript" } })
-        : new Response(html.replace("8080", `${port}`), { headers: { "content-type": "text/html" } }),
+    () => new Response(html.replaceAll("8080", `${port}`), { headers: { "content-type": "text/html" } }),
   );
   const origin = `http://localhost:${site.addr.port}`;
   await using hub = await startHub(directory.path, { args: ["--allow-origin", origin] });
@@ -71,5 +66,5 @@ Deno.test("the Spoke in docs/guides/browser.md publishes, and logs what others p
     await bus.publish("message.sent:conv-123", '{"text":"welcome"}');
     await logged;
   };
-  await openPage(`<script type="module">${code}</script>`, test, await bundle("lib/hub/spoke/mod.ts"));
+  await openPage(`<script type="module">${code}</script>`, test);
 });

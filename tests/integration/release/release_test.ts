@@ -42,13 +42,18 @@ Deno.test("a release for this machine is an archive with a correct checksum, whi
   const { code, stdout, stderr } = await release([...args, "--output", output]);
   assert.deepEqual([code, stderr], [0, ""]);
   const name = archiveName(target);
-  assert.match(stdout, new RegExp(`^${output}/${name}: \\d+\\.\\d MB\\n$`));
-  assert.deepEqual([...Deno.readDirSync(output)].map(({ name }) => name).sort(), ["SHA256SUMS", "notes.txt", name]);
+  const files = [name, "ollie-client.tgz"];
+  assert.match(stdout, new RegExp(`^${files.map((file) => `${output}/${file}: \\d+\\.\\d MB\\n`).join("")}$`));
+  const written = [...Deno.readDirSync(output)].map(({ name }) => name).sort();
+  assert.deepEqual(written, ["SHA256SUMS", "notes.txt", ...files].sort());
 
-  const archive = Deno.readFileSync(`${output}/${name}`);
-  const sums = Deno.readTextFileSync(`${output}/SHA256SUMS`);
-  assert.equal(sums, `${createHash("sha256").update(archive).digest("hex")}  ${name}\n`);
-  assert.equal((await run("sha256sum", ["-c", "SHA256SUMS"], { cwd: output })).stdout, `${name}: OK\n`);
+  const sumOf = (file: string) => createHash("sha256").update(Deno.readFileSync(`${output}/${file}`)).digest("hex");
+  assert.equal(
+    Deno.readTextFileSync(`${output}/SHA256SUMS`),
+    files.map((file) => `${sumOf(file)}  ${file}\n`).join(""),
+  );
+  const { stdout: checked } = await run("sha256sum", ["-c", "SHA256SUMS"], { cwd: output });
+  assert.equal(checked, files.map((file) => `${file}: OK\n`).join(""));
 
   assert.equal((await run("tar", ["-xzf", name], { cwd: output })).code, 0);
   const unpacked = `${output}/${directoryName(target)}`;

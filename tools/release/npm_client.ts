@@ -1,0 +1,134 @@
+/**
+ * Builds the npm package `@ollie/client`: `Spoke` and `createPubSub` as ES modules with types, without the executable.
+ *
+ * ```sh
+ * deno run --allow-all tools/release/npm_client.ts   # writes dist/ollie-client.tgz
+ * ```
+ *
+ * @module
+ */
+import { posix, relative } from "node:path";
+import { fileURLToPath } from "node:url";
+import { build, type Plugin, stop } from "esbuild";
+import { ABOUT } from "./about.ts";
+import { type ArchivedFile, npmPackage } from "./archive.ts";
+import { ROOT } from "./program.ts";
+
+/** The name of the package. */
+export const CLIENT_NAME = `${ABOUT.name.split("/")[0]}/client`;
+
+/** The name of its file in a release. */
+export const CLIENT_FILE = "ollie-client.tgz";
+
+/** The modules, by the names under which the package exports them. */
+const EXPORTS = { ".": "lib/hub/spoke/mod.ts", "./pubsub": "lib/pubsub/mod.ts" };
+
+/** Deno's name for a package: its name on npm, and a range of versions. */
+const PACKAGE = /npm:(@?[^@"]+)@([^"]+)/;
+
+/** An import of another module in a file of types. */
+const IMPORT = /(?<=(?:from |import\()")(\.[^"]+)\.ts(?=")/g;
+
+/** Runs first in each module. An older Node would fail later, with an error that names only a missing global. */
+const RUNTIME_CHECK = `if (!Promise.withResolvers) {
+  throw new Error("cannot load ${CLIENT_NAME}: this runtime is too old; use Node 22 or later, or a current browser");
+}`;
+
+const root = fileURLToPath(ROOT);
+
+/**
+ * Builds the package.
+ *
+ * @param repository the URL of the project's repository
+ * @returns the package for `npm publish`
+ * @throws {Error} If esbuild or Deno fails.
+ */
+export async function clientPackage(repository?: string): Promise<Uint8Array> {
+  const [{ files, dependencies }, types] = await Promise.all([modules(), declarations()]);
+  const exports = Object.entries(EXPORTS).map(([name, path]) => {
+    return [name, { types: `./${path.replace(/\.ts$/, ".d.ts")}`, default: `./${path.replace(/\.ts$/, ".js")}` }];
+  });
+  return await npmPackage({
+    name: CLIENT_NAME,
+    version: ABOUT.version,
+    description: "Typed client of an Ollie hub, for browsers, Node and Bun",
+    license: ABOUT.license,
+    repository,
+    type: "module",
+    engines: { node: ">=22" },
+    exports: Object.fromEntries(exports),
+    dependencies,
+  }, [
+    fileOf("LICENSE", await Deno.readTextFile(new URL("LICENSE", ROOT))),
+    fileOf("README.md", await Deno.readTextFile(new URL("tools/release/npm/client.md", ROOT))),
+    ...files,
+    ...types,
+  ]);
+}
+
+/** Bundles the exports. They share a chunk, so that an error has one class in both. Packages stay dependencies. */
+async function modules(): Promise<{ files: ArchivedFile[]; dependencies: Record<string, string> }> {
+  const dependencies: Record<string, string> = {};
+  const packages: Plugin = {
+    name: "packages",
+    setup({ onResolve }) {
+      onResolve({ filter: /^npm:/ }, ({ path }) => {
+        const [, name, range] = PACKAGE.exec(path) ?? [];
+        dependencies[name] = range;
+        return { path: name, external: true };
+      });
+    },
+  };
+  const { outputFiles } = await build({
+    entryPoints: Object.values(EXPORTS),
+    absWorkingDir: root,
+    outdir: "lib",
+    write: false,
+    bundle: true,
+    splitting: true,
+    format: "esm",
+    target: "es2022",
+    banner: { js: RUNTIME_CHECK },
+    logLevel: "warning",
+    plugins: [packages],
+  }).finally(stop);
+  return { files: outputFiles.map(({ path, text }) => fileOf(relative(root, path), text)), dependencies };
+}
+
+/** Returns the types of the exports, and of the modules that those refer to. */
+async function declarations(): Promise<ArchivedFile[]> {
+  const directory = await Deno.makeTempDir({ prefix: "ollie-types-" });
+  try {
+    const { success, stderr } = await new Deno.Command(Deno.execPath(), {
+      args: ["transpile", "--quiet", "--declaration", "--outdir", directory, ...Object.values(EXPORTS)],
+      cwd: ROOT,
+      stdin: "null",
+    }).output();
+    if (!success) throw new Error(`cannot write the types of the client: ${new TextDecoder().decode(stderr)}`);
+    const files = [];
+    const needed = new Set(Object.values(EXPORTS).map((path) => path.replace(/\.ts$/, "")));
+    for (const path of needed) {
+      const text = await Deno.readTextFile(`${directory}/${path}.d.ts`);
+      for (const [, other] of text.matchAll(IMPORT)) needed.add(posix.join(posix.dirname(path), other));
+      files.push(fileOf(`${path}.d.ts`, forNpm(text)));
+    }
+    return files;
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+/** Adapts types that Deno wrote. Its `amd-module` is a path on this machine. Vite's template lacks `Symbol.dispose`. */
+function forNpm(types: string): string {
+  const text = types.replace(/^\/\/\/ <amd-module .*\n/m, "").replace(IMPORT, "$1.js");
+  return `/// <reference lib="esnext.disposable" />\n${text.replace(new RegExp(PACKAGE, "g"), "$1")}`;
+}
+
+function fileOf(path: string, text: string): ArchivedFile {
+  return { path, content: new TextEncoder().encode(text), executable: false };
+}
+
+if (import.meta.main) {
+  await Deno.mkdir("dist", { recursive: true });
+  await Deno.writeFile(`dist/${CLIENT_FILE}`, await clientPackage());
+}
