@@ -23,7 +23,7 @@ Deno.test("the page in docs/reference/hub.md shows the last event of each topic 
     const { host, pathname } = new URL(request.url);
     return pathname === "/spoke.js"
       ? new Response(script, { headers: { "content-type": "text/javascript" } })
-      : new Response(page.replace("127.0.0.1:8080", host), { headers: { "content-type": "text/html" } });
+      : new Response(page.replaceAll("127.0.0.1:8080", host), { headers: { "content-type": "text/html" } });
   });
   const browser = await startBrowser();
   try {
