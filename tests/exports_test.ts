@@ -65,12 +65,12 @@ for (const [name, file] of Object.entries(exports)) {
   });
 }
 
-Deno.test("only the exports ./nats, ./iroh and ./pubsub load a package", () => {
+Deno.test("the exports for directories, 9P and browsers load no package", () => {
   const withPackages = Object.entries(exports).filter(([, file]) => {
     const entry = file.slice(2);
     return [...loadedWith(entry, importsOf(entry))].some((path) => path.startsWith("npm:"));
   });
-  assert.deepEqual(withPackages.map(([name]) => name), ["./nats", "./iroh", "./pubsub"]);
+  assert.deepEqual(withPackages.map(([name]) => name), ["./hub", "./nats", "./iroh", "./mqtt", "./ntfy", "./pubsub"]);
 });
 
 Deno.test("the export ./spoke loads no server", () => {

@@ -10,3 +10,6 @@ globalThis.Worker = class extends Worker {
     super(module, options);
   }
 };
+
+// Its `node:http` takes no stream in place of a socket, so it cannot run the transport `ws`.
+if (Deno.args[0] === "hub") Object.defineProperty(Deno, "args", { value: [...Deno.args, "--transport", "deno"] });

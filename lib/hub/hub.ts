@@ -158,7 +158,7 @@ export class Hub {
   addConnection(socket: HubSocket, options: AddConnectionOptions = {}): HubConnection {
     this.removeConnection(socket);
     const { access, address, link } = options;
-    const batch = options.batch ?? ("protocol" in socket && socket.protocol === BATCH_PROTOCOL);
+    const protocol = options.protocol ?? ("protocol" in socket ? socket.protocol : undefined);
     const adapter = new SocketAdapter(socket);
     const session = new ClientSession(this.#shared, {
       id: ++this.#lastId,
@@ -166,8 +166,8 @@ export class Hub {
       adapter,
       access,
       address,
-      batches: batch ? this.#batches : undefined,
-      hasSubprotocol: batch || ("protocol" in socket && socket.protocol === PLAIN_PROTOCOL),
+      batches: protocol === BATCH_PROTOCOL ? this.#batches : undefined,
+      hasSubprotocol: protocol === BATCH_PROTOCOL || protocol === PLAIN_PROTOCOL,
       onClose: () => this.#forget(session),
     });
     const begun = this.#isReady ? undefined : this.#begun;

@@ -115,11 +115,11 @@ export interface AddConnectionOptions {
    */
   readonly link?: boolean;
   /**
-   * Whether the client accepts several envelopes in a frame.
+   * The subprotocol that the server has selected. With `ollie.batch.v1`, a frame holds several envelopes.
    *
-   * @default whether its subprotocol says so
+   * @default the `protocol` of the socket
    */
-  readonly batch?: boolean;
+  readonly protocol?: string;
 }
 
 /** Limits of each connection of a hub, in the units of {@linkcode HubOptions}. */

@@ -50,6 +50,7 @@ Deno.test("a string with a wildcard is a filter in any form but the founding one
     const [request, protocols] of [
       [{ type: "__subscribe", payload: { topic: "user:*" } }, []],
       [{ type: "__subscribe", id: "", payload: { topic: ["user:*"] } }, []],
+      [subscribe("user:*"), ["ollie.v1"]],
       [subscribe("user:*"), ["ollie.batch.v1"]],
     ] as const
   ) {
@@ -77,18 +78,6 @@ Deno.test("a hub reports an id that is too long for a topic", async () => {
     await client.say(event("user", id));
     assert.match((await client.hear()).payload.reason, /at most 200/);
   }
-});
-
-Deno.test("a founding client receives no member that it does not know, and an error for a binary payload", async () => {
-  await using hub = await serve();
-  const client = await hub.connect();
-  await exchange(client, subscribe("n:"));
-  await hub.bus.publish("n", '{ "a": 1 }\n', { headers: { a: "b" } });
-  await hub.bus.publish("n", Uint8Array.of(255));
-  assert.deepEqual(await client.hear(), { type: "n", id: "", payload: { a: 1 } });
-  const { type, payload } = await client.hear();
-  assert.deepEqual([type, payload.topic], ["__error", "n:"]);
-  assert.match(payload.reason, /its payload is binary/);
 });
 
 Deno.test("a HubBus keeps topics that look like a type and an id", async () => {

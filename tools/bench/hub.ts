@@ -1,11 +1,12 @@
 /**
- * The hub: its throughput to many WebSockets, compared with a broadcast by npm `ws` on Node and with Bun's own, and the
+ * The hub: its throughput to many WebSockets, compared with Bun's `publish` and with nats-server, and the
  * costs of connections and topics.
  */
 import { CLI, median, type Row, RUN, temporaryDirectory, thousands } from "./measure.ts";
 import { installPeers, PEERS } from "./peers.ts";
-import { Server } from "./server.ts";
+import { has, Server } from "./server.ts";
 import { buildWsload, type Load, wsload } from "./wsload.ts";
+import { type HubTransport } from "../../lib/hub/mod.ts";
 
 /** The packages that the hub is compared with. */
 export const WS = "ws@8.23.0";
@@ -22,69 +23,93 @@ const BATCH = "ollie.batch.v1";
 /** Runs all benchmarks of the hub. */
 export async function hub(): Promise<Row[]> {
   using directory = temporaryDirectory();
-  return [...await againstPeers(directory.path), await memory(), await topics()];
+  return [...await againstPeers(directory.path), await memory("ws"), await memory("deno"), await topics()];
 }
 
-function startHub(): Promise<Server> {
-  return Server.start([...RUN, "--allow-net", CLI, "hub", "--listen", "127.0.0.1:0"], "stderr");
+/** The same for nats-server, which speaks its own protocol in the frames. */
+const CONNECT = 'CONNECT {"verbose":false}\r\n';
+const NATS_LOAD = {
+  join: CONNECT,
+  subscribe: `${CONNECT}SUB color 1\r\n`,
+  publish: "PUB color 101\r\n%s~\r\n",
+  mark: "~",
+};
+
+function startHub(transport: HubTransport): Promise<Server> {
+  const args = ["hub", "--listen", "127.0.0.1:0", "--transport", transport];
+  return Server.start([...RUN, "--allow-net", CLI, ...args], "stderr");
+}
+
+/** Starts nats-server. The first address that it reports is that of its WebSockets. */
+function startNats(directory: string): Promise<Server> {
+  const configuration = `${directory}/nats.conf`;
+  Deno.writeTextFileSync(configuration, "listen: 127.0.0.1:-1\nwebsocket { listen: 127.0.0.1:-1, no_tls: true }\n");
+  return Server.start(["nats-server", "--config", configuration], "stderr");
 }
 
 // Compared with others.
 
 async function againstPeers(directory: string): Promise<Row[]> {
   const load = await buildWsload(directory);
-  if (load === undefined) {
-    console.error("skipped the comparison of hubs: it needs a C compiler");
+  const peers = await installPeers(BUN);
+  if (load === undefined || peers === undefined || !has("nats-server")) {
+    console.error("skipped the comparison of hubs: it needs a C compiler, nats-server, and npm, which installs Bun");
     return [];
   }
-  const peers = await installPeers(WS, BUN);
-  if (peers === undefined) {
-    console.error("skipped the comparison of hubs: it needs node and npm, which installs ws and bun");
-    return [];
-  }
-  await using ours = await startHub();
-  await using ws = await Server.start(["node", `${PEERS}/ws.js`, peers], "stdout");
+  await using onWs = await startHub("ws");
+  await using onDeno = await startHub("deno");
   await using bun = await Server.start([`${peers}/node_modules/.bin/bun`, `${PEERS}/bun.js`], "stdout");
-  /** In turn, so that the load of the machine affects both. */
-  const compare = async (peer: Server, options: Readonly<Record<string, unknown>>): Promise<[Load, Load]> => {
-    const loads: [Load[], Load[]] = [[], []];
-    for (let round = 0; round < ROUNDS; round++) {
-      loads[0].push(await wsload(load, ours.port, { publish: EVENT, subscribe: SUBSCRIBE, ...options }));
-      loads[1].push(await wsload(load, peer.port, { publish: EVENT, subscribe: SUBSCRIBE_TO_PEER, ...options }));
+  await using nats = await startNats(directory);
+
+  const many = { conns: 1000, window: 50, messages: 4000 };
+  const single = { conns: 100, window: 1, messages: 2000 };
+  const contenders = {
+    bun: [bun, { ...many, subscribe: SUBSCRIBE_TO_PEER }],
+    ws: [onWs, many],
+    wsBatches: [onWs, { ...many, protocol: BATCH }],
+    deno: [onDeno, { ...many, messages: 200 }],
+    denoBatches: [onDeno, { ...many, protocol: BATCH }],
+    nats: [nats, { ...many, ...NATS_LOAD }],
+    bunSingle: [bun, { ...single, subscribe: SUBSCRIBE_TO_PEER }],
+    wsSingle: [onWs, single],
+    denoSingle: [onDeno, single],
+  } as const;
+  type Name = keyof typeof contenders;
+  const loads = new Map<string, Load[]>();
+  // In turn, so that the load of the machine affects all.
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const [name, [{ port }, options]] of Object.entries(contenders)) {
+      const measured = await wsload(load, port, { publish: EVENT, subscribe: SUBSCRIBE, ...options });
+      loads.set(name, [...loads.get(name) ?? [], measured]);
     }
-    const middle = (loads: Load[]): Load => ({
-      rate: median(loads.map(({ rate }) => rate)),
-      time: median(loads.map(({ time }) => time)),
-    });
-    return [middle(loads[0]), middle(loads[1])];
+  }
+  const middle = (name: Name, of: keyof Load) => median(loads.get(name)?.map((load) => load[of]) ?? []);
+  const rates = (name: Name, peer: Name = "bun") => {
+    const [ours, theirs] = [middle(name, "rate"), middle(peer, "rate")];
+    return `${(ours / theirs).toFixed(2)} × (${thousands(ours)}/s to ${thousands(theirs)}/s)`;
   };
-  const broadcast = await compare(ws, { conns: 1000, window: 50, messages: 400 });
-  const plain = await compare(bun, { conns: 1000, window: 50, messages: 4000 });
-  const batch = await compare(bun, { conns: 1000, window: 50, messages: 4000, protocol: BATCH });
-  const single = await compare(bun, { conns: 100, window: 1, messages: 2000 });
-  const ratio = ([our, their]: [Load, Load]) =>
-    `${(our.rate / their.rate).toFixed(2)} × (${thousands(our.rate)}/s to ${thousands(their.rate)}/s)`;
+  const times = (name: Name) => {
+    const [ours, theirs] = [middle(name, "time"), middle("bunSingle", "time")];
+    return `${(ours / theirs).toFixed(2)} × (${ours} ms to ${theirs} ms)`;
+  };
+  const target = "at least 1 × Bun's `publish`";
+  const one = "one event to 100 subscribers, until the last of them has it";
   return [
+    { what: "hub on `ws`: events of 100 bytes to 1,000 subscribers, 50 at a time", target, measured: rates("ws") },
+    { what: "hub on `ws`: the same in batches", target, measured: rates("wsBatches") },
+    { what: "hub on `deno`: the same in batches", target, measured: rates("denoBatches") },
     {
-      what: "hub: events of 100 bytes to 1,000 subscribers, 50 at a time",
-      target: "at least 1.2 × a plain broadcast by npm `ws` on Node",
-      measured: ratio(broadcast),
+      what: "hub on `deno`: the same without batches",
+      target: "none; against Bun's `publish`",
+      measured: rates("deno"),
     },
     {
-      what: "hub: the same, compared with Bun",
-      target: "at least 1 × Bun's `publish`",
-      measured: ratio(plain),
+      what: "hub on `ws`: the same without batches",
+      target: "none; against nats-server's WebSocket",
+      measured: rates("ws", "nats"),
     },
-    {
-      what: "hub: the same to 1,000 subscribers that take batches",
-      target: "at least 1 × Bun's `publish`",
-      measured: ratio(batch),
-    },
-    {
-      what: "hub: one event to 100 subscribers, until the last of them has it",
-      target: "at most 1.3 × Bun's `publish`",
-      measured: `${(single[0].time / single[1].time).toFixed(2)} × (${single[0].time} ms to ${single[1].time} ms)`,
-    },
+    { what: `hub on \`ws\`: ${one}`, target: "at most 1.3 × Bun's `publish`", measured: times("wsSingle") },
+    { what: `hub on \`deno\`: ${one}`, target: "at most 1.3 × Bun's `publish`", measured: times("denoSingle") },
   ];
 }
 
@@ -103,10 +128,10 @@ async function connect(port: number, topics: readonly string[]): Promise<WebSock
   return socket;
 }
 
-async function memory(): Promise<Row> {
+async function memory(transport: HubTransport): Promise<Row> {
   const count = 5000;
   const atOnce = 100;
-  await using server = await startHub();
+  await using server = await startHub(transport);
   const before = server.memory;
   const sockets: WebSocket[] = [];
   while (sockets.length < count) {
@@ -116,8 +141,8 @@ async function memory(): Promise<Row> {
   const each = (server.memory - before) * 1024 / count;
   for (const socket of sockets) socket.close();
   return {
-    what: `hub: memory for each of ${thousands(count)} connections with one subscription`,
-    target: "under 50 KB",
+    what: `hub on \`${transport}\`: memory for each of ${thousands(count)} connections with one subscription`,
+    target: transport === "ws" ? "at most 25 KB" : "none",
     measured: `${Math.round(each)} KB`,
   };
 }
@@ -138,7 +163,7 @@ class Topics implements AsyncDisposable {
   }
 
   static async start(topics: number): Promise<Topics> {
-    const server = await startHub();
+    const server = await startHub("ws");
     const subscribers: WebSocket[] = [];
     for (let i = 0; i < 10; i++) {
       subscribers.push(

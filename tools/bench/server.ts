@@ -50,13 +50,13 @@ export class Server implements AsyncDisposable {
     const output = child[says];
     const reader = output.getReader();
     let said = "";
-    while (!/listening.*\n/.test(said)) {
+    while (!/listening.*\n/i.test(said)) {
       const { value, done } = await reader.read();
       if (done) throw new Error(`${command.join(" ")} ended before it listened`);
       said += new TextDecoder().decode(value);
     }
     reader.releaseLock();
-    return new Server(child, output, Number(/listening.*:(\d+)/.exec(said)?.[1]));
+    return new Server(child, output, Number(/listening.*:(\d+)/i.exec(said)?.[1]));
   }
 
   /** Its process id. `taskset` keeps the same process. */

@@ -56,7 +56,11 @@ export async function contents(): Promise<ArchivedFile[]> {
     content: await print(args),
     executable: false,
   }));
-  const spoke = { path: "spoke.js", content: new TextEncoder().encode(served["spoke.js"].join("\n")), executable: false };
+  const spoke = {
+    path: "spoke.js",
+    content: new TextEncoder().encode(served["spoke.js"].join("\n")),
+    executable: false,
+  };
   return await Promise.all([...copied, ...printed, spoke]);
 }
 

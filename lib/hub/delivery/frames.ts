@@ -6,7 +6,6 @@
 import type { BusEvent } from "../../bus/event/event.ts";
 import { writeJson } from "../../internal/text/json.ts";
 import { envelopeOf, withOrigin, withPosition } from "../protocol/envelope.ts";
-import { foundingEnvelopeOf, joinedOf } from "../protocol/founding.ts";
 
 /**
  * A text with its length.
@@ -77,9 +76,9 @@ export function frameListOf(list: readonly Frame[]): FrameList {
 
 /**
  * The members that a client receives besides the event itself: none; its id and time; or also the buses that it has
- * been on. A client that has used only the founding protocol does not even receive `headers` and `payload_base64`.
+ * been on.
  */
-export type Details = "founding" | "none" | "position" | "via";
+export type Details = "none" | "position" | "via";
 
 /** An event with its frames. */
 class EncodedEvent {
@@ -89,7 +88,6 @@ class EncodedEvent {
   readonly plain: Frame;
   /** When it was published, to measure how late it is sent. `undefined` for a copy, since its link has delayed it. */
   readonly #time: string | undefined;
-  #founding: Frame | undefined;
   #positioned: Frame | undefined;
   #linked: Frame | undefined;
 
@@ -103,23 +101,10 @@ class EncodedEvent {
   /** Returns the frame with some details. */
   frame(details: Details): Frame {
     if (details === "none") return this.plain;
-    if (details === "founding") return this.#founding ??= this.#foundingFrame();
     const positioned = this.#positioned ??= frameOf(withPosition(this.plain.text, this.event), this.#time);
     const { via, originalTime } = this.event;
     if (details === "position" || (via === undefined && originalTime === undefined)) return positioned;
     return this.#linked ??= frameOf(withOrigin(positioned.text, this.event), this.#time);
-  }
-
-  #foundingFrame(): Frame {
-    const { topic, headers } = this.event;
-    if (headers === undefined && !this.plain.text.includes('"payload_base64"')) return this.plain;
-    const envelope = foundingEnvelopeOf(this.event);
-    if (envelope !== undefined) return frameOf(envelope, this.#time);
-    return controlFrame("__error", {
-      reason: `cannot send an event of ${JSON.stringify(topic)}: its payload is binary or deeply nested; ` +
-        'subscribe with a list as "topic" to receive "payload_base64"',
-      topic: joinedOf(topic),
-    });
   }
 }
 

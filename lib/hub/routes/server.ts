@@ -288,7 +288,7 @@ export class HubServer {
       offered.find((name) => !name.startsWith(TOKEN_PROTOCOL_PREFIX)) ?? offered[0];
     // A client without a token may act as a link, unless the hub lets in anonymous clients from other machines.
     const link = access === undefined ? !this.#options.anonymous : undefined;
-    const options = { access, address: this.#addressOf(context), link, batch: protocol === BATCH_PROTOCOL };
+    const options = { access, address: this.#addressOf(context), link, protocol };
     return context.env.upgrade(protocol, (socket) => {
       this.#count(socket);
       const open = () => {

@@ -306,7 +306,6 @@ export class ClientRequests implements FilterOwner {
 
   *#subscribe(payload: unknown, ref: unknown, isFounding: boolean): Work {
     const request = yield* parseSubscribe(payload, ref, isFounding);
-    if (!isFounding && this.session.details === "founding") this.session.details = "none";
     this.#isSubscribing = true;
     try {
       const { access } = this.session;

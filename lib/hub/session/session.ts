@@ -72,7 +72,7 @@ export class ClientSession implements HubConnection {
   /** The replays that have yet to begin. */
   readonly pendingReplays = new PendingReplays();
   /** What the client receives besides the events themselves. */
-  details: Details;
+  details: Details = "none";
   /** Whether the handshake has selected one of Ollie's subprotocols. */
   readonly hasSubprotocol: boolean;
   /** Whether the client asked for `__settled`. */
@@ -96,7 +96,6 @@ export class ClientSession implements HubConnection {
   constructor(shared: HubContext, options: ClientSessionOptions) {
     const { id, socket, adapter, access, address, batches, hasSubprotocol, onClose } = options;
     this.hasSubprotocol = hasSubprotocol;
-    this.details = hasSubprotocol ? "none" : "founding";
     this.id = id;
     this.socket = socket;
     this.access = access;
@@ -330,7 +329,6 @@ export class ClientSession implements HubConnection {
 
   /** Reports removed events, and which request they were for, if that is known. */
   tellGap({ message, after, until: { id, time } }: GapError, topic?: unknown, ref?: unknown): void {
-    if (this.details === "founding") return this.tellError(this.access ? gapWithoutIds(time).reason : message);
     if (this.access !== undefined) return this.tell("__gap", { ...gapWithoutIds(time), topic, ref });
     this.tell("__gap", { reason: message, after: after ?? null, at: id, time, topic, ref });
   }

@@ -9,6 +9,7 @@ import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
 import { oncePerMinute } from "../../internal/network/accept.ts";
 import { type Certificate, ReplaceableListener } from "../../internal/network/listener.ts";
 import { type HttpServer, type HttpServerOptions, IDLE_MS, type Peer } from "./transport.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
 
 /** Time until the server listens again after an error, in milliseconds. */
 const RETRY_MS = 100;
@@ -24,6 +25,13 @@ export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.A
   return {
     address: from !== undefined && "hostname" in from ? from.hostname : undefined,
     upgrade(protocol, onSocket) {
+      // Deno would report nothing, and the client would wait for ever.
+      if (isCopy(request)) {
+        throw new HttpError(
+          500,
+          "cannot open a WebSocket: the hub got a copy of the request; pass the original, as with Hono's replaceRequest: false",
+        );
+      }
       const { socket, response } = Deno.upgradeWebSocket(request, { idleTimeout: IDLE_MS / 1000 });
       // With its own option, Deno would not find the subprotocol in a list without spaces.
       if (protocol !== undefined) response.headers.set("sec-websocket-protocol", protocol);
@@ -31,6 +39,16 @@ export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.A
       return response;
     },
   };
+}
+
+/** Only the headers of a request that `Deno.serve` has made are immutable. */
+function isCopy({ headers }: Request): boolean {
+  try {
+    headers.delete("x-absent");
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /**

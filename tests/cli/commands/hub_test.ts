@@ -225,3 +225,23 @@ Deno.test("the hub answers requests on one connection in turn", async () => {
   }
   assert.deepEqual(statuses, [200, 201, 404, 200]);
 });
+
+Deno.test("ollie hub names its transport, which is ws where strangers can reach it", async () => {
+  const cases = [
+    ["deno", "-l", "0"],
+    ["ws", "-l", "0", "--transport", "ws"],
+    ["ws", "-l", "0", "--trust-proxy", "127.0.0.1"],
+    ["ws", "-l", "0.0.0.0:0", "--anonymous"],
+    ["deno", "-l", "0.0.0.0:0", "--anonymous", "--transport", "deno"],
+  ];
+  for (const [transport, ...args] of cases) {
+    await using hub = new Running([...OLLIE, "hub", ...args]);
+    const [, port, named] =
+      /^ollie hub: listening on \S+:(\d+) \(transport (\w+)\)$/.exec(await hub.stderr.next() ?? "") ?? [];
+    assert.equal(named, transport);
+    // Only Deno's own server takes HTTP/2 without TLS.
+    using client = Deno.createHttpClient({ http1: false, http2: true });
+    const health = await fetch(`http://127.0.0.1:${port}/healthz`, { client }).then((got) => got.text(), () => "none");
+    assert.equal(health, transport === "deno" ? "ok\n" : "none");
+  }
+});

@@ -197,22 +197,6 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   for (const port of [port2, other.port2]) port.close();
 });
 
-Deno.test("a client of the founding protocol gets an error in place of a gap", async () => {
-  const bus = new GivenBus();
-  const hub = new Hub(bus);
-  await hub.ready;
-  const heard: Heard[] = [];
-  const socket = { send: (text: string) => heard.push(JSON.parse(text)), close() {} };
-  hub.addConnection(socket);
-  hub.receive(socket, '{"type":"__subscribe","id":"","payload":{"topic":"n:"}}');
-  await until("the subscription", () => hub.stats.subscriptions === 1);
-  const gap = new GapError("bus", { after: names[0], until: keyOf(names[1]) });
-  bus.given[0].give(gap);
-  await until("the report", () => heard.length > 0);
-  assert.deepEqual(heard, [{ type: "__error", id: "", payload: { reason: gap.message } }]);
-  await hub.close();
-});
-
 for (const hasLiveFilter of [false, true]) {
   const client = hasLiveFilter ? "with a replay and a live filter gets the" : "with only a replay gets no";
   Deno.test(`a client ${client} reports of events that the hub itself has missed`, async () => {

@@ -59,7 +59,6 @@ Deno.test("no page of another site can show an answer in a frame", async () => {
   }
 });
 
-
 Deno.test("a topic and a filter may be percent-encoded", async () => {
   await using hub = await HubProcess.start();
   using peer = await RawWebSocket.connect(hub.port);

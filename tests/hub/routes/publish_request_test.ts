@@ -1,5 +1,6 @@
 /** `POST /pub/TOPIC`: the headers of an event, and the key that identifies a repeated request. */
 import assert from "node:assert/strict";
+import { gzipSync } from "node:zlib";
 import type { PublishOptions } from "../../../lib/bus/bus.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../lib/bus/event/event.ts";
 import { createHubHandler, serveHub, Tokens } from "../../../lib/hub/mod.ts";
@@ -9,6 +10,8 @@ import { readBody } from "../../../lib/serving/http_event.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { RecordingBus } from "./recording_bus.ts";
+import { transportOption } from "../transport.ts";
+import { textsOf } from "../../support/reading.ts";
 
 /** Publishes an event by HTTP, and returns the options that the bus received. */
 async function optionsFor(headers: Record<string, string>): Promise<PublishOptions | undefined> {
@@ -118,4 +121,21 @@ Deno.test("a request is refused if other requests need the memory before its bod
   const [first, second] = await Promise.all([read().catch(({ status }) => status), read()]);
   assert.deepEqual([first, second.length], [503, 100_000]);
   await yieldToEventLoop();
+});
+
+Deno.test("a body in gzip is decoded within the limit of a message, and other encodings are refused", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, maxMessageBytes: 1000, ...transportOption() });
+  await using events = bus.subscribe("n");
+  const post = async (encoding: string, body: Uint8Array) => {
+    const headers = { "content-encoding": encoding };
+    const response = await fetch(`${hub.url}/pub/n`, { method: "POST", headers, body: new Uint8Array(body) });
+    return `${response.status} ${await response.text()}`;
+  };
+  assert.match(await post("gzip", gzipSync("x".repeat(1001))), /^413 the event is too large/);
+  assert.match(await post("gzip", gzipSync("red").subarray(0, -4)), /^400 cannot decode the body as gzip/);
+  assert.match(await post("br", gzipSync("red")), /^415 cannot decode a body with Content-Encoding "br"/);
+  assert.match(await post("gzip, gzip", gzipSync(gzipSync("red"))), /^415 /);
+  assert.match(await post("GZip", gzipSync("x".repeat(1000))), /^201 /);
+  assert.deepEqual(await textsOf(events, 1), ["x".repeat(1000)]);
 });

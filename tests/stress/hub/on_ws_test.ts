@@ -12,6 +12,7 @@ await import("../../hub/routes/http_jobs_test.ts");
 await import("../../hub/routes/http_test.ts");
 await import("../../hub/routes/json_lines_test.ts");
 await import("../../hub/routes/last_event_test.ts");
+await import("../../hub/routes/publish_request_test.ts");
 await import("../../hub/session/jobs_test.ts");
 await import("../../hub/session/publisher_test.ts");
 await import("../../hub/session/stored_events_test.ts");

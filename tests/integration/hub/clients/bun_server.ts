@@ -18,7 +18,7 @@ const server = Bun.serve({
     }
   },
   websocket: {
-    open: (socket) => hub.addConnection(socket, { batch: socket.data.batch }),
+    open: (socket) => hub.addConnection(socket, { protocol: socket.data.batch ? "ollie.batch.v1" : undefined }),
     message: (socket, data) => hub.receive(socket, data),
     close: (socket) => hub.removeConnection(socket),
   },
