@@ -3,14 +3,13 @@
  *
  * @module
  */
-import type { Context } from "npm:hono@^4.13.0";
-import { Hono } from "npm:hono@^4.13.0/tiny";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { BusError, RefusedEventError, UnreadableEventError } from "../bus/errors.ts";
 import { TopicError } from "../bus/event/topic.ts";
 import { FilterError } from "../filter/filter.ts";
 import { stackOf } from "../internal/errors.ts";
 import { HttpError } from "../internal/network/http_error.ts";
+import { type Context, Hono } from "./hono.ts";
 import type { Peer } from "./transports/transport.ts";
 
 /** The routes of a server. Its `fetch` is a `Handler`. */

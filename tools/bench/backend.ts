@@ -70,7 +70,8 @@ export const HUB_LOAD = {
 
 /** Starts a hub on a bus. The arguments are those of its command line. */
 export function startHub(...bus: readonly string[]): Promise<Server> {
-  return Server.start([...RUN, "--allow-net", CLI, "hub", "--listen", "127.0.0.1:0", ...bus], "stderr");
+  const hub = ["hub", "--listen", "127.0.0.1:0", "--transport", "ws"];
+  return Server.start([...RUN, "--allow-net", CLI, ...hub, ...bus], "stderr");
 }
 
 /**

@@ -6,10 +6,10 @@ import { CLI, median, type Row, RUN, temporaryDirectory, thousands } from "./mea
 import { installPeers, PEERS } from "./peers.ts";
 import { has, Server } from "./server.ts";
 import { buildWsload, type Load, wsload } from "./wsload.ts";
-import { type HubTransport } from "../../lib/hub/mod.ts";
+import { HEAP } from "../release/program.ts";
+import type { HubTransport } from "../../lib/hub/mod.ts";
 
-/** The packages that the hub is compared with. */
-export const WS = "ws@8.23.0";
+/** The package that the hub is compared with. */
 export const BUN = "bun@1.4.5";
 
 const ROUNDS = 7;
@@ -37,7 +37,7 @@ const NATS_LOAD = {
 
 function startHub(transport: HubTransport): Promise<Server> {
   const args = ["hub", "--listen", "127.0.0.1:0", "--transport", transport];
-  return Server.start([...RUN, "--allow-net", CLI, ...args], "stderr");
+  return Server.start([...RUN, HEAP, "--allow-net", CLI, ...args], "stderr");
 }
 
 /** Starts nats-server. The first address that it reports is that of its WebSockets. */

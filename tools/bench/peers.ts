@@ -8,7 +8,7 @@ export const PEERS = new URL("peers", import.meta.url).pathname;
 /**
  * Installs npm packages. All runs share them, since some are large.
  *
- * @param packages names with versions, such as `ws@8.23.0`
+ * @param packages names with versions, such as `bun@1.4.5`
  * @returns the directory; `undefined` if Node or npm is missing or fails
  */
 export async function installPeers(...packages: readonly string[]): Promise<string | undefined> {

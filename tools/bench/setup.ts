@@ -2,7 +2,7 @@
  * Describes the setup of a benchmark: the machine, Deno, and the versions of the programs with which it compares Ollie.
  */
 import { ROOT } from "../release/program.ts";
-import { BUN, WS } from "./hub.ts";
+import { BUN } from "./hub.ts";
 import { SOCKET_IO } from "./redis.ts";
 import { PERSIST_QUEUE } from "./work.ts";
 
@@ -12,7 +12,7 @@ import { PERSIST_QUEUE } from "./work.ts";
  */
 const PEERS: Readonly<Record<string, readonly string[]>> = {
   ninep: ["go version"],
-  hub: ["node --version", WS, BUN],
+  hub: ["npm:ws", BUN, "nats-server --version"],
   link: ["nats-server --version"],
   nats: ["nats-server --version", "npm:@nats-io/transport-node"],
   redis: ["redis-server --version", "npm:@redis/client", ...SOCKET_IO],

@@ -35,7 +35,14 @@ export const PERMISSIONS = [
  */
 export const UNSTABLE = ["--unstable-net", "--unstable-no-legacy-abort", "--unstable-worker-options"];
 
+/**
+ * Limits each half of V8's young generation to 16 MB, from 32 MB. A server with thousands of connections fills both
+ * halves, and keeps their memory.
+ */
+export const HEAP = "--v8-flags=--max-semi-space-size=16";
+
 /** Returns the arguments of `deno run` and `deno compile` for the bundle in a directory. */
 export function bundleArguments(directory: string): string[] {
-  return [...PERMISSIONS, ...UNSTABLE, "--no-config", `--import-map=${directory}/${IMPORT_MAP}`, `${directory}/cli.js`];
+  const modules = ["--no-config", `--import-map=${directory}/${IMPORT_MAP}`, `${directory}/cli.js`];
+  return [...PERMISSIONS, ...UNSTABLE, HEAP, ...modules];
 }

@@ -1,3 +1,4 @@
+// deno-lint-ignore-file no-import-prefix -- a program that imports a checkout lacks the import map
 /**
  * The npm package `ws`, loaded without permission for the environment.
  *

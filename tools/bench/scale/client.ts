@@ -15,6 +15,7 @@ export function startHub(...args: string[]): Promise<Server> {
     CLI,
     "hub",
     ...args.includes("--listen") ? [] : ["--listen", "127.0.0.1:0"],
+    "--transport=ws",
     "--max-connections",
     "100000",
     ...args,
