@@ -365,6 +365,8 @@ export class Hub {
     await Promise.all([...this.#clients.values(), ...this.#leaving].map((client) => client.leave()));
     this.#shared.scheduler.flush();
     this.#closeAll(1001, "the hub is ending");
+    // Further clients may have left meanwhile.
+    await Promise.all(Array.from(this.#leaving, (client) => client.published()));
     await this.#shared.groups.close();
     await this.#shared.work.close();
     this.#shared.scheduler.close();

@@ -5,7 +5,7 @@
  */
 import type { Bus } from "../bus/bus.ts";
 import { HubBus } from "../hub/client/hub_bus.ts";
-import { irohTransport } from "./client.ts";
+import { endpointsClosed, irohTransport } from "./client.ts";
 import { loadIroh } from "./library.ts";
 
 /**
@@ -18,5 +18,13 @@ import { loadIroh } from "./library.ts";
 export async function openIrohBus(address: string): Promise<Bus> {
   const transport = irohTransport(address);
   await loadIroh();
-  return new HubBus(transport);
+  return new IrohBus(transport);
+}
+
+class IrohBus extends HubBus {
+  /** Deno aborts the process if the thread of a test ends during a call to the library, so this waits for those. */
+  override async close(): Promise<void> {
+    await super.close();
+    await endpointsClosed();
+  }
 }

@@ -32,6 +32,7 @@ interface SharedEndpoint {
 
 /** The endpoints of this process, by what they can reach. */
 const endpoints = new Map<string, SharedEndpoint>();
+let closing = Promise.resolve();
 
 /**
  * Returns a transport with which a `Spoke`, a `SpokeState` or a `HubBus` connects to a hub over Iroh.
@@ -99,10 +100,9 @@ function optionsFor(address: IrohAddress, signal?: AbortSignal) {
   return {
     headers: address.token === undefined ? {} : { authorization: `Bearer ${address.token}` },
     createConnection(_options: unknown, done: (error: Error | null, stream: Duplex) => void): undefined {
-      openStream(address, signal).then(
-        (stream) => done(null, new NodeStream(stream)),
-        (error) => done(error, undefined as never),
-      );
+      // With an error there is no stream, although the type of the callback asks for one.
+      const fail = (error: Error) => done(error, undefined as never);
+      openStream(address, signal).then((stream) => done(null, new NodeStream(stream)), fail);
     },
   };
 }
@@ -169,7 +169,13 @@ function share(library: IrohLibrary, isOwnMachine: boolean, relay: string | unde
 function leave(shared: SharedEndpoint): void {
   if (--shared.users > 0) return;
   for (const [key, other] of endpoints) if (other === shared) endpoints.delete(key);
-  shared.endpoint.then((endpoint) => endpoint.close()).catch(() => {});
+  const closed = shared.endpoint.then((endpoint) => endpoint.close()).catch(() => {});
+  closing = Promise.all([closing, closed]).then(() => {});
+}
+
+/** Resolves once the endpoints that no connection uses have closed. After an unfinished handshake, that takes 3 s. */
+export function endpointsClosed(): Promise<void> {
+  return closing;
 }
 
 function once(action: () => void): () => void {

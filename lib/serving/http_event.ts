@@ -5,7 +5,6 @@
  *
  * @module
  */
-import { gunzipSync } from "node:zlib";
 import type { EventHeaders } from "../bus/event/event.ts";
 import { readPayload } from "../bus/event/readable_payload.ts";
 import { HttpError } from "../internal/network/http_error.ts";
@@ -105,6 +104,7 @@ export async function readBody(request: Request, limits: BodyLimits): Promise<Ui
     throw new HttpError(415, message, { "accept-encoding": "gzip" });
   }
   const compressed = await readBytes(request, limits);
+  const { gunzipSync } = await import("node:zlib");
   // A few kilobytes can take milliseconds to decode.
   await yieldForLongStep();
   try {

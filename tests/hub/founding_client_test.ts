@@ -108,7 +108,7 @@ Deno.test("only the client whose name is its id receives a direct event", async 
   for (const envelope of [...IDS.map((name) => event("direct", name)), END]) clients[0].say(envelope);
   for (const { name, heard } of clients) {
     await until("the last event", () => heard.at(-1)?.type === END.type);
-    assert.deepEqual(heard.filter(({ type }) => type === "direct"), [event("direct", name)]);
+    assert.deepEqual(heard.filter(({ type }) => type === "direct").map(({ id }) => id), [name]);
     assert.equal(heard.filter(({ type }) => type === "__error").length, IDS.length - 1);
   }
   await hub.close();

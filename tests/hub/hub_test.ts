@@ -329,9 +329,9 @@ Deno.test("the hub closes a client that does not answer pings, and keeps one tha
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = listener.addr;
   // A stream may have a shorter limit than the 30 s of the hub.
-  for (let i = 0; i < 2; i++) {
-    listener.accept().then((stream) => served.accept(Object.assign(stream, { idleMs: 2000 })));
-  }
+  (async () => {
+    for await (const stream of listener) served.accept(Object.assign(stream, { idleMs: 2000 }));
+  })();
   using silent = await RawWebSocket.connect(port);
   using answering = await RawWebSocket.connect(port);
   await silent.subscribe(">");

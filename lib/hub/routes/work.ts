@@ -71,9 +71,7 @@ export class WorkPaths {
         throw error instanceof BusError && error.cause === undefined ? new HttpError(409, error.message) : error;
       }
     };
-    for (const path of ["/work", "/work/"]) {
-      route(app, path, { GET: async (routed) => this.#listGroups(routed.req.raw, await contextOf(routed)) });
-    }
+    route(app, "/work", { GET: async (routed) => this.#listGroups(routed.req.raw, await contextOf(routed)) });
     route(app, "/work/:group", {
       GET: inGroup((request, group, context) => this.#listJobs(request, group, context)),
       POST: inGroup((request, group, context) => this.#jobs.next(request, group, context)),

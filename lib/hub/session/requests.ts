@@ -125,7 +125,7 @@ export class ClientRequests implements FilterOwner {
     else this.session.close(UNAUTHORIZED, `the permissions have changed: ${this.#name} ${refusal}`);
   }
 
-  /** Takes no more messages. Resolves when the bus has taken or refused every event that the client has sent before. */
+  /** Winds down. Resolves when the bus has taken or refused every event that the client has sent before. */
   async leave(): Promise<void> {
     this.#isLeaving = true;
     await this.published();
@@ -194,9 +194,9 @@ export class ClientRequests implements FilterOwner {
    */
   receive(data: unknown, bytes: number): void {
     if (this.#isLeaving) {
-      // A client that waits for no answer would take a normal end for a sign that this event was published.
-      if (refAtEnd(data) === undefined) this.session.closeSocket(1001, "the hub is ending");
-      return;
+      // A client that gets no answer sends its event again. One that waits for none would lose it, so stop that client.
+      if (refAtEnd(data) !== undefined) return;
+      this.session.closeSocket(1001, "the hub is ending");
     }
     // The client waits only briefly for this answer, so it must not wait for the bus.
     if (data === OFFER) return this.session.tellFrame(frameOf(AGREEMENT));

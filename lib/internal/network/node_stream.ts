@@ -10,6 +10,7 @@ import { Duplex } from "node:stream";
 import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { MemoryOwner, SendBufferBudget } from "../memory.ts";
 import { closeStream, type DuplexStream } from "./input.ts";
+import { messageOf } from "../errors.ts";
 
 /** Bytes of a read on a quiet connection, and on a busy one. Ten thousand quiet ones should take little memory. */
 const LEAST_BYTES = 512;
@@ -97,7 +98,7 @@ export class NodeStream extends Duplex {
         this.#giveLong();
       }
     } catch (error) {
-      return done(new Error("cannot write to the connection", { cause: error }));
+      return done(new Error(messageOf(error), { cause: error }));
     }
     done();
   }

@@ -15,13 +15,8 @@ async function next(server: Running): Promise<Record<string, unknown>> {
 
 Deno.test("ollie hub --log json writes each message as an object with what it is about", async () => {
   await using hub = new Running([...OLLIE, "hub", "-v", "--log", "json", "--listen", "127.0.0.1:0"]);
-  assert.deepEqual(await next(hub), {
-    level: "info",
-    program: "ollie hub",
-    message: "serving mem:, which keeps nothing",
-  });
   const { address, message } = await next(hub);
-  assert.equal(message, `listening on ${address}`);
+  assert.equal(message, `listening on ${address} (transport deno, serving mem:, which keeps nothing)`);
   const spoke = new Spoke(`${address}`.replace("http", "ws"));
   assert.deepEqual(await next(hub), {
     level: "info",

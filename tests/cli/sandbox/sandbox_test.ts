@@ -38,7 +38,7 @@ async function attacked(
 ): Promise<string[]> {
   await using server = new Running([...program, ...args]);
   const listening = await server.stderr.next();
-  const [, address] = / (?:listening|working) on (.*)/.exec(listening ?? "") ?? [];
+  const [, address] = / (?:listening|working) on (\S*)/.exec(listening ?? "") ?? [];
   assert(address !== undefined, listening);
   const touching = touch(address);
   const lines = [];

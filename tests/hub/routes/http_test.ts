@@ -121,7 +121,7 @@ Deno.test("a request that cannot be served is answered with a suitable status an
       ["POST", "/", 405, /^this path takes GET, not POST$/, { allow: "GET, HEAD" }],
       ["GET", "/nothing", 404, /^there is no \/nothing here: there are \/, \/pub\/TOPIC, \/sub\/FILTER/],
       ["GET", "/pub", 405, /^this path takes POST, not GET$/, { allow: "POST" }],
-      ["GET", "/healthz/", 404, /^there is no \/healthz\/ here/],
+      ["GET", "/healthz/x", 404, /^there is no \/healthz\/x here/],
       ["GET", "/page/..%2f..%2fserver.ts", 404, /^there is no /],
       ["GET", "/page/%2e%2e/server.ts", 404, /^there is no /],
       ["GET", "/<script>", 404, /^there is no \/%3Cscript%3E here/],

@@ -174,7 +174,7 @@ class HeldBus extends MemoryBus {
   }
 }
 
-Deno.test("a client that leaves while its hub closes gets code 1001 if its last event was not published", async () => {
+Deno.test("a hub that closes publishes the last event of a client that leaves meanwhile", async () => {
   await using bus = new HeldBus();
   await using served = await serveHub(bus, { port: 0, ...transportOption() });
   const port = Number(new URL(served.url).port);
@@ -188,7 +188,6 @@ Deno.test("a client that leaves while its hub closes gets code 1001 if its last 
   // When the hub answers these requests, it has also received the messages before them.
   for (let i = 0; i < 10; i++) await (await fetch(`${served.url}/healthz`)).text();
   bus.answer.resolve();
-  assert.deepEqual(await leaving.ending(), { code: 1001, reason: "the hub is ending" });
   await closing;
-  assert.equal(bus.taken, 1);
+  assert.equal(bus.taken, 2);
 });
