@@ -10,8 +10,8 @@ import { waitAtMost } from "../internal/async/timers.ts";
 import { isLoopback } from "../internal/network/address.ts";
 import { denoPeer } from "../serving/transports/deno.ts";
 import type { Hub } from "./hub.ts";
-import type { HubHandlerOptions } from "./options.ts";
-import { DRAIN_MS, HubServer } from "./routes/server.ts";
+import { DRAIN_MS, type HubHandlerOptions } from "./options.ts";
+import type { HubServer } from "./routes/server.ts";
 
 /** The controls of a hub that runs. */
 export interface HubControls extends AsyncDisposable {
@@ -73,7 +73,7 @@ export interface HubHandler extends HubControls {
 export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}): Promise<HubHandler> {
   const { tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
   const loopback = tokens === undefined && !anonymous;
-  const server = await HubServer.start(bus, new OriginPolicy({ loopback, addressesOnly: anonymous, allowed }), options);
+  const server = await startServer(bus, new OriginPolicy({ loopback, addressesOnly: anonymous, allowed }), options);
   const handle = async (request: Request, info?: { readonly remoteAddr?: Deno.Addr }) => {
     const peer = denoPeer(request, info);
     // `Deno.serve` listens at every address unless the program names one.
@@ -86,4 +86,22 @@ export async function createHubHandler(bus: Bus, options: HubHandlerOptions = {}
   const close = () => closed ??= waitAtMost(DRAIN_MS, server.close());
   const changeTokens = (tokens: TokenVerifier) => server.changeTokens(tokens);
   return Object.assign(handle, { hub: server.hub, changeTokens, close, [Symbol.asyncDispose]: close });
+}
+
+/**
+ * Starts a hub with its routes. Resolves once its clients can miss no event.
+ *
+ * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
+ */
+export async function startServer(bus: Bus, policy: OriginPolicy, options: HubHandlerOptions): Promise<HubServer> {
+  // A program that uses only `Hub` or `HubBus` needs no package, also in Node and Bun.
+  const { HubServer } = await import("./routes/server.ts");
+  const server = new HubServer(bus, policy, options);
+  try {
+    await server.hub.ready;
+  } catch (error) {
+    await server.close();
+    throw error;
+  }
+  return server;
 }

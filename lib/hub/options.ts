@@ -6,6 +6,12 @@
 import type { Access, TokenVerifier } from "../auth/access.ts";
 import type { HubSocket } from "./transports/socket.ts";
 
+/** Default maximum number of WebSockets and event streams. */
+export const MAX_CONNECTIONS = 10_000;
+
+/** How long connections may take to close, in milliseconds. */
+export const DRAIN_MS = 4000;
+
 /** A connection, as the hub reports it to its caller. */
 export interface HubConnection {
   /** Number of the connection, unique within its hub. */

@@ -12,9 +12,8 @@ import { changeCertificate, originPolicyOf, startListening } from "../serving/li
 import { serveOnDeno } from "../serving/transports/deno.ts";
 import type { HttpServer } from "../serving/transports/transport.ts";
 import type { WsConnections } from "../serving/transports/ws.ts";
-import type { HubControls } from "./handler.ts";
-import type { HubHandlerOptions } from "./options.ts";
-import { DRAIN_MS, HubServer, MAX_CONNECTIONS } from "./routes/server.ts";
+import { type HubControls, startServer } from "./handler.ts";
+import { DRAIN_MS, type HubHandlerOptions, MAX_CONNECTIONS } from "./options.ts";
 
 /** The name of a server of HTTP and WebSocket. */
 export type HubTransport = "deno" | "ws";
@@ -73,7 +72,8 @@ export interface ServedHub extends HubControls {
    */
   accept(stream: DuplexStream): void;
   /**
-   * Replaces the certificate of a hub that has one. Open connections stay.
+   * Replaces the certificate of a hub that has one. Open connections stay, but the transport `deno` closes its
+   * WebSockets with code 1001, so that their clients reconnect.
    *
    * @param certificate for new connections
    * @throws {BusError} If it cannot be used, or the hub was started without one. The old one stays.
@@ -85,6 +85,9 @@ export interface ServedHub extends HubControls {
    */
   close(): Promise<void>;
 }
+
+/** The part of the time to close in which the last responses are sent, in milliseconds. */
+const LAST_MS = 500;
 
 /** Time in which another hub takes over the clients, in milliseconds. */
 const HANDOVER_MS = 3000;
@@ -127,7 +130,7 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
   const { transport = isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws" } = options;
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
   const { maxTcpConnections = maxConnections + SHORT_CONNECTIONS } = options;
-  const server = await HubServer.start(bus, originPolicyOf("a hub", { ...options, hostname, port }), options);
+  const server = await startServer(bus, originPolicyOf("a hub", { ...options, hostname, port }), options);
   const { hub, handle } = server;
   const listening = { hostname, port, tls, reusePort, handle, log, maxMessageBytes, maxConnections: maxTcpConnections };
   let http: HttpServer;
@@ -140,9 +143,10 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
   let accepted: Promise<WsConnections> | undefined;
   let closed: Promise<void> | undefined;
   const shutdown = async () => {
-    const ended = [http.shutdown(), accepted?.then((connections) => connections.shutdown())];
-    if (reusePort) await server.drain(HANDOVER_MS);
-    await Promise.all([...ended, server.close()]);
+    // The transport `deno` closes its WebSockets when it stops listening. So it listens until the hub has closed them.
+    const ended = transport === "ws" ? http.shutdown() : undefined;
+    await (reusePort ? server.drain(HANDOVER_MS) : waitAtMost(DRAIN_MS - LAST_MS, server.close()));
+    await Promise.all([ended ?? http.shutdown(), accepted?.then((others) => others.shutdown()), server.close()]);
   };
   const close = () => closed ??= waitAtMost(DRAIN_MS + (reusePort ? HANDOVER_MS : 0), shutdown());
   return {

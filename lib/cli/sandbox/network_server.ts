@@ -69,7 +69,7 @@ export async function runNetworkServer(server: NetworkServer, args: readonly str
   const [bus = defaultBus("mem:")] = operands;
   const { hostname = "127.0.0.1", port: asked } = parseListen("--listen", values.listen ?? String(server.port));
   checkFileNames(values);
-  const port = portToServe(hostname, asked, values);
+  const port = values.cert === undefined ? asked : await portToServe(hostname, asked);
   if (!isLoopback(hostname) && values.tokens === undefined && !values.anonymous) {
     throw new UsageError(
       `other machines can reach ${hostname}: name the tokens of its clients with --tokens FILE, or accept all with --anonymous`,

@@ -6,7 +6,7 @@
  */
 import type { JwtOptions } from "../../auth/jwt_tokens.ts";
 import { hostOfUrl, isLoopback } from "../../internal/network/address.ts";
-import { type Certificate, freePort } from "../../internal/network/listener.ts";
+import type { Certificate } from "../../internal/network/listener.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "../options/command.ts";
 import { readOptionFile } from "../options/file.ts";
@@ -120,14 +120,25 @@ export function reloadFiles(who: string, names: FileNames, changes: MessagePort)
 }
 
 /**
- * Returns the port where the worker of a server listens. For a new certificate, the worker listens again at the same
- * port, so its permissions must name that port.
+ * Chooses a port for a worker that may have to listen again at the same one, as for a new certificate. Its permissions
+ * must name that port.
  *
  * @param hostname the host name or address, an IPv6 one without brackets
  * @param port of `--listen`; 0 stands for any free port
- * @param names the files of the server
- * @throws {Deno.errors.AddrInUse} If there is no free port.
+ * @returns 0 if this process cannot choose one. The worker then tries, and reports a failure
  */
-export function portToServe(hostname: string, port: number, { cert }: FileNames): number {
-  return port === 0 && cert !== undefined ? freePort(hostname, port) : port;
+export async function portToServe(hostname: string, port: number): Promise<number> {
+  if (port !== 0) return port;
+  try {
+    using listener = Deno.listen({ hostname, port });
+    // A closed connection keeps the system from giving the port to another program before the worker has started.
+    using _client = await Deno.connect({ hostname: LOOPBACKS[hostname] ?? hostname, port: listener.addr.port });
+    (await listener.accept()).close();
+    return listener.addr.port;
+  } catch {
+    return 0;
+  }
 }
+
+/** The address by which to reach a server that listens at every address. */
+const LOOPBACKS: Readonly<Record<string, string>> = { "0.0.0.0": "127.0.0.1", "::": "::1" };

@@ -23,7 +23,7 @@ import { type App, type AppContext, createApp, route, sizedResponse } from "../.
 import type { BodyLimits } from "../../serving/http_event.ts";
 import { checkHandshake, type Handler, wantsWebSocket } from "../../serving/transports/transport.ts";
 import { Hub } from "../hub.ts";
-import type { HubHandlerOptions } from "../options.ts";
+import { type HubHandlerOptions, MAX_CONNECTIONS } from "../options.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { TextSocket } from "../transports/socket.ts";
 import { clientAddressOf } from "./client_address.ts";
@@ -44,12 +44,6 @@ const INCOMPLETE_BODIES = 4;
 /** Maximum bytes of the events that wait until the bus takes them. Beyond that, the hub refuses large ones. */
 const UNPUBLISHED_BYTES = 256 * 1024 * 1024;
 const LARGE_BYTES = 64 * 1024;
-
-/** Default maximum number of WebSockets and event streams. */
-export const MAX_CONNECTIONS = 10_000;
-
-/** How long connections may take to close, in milliseconds. */
-export const DRAIN_MS = 4000;
 
 const OPEN = 1;
 
@@ -72,26 +66,11 @@ export class HubServer {
   readonly #groups: GroupMetrics;
   readonly #lists = new SingleFlight();
   #unpublishedBytes = 0;
-  #closed = false;
+  #closed: Promise<void> | undefined;
   #allClosed: (() => void) | undefined;
 
-  /**
-   * Starts a hub. Resolves once its clients can miss no event.
-   *
-   * @throws {BusError} If the bus cannot be subscribed to, or one of `trustedProxies` is not an address.
-   */
-  static async start(bus: Bus, originPolicy: OriginPolicy, options: HubHandlerOptions): Promise<HubServer> {
-    const server = new HubServer(bus, originPolicy, options);
-    try {
-      await server.hub.ready;
-    } catch (error) {
-      await server.close();
-      throw error;
-    }
-    return server;
-  }
-
-  private constructor(bus: Bus, originPolicy: OriginPolicy, options: HubHandlerOptions) {
+  /** @throws {BusError} If one of `trustedProxies` is not an address. */
+  constructor(bus: Bus, originPolicy: OriginPolicy, options: HubHandlerOptions) {
     const { tokens, anonymous = false, trustedProxies = [], maxMessageBytes = 1024 * 1024, log = () => {} } = options;
     const app = createApp<TextSocket>({ ...options, originPolicy, log });
     this.#proxies = trustedProxies.map(parseProxy);
@@ -114,7 +93,7 @@ export class HubServer {
 
   #addRoutes(app: App<TextSocket>): void {
     app.use(async (context, next) => {
-      if (this.#closed) throw new HttpError(503, "this hub is closing; connect again later");
+      if (this.#closed !== undefined) throw new HttpError(503, "this hub is closing; connect again later");
       return wantsWebSocket(context.req.header("upgrade")) ? await this.#upgrade(context) : await next();
     });
     app.options("*", () => new Response(null, { status: 204, headers: { allow: "GET, POST, DELETE, OPTIONS" } }));
@@ -182,8 +161,11 @@ export class HubServer {
    * Closes every WebSocket and event stream. Resolves once all sockets have closed, which a client that does not read
    * may delay.
    */
-  async close(): Promise<void> {
-    this.#closed = true;
+  close(): Promise<void> {
+    return this.#closed ??= this.#closeAll();
+  }
+
+  async #closeAll(): Promise<void> {
     this.#responses.endAll();
     await this.#work.close();
     await this.hub.close();

@@ -7,18 +7,24 @@
  */
 import { Buffer } from "node:buffer";
 import { Duplex } from "node:stream";
-import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { isTurnOver } from "../async/event_loop.ts";
 import type { MemoryOwner, SendBufferBudget } from "../memory.ts";
 import { closeStream, type DuplexStream } from "./input.ts";
 import { messageOf } from "../errors.ts";
 
-/** Bytes of a read on a quiet connection, and on a busy one. Ten thousand quiet ones should take little memory. */
+/**
+ * Bytes of a read on a quiet connection, and on a busy one. Ten thousand quiet ones should take little memory, and all
+ * messages of one read are handled without a pause.
+ */
 const LEAST_BYTES = 512;
-const MOST_BYTES = 64 * 1024;
+const MOST_BYTES = 16 * 1024;
+
+/** A chunk of more bytes than this is a long one. */
+const SHORT_BYTES = 64 * 1024;
 
 type Done = (error?: Error | null) => void;
 
-/** A connection. It reads only while other connections have had their turn. */
+/** A connection. A busy one pauses, so that others have their turn. */
 export class NodeStream extends Duplex {
   /** The connection below. */
   readonly connection: DuplexStream;
@@ -37,7 +43,7 @@ export class NodeStream extends Duplex {
    * @param unread the memory that the long writes of all connections share. If it is full, it destroys a stream
    */
   constructor(connection: DuplexStream, unread?: SendBufferBudget) {
-    super({ highWaterMark: MOST_BYTES });
+    super({ readableHighWaterMark: MOST_BYTES, writableHighWaterMark: SHORT_BYTES });
     this.connection = connection;
     this.#unread = unread;
   }
@@ -55,10 +61,15 @@ export class NodeStream extends Duplex {
   }
 
   override _read(): void {
-    const wait = this.#held ?? (isTurnOver() ? yieldToEventLoop() : undefined);
-    if (this.#held !== undefined) this.#resize(LEAST_BYTES);
-    if (wait === undefined) this.#readSome();
-    else wait.then(() => this.#readSome());
+    if (this.#held !== undefined) {
+      this.#resize(LEAST_BYTES);
+      this.#held.then(() => this.#readSome());
+    } else if (this.#buffer.length === MOST_BYTES && isTurnOver()) {
+      // A read of a busy connection returns at once. Only before a timer does Deno look for the input of others.
+      setTimeout(() => this.#readSome());
+    } else {
+      this.#readSome();
+    }
   }
 
   #readSome(): void {
@@ -120,5 +131,5 @@ export class NodeStream extends Duplex {
 }
 
 function isLong({ length }: Uint8Array): boolean {
-  return length > MOST_BYTES;
+  return length > SHORT_BYTES;
 }

@@ -32,9 +32,13 @@ export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.A
           "cannot open a WebSocket: the hub got a copy of the request; pass the original, as with Hono's replaceRequest: false",
         );
       }
-      const { socket, response } = Deno.upgradeWebSocket(request, { idleTimeout: IDLE_MS / 1000 });
-      // With its own option, Deno would not find the subprotocol in a list without spaces.
-      if (protocol !== undefined) response.headers.set("sec-websocket-protocol", protocol);
+      // Deno finds no subprotocol in a list that has other separators than a comma and a space.
+      const isFound = request.headers.get("sec-websocket-protocol")?.split(", ").includes(protocol ?? "");
+      const { socket, response } = Deno.upgradeWebSocket(request, {
+        protocol: isFound ? protocol : undefined,
+        idleTimeout: IDLE_MS / 1000,
+      });
+      if (protocol !== undefined && !isFound) response.headers.set("sec-websocket-protocol", protocol);
       onSocket(socket);
       return response;
     },
@@ -53,7 +57,8 @@ function isCopy({ headers }: Request): boolean {
 
 /**
  * Starts a server. `Deno.serve` ends when the process runs out of file descriptors. This one then serves again, and its
- * WebSockets stay open.
+ * WebSockets stay open. Otherwise, Deno cannot stop listening without closing the WebSockets with code 1001: it does
+ * so when the server shuts down, and when it gets a new certificate.
  *
  * @throws {Deno.errors.AddrInUse} If another server listens there.
  */
@@ -65,14 +70,21 @@ export function serveOnDeno({ handle, log, ...address }: HttpServerOptions<WebSo
     const server = Deno.serve({ ...options, onListen() {} }, (request, info) => {
       return handle(request, denoPeer(request, info));
     });
-    const finished: Promise<void> = server.finished.catch(serveAgain).finally(() => finishing.delete(finished));
+    let hasFailed = false;
+    const finished: Promise<void> = server.finished.catch((error) => {
+      hasFailed = true;
+      return serveAgain(error);
+    }).finally(() => finishing.delete(finished));
     finishing.add(finished);
-    return { addr: server.addr, close: () => void server.shutdown().catch(() => {}) };
+    // `shutdown` would close the WebSockets of a server that has failed.
+    return { addr: server.addr, close: () => void (hasFailed || server.shutdown().catch(() => {})) };
   });
 
   async function serveAgain(error: unknown): Promise<void> {
-    const remedy = isOutOfFiles(error) ? "; raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)" : "";
-    warn("accept", `cannot accept a connection: ${reasonOf(error)}${remedy}`);
+    const reason = isOutOfFiles(error)
+      ? "too many open files; raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)"
+      : reasonOf(error);
+    warn(reason, `cannot accept a connection: ${reason}`);
     await waitAtMost(RETRY_MS, stopping.promise);
     try {
       listener.reopen();

@@ -37,12 +37,12 @@ export interface HttpServer {
   /** Where it listens. */
   readonly addr: Deno.NetAddr;
   /**
-   * Replaces the certificate of a server that speaks TLS. Open connections stay.
+   * Replaces the certificate of a server that speaks TLS.
    *
    * @throws {Error} If the certificate cannot be used. The server then keeps the old one.
    */
   useCertificate(certificate: Certificate): void;
-  /** Accepts no more connections. Resolves once the current requests have been answered. WebSockets stay open. */
+  /** Accepts no more connections. Resolves once the current requests have been answered. */
   shutdown(): Promise<void>;
 }
 

@@ -14,6 +14,7 @@ import { acceptAll } from "../../internal/network/accept.ts";
 import { closeStream, type DuplexStream } from "../../internal/network/input.ts";
 import { ServerListener } from "../../internal/network/listener.ts";
 import { NodeStream } from "../../internal/network/node_stream.ts";
+import { sizedResponse } from "../http_app.ts";
 import { type Handler, type HttpServer, type HttpServerOptions, type Peer, wantsWebSocket } from "./transport.ts";
 import { isOverdue, PATIENCE_MS, WsHandshakes, type WsSocket } from "./ws_socket.ts";
 
@@ -92,6 +93,8 @@ class Connection extends NodeStream {
   readonly handle: Handler<WsSocket>;
   /** Number of requests that have not been answered. */
   requests = 0;
+  /** Resolves when they have been. */
+  answered: Promise<void> = Promise.resolve();
   /** The request that is being answered. */
   request: IncomingMessage | undefined;
   /** When that request began, or the last one ended, and the bytes that had been received by then. */
@@ -144,7 +147,7 @@ export class WsConnections {
     maxHeaderSize: MAX_HEAD_BYTES,
     headersTimeout: PATIENCE_MS,
     requestTimeout: 0,
-    keepAliveTimeout: 0,
+    keepAliveTimeout: IDLE_MS,
     connectionsCheckingInterval: CHECK_MS,
     // The HTTP client of Java offers h2c with each first request. That request is an ordinary one.
     ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => wantsWebSocket(headers.upgrade) },
@@ -161,14 +164,12 @@ export class WsConnections {
     const { maxMessageBytes } = options;
     const memory = new MemoryBudget(Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * maxMessageBytes));
     this.#handshakes = new WsHandshakes(maxMessageBytes, memory);
-    this.#server.on("request", (request, response) => this.#respond(request, response));
+    this.#server.on("request", (request, response) => this.#enqueue(request, response));
     this.#server.on("upgrade", (request, stream, head) => {
       // From here on, `node:http` leaves the stream alone.
       stream.on("error", () => {});
       stream.unshift(head);
-      // The responses to earlier requests would come after the handshake.
-      if (connectionOf(stream).requests > 0) return stream.destroy();
-      this.#respond(request, undefined);
+      this.#enqueue(request, undefined);
     });
     Object.assign(this.#server, { httpAllowHalfOpen: true });
     // This starts its timer for `headersTimeout`.
@@ -219,16 +220,21 @@ export class WsConnections {
     if (this.#all.size === 0) this.#closing?.resolve();
   }
 
-  /** Responds to a request. A request for a WebSocket has no `outgoing`. */
-  async #respond(incoming: IncomingMessage, outgoing: ServerResponse | undefined): Promise<void> {
+  /** Responds to a request once the one before has been answered, since each response may be large. */
+  #enqueue(incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
     const connection = connectionOf(incoming.socket);
+    const respond = () => connection.destroyed ? undefined : this.#respond(connection, incoming, outgoing);
     if (++connection.requests > MAX_PIPELINED) return void connection.destroy();
-    if (outgoing?.socket === null) {
-      // Each response may be large, so make it only when the one before has been sent.
-      const turn = new Promise((resolve) => outgoing.once("socket", resolve));
-      connection.hold(turn);
-      await turn;
-    }
+    if (connection.requests > 1) connection.hold(connection.answered);
+    connection.answered = connection.answered.then(respond);
+  }
+
+  /** Responds to a request. A request for a WebSocket has no `outgoing`. */
+  async #respond(
+    connection: Connection,
+    incoming: IncomingMessage,
+    outgoing: ServerResponse | undefined,
+  ): Promise<void> {
     connection.begin(incoming);
     const gone = new AbortController();
     const abort = () => gone.abort();
@@ -239,7 +245,7 @@ export class WsConnections {
     const peer: Peer<WsSocket> = {
       address: connection.connection.remoteAddr?.hostname,
       upgrade: (protocol, onSocket) => {
-        if (outgoing !== undefined) return new Response("this is not a WebSocket handshake\n", { status: 400 });
+        if (outgoing !== undefined) return badRequest("it is not a WebSocket handshake");
         isUpgraded = true;
         this.#plain.delete(connection);
         connection.socket = this.#handshakes.accept(incoming, connection, protocol);
@@ -250,7 +256,7 @@ export class WsConnections {
     try {
       const request = requestOf(incoming, this.#options.isSecure, gone.signal);
       const response = request === undefined
-        ? new Response("cannot read this request: its method or its host is malformed\n", { status: 400 })
+        ? badRequest("its method or its host is malformed")
         : await connection.handle(request, peer);
       if (!isUpgraded) await send(response, outgoing ?? refusalOf(incoming), gone.signal);
     } catch (error) {
@@ -259,7 +265,7 @@ export class WsConnections {
     }
     connection.off("close", abort).off("end", abort);
     connection.requests--;
-    if (connection.request === incoming) connection.begin(undefined);
+    connection.begin(undefined);
     if (this.#plain.delete(connection)) this.#plain.add(connection);
     // Drop the rest of the body. Closing a connection with unread bytes resets it, and the client may lose the response.
     if (!isUpgraded) incoming.resume();
@@ -270,6 +276,10 @@ export class WsConnections {
 function connectionOf(stream: Duplex): Connection {
   // The server has no other streams.
   return stream as Connection;
+}
+
+function badRequest(reason: string): Response {
+  return sizedResponse(`cannot read this request: ${reason}\n`, { status: 400, headers: {} });
 }
 
 /** Converts a request; `undefined` if a `Request` cannot have its method or its URL. */

@@ -94,8 +94,8 @@ export class WsSocket implements MemoryOwner {
     stream.prependListener("data", ({ length }: Buffer) => this.#receive(length));
     socket.on("message", () => this.#complete());
     socket.on("close", () => this.#complete());
-    // The package closes the connection of a client that breaks the protocol.
-    socket.on("error", () => {});
+    // The package closes the connection of a client that breaks the protocol. Until then, it would read on.
+    socket.on("error", () => stream.hold(new Promise(() => {})));
     socket.on("pong", (payload) => this.#skip(payload));
     socket.on("ping", (payload) => {
       this.#skip(payload);

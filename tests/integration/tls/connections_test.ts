@@ -19,7 +19,10 @@ Deno.test("servers accept a client while others never finish their handshakes, a
   const [cert, key] = await certificate(directory.path, "server");
   const args = ["-l", `${hostname}:0`, "--cert", cert, "--key", key, "--max-connections", "10", "mem:"];
   await Promise.all((["hub", "mqtt", "ntfy"] as const).map(async (subcommand) => {
-    const { running, address } = await startListening(subcommand, args);
+    const { running, address } = await startListening(
+      subcommand,
+      subcommand === "hub" ? ["--transport=ws", ...args] : args,
+    );
     await using _ = running;
     const port = Number(new URL(address).port);
     using held = new DisposableStack();

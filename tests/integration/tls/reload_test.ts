@@ -7,36 +7,40 @@ import { startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate, getOverTls } from "./certificate.ts";
 
-Deno.test("new connections get a new certificate, and open ones stay open", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  const [cert, key] = await certificate(path, "old");
-  await using hub = await HubProcess.start("--cert", cert, "--key", key);
-  const before = Deno.readTextFileSync(cert);
-  const connection = await Deno.connectTls({ hostname: "localhost", port: hub.port, caCerts: [before] });
-  using peer = await RawWebSocket.over(connection, { headers: { Host: `localhost:${hub.port}` } });
-  await peer.subscribe("color");
+for (const transport of ["deno", "ws"]) {
+  Deno.test(`new connections of the transport ${transport} get a new certificate`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    const [cert, key] = await certificate(path, "old");
+    await using hub = await HubProcess.start("--transport", transport, "--cert", cert, "--key", key);
+    const before = Deno.readTextFileSync(cert);
+    const connection = await Deno.connectTls({ hostname: "localhost", port: hub.port, caCerts: [before] });
+    using peer = await RawWebSocket.over(connection, { headers: { Host: `localhost:${hub.port}` } });
+    await peer.subscribe("color");
 
-  // The key of another certificate.
-  const [newCert, newKey] = await certificate(path, "new");
-  Deno.copyFileSync(newKey, key);
-  hub.running.signal("SIGHUP");
-  assert.match(
-    await hub.running.stderr.next() ?? "",
-    /^ollie hub: cannot use the new certificate: .+; the server keeps the old contents$/,
-  );
-  assert.equal(await getOverTls(hub.port, before), "ok\n");
+    // The key of another certificate.
+    const [newCert, newKey] = await certificate(path, "new");
+    Deno.copyFileSync(newKey, key);
+    hub.running.signal("SIGHUP");
+    assert.match(
+      await hub.running.stderr.next() ?? "",
+      /^ollie hub: cannot use the new certificate: .+; the server keeps the old contents$/,
+    );
+    assert.equal(await getOverTls(hub.port, before), "ok\n");
 
-  Deno.copyFileSync(newCert, cert);
-  hub.running.signal("SIGHUP");
-  assert.equal(await hub.running.stderr.next(), "ollie hub: new connections get the new certificate");
-  // The old listener may still close, and Linux then resets the connections that it has yet to accept.
-  await until("a connection with the new certificate", async () => {
-    return await getOverTls(hub.port, Deno.readTextFileSync(newCert)).catch(() => {}) === "ok\n";
+    Deno.copyFileSync(newCert, cert);
+    hub.running.signal("SIGHUP");
+    assert.equal(await hub.running.stderr.next(), "ollie hub: new connections get the new certificate");
+    // The old listener may still close, and Linux then resets the connections that it has yet to accept.
+    await until("a connection with the new certificate", async () => {
+      return await getOverTls(hub.port, Deno.readTextFileSync(newCert)).catch(() => {}) === "ok\n";
+    });
+    await assert.rejects(getOverTls(hub.port, before));
+    // Deno asks the clients of its old listener to reconnect.
+    if (transport === "deno") assert.equal((await peer.ending())?.code, 1001);
+    else assert.deepEqual(await peer.settled(), []);
   });
-  await assert.rejects(getOverTls(hub.port, before));
-  assert.deepEqual(await peer.settled(), []);
-});
+}
 
 for (const subcommand of ["mqtt", "ntfy"] as const) {
   Deno.test(`ollie ${subcommand} uses a new certificate once its key has changed, too`, async () => {

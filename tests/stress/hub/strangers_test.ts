@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { writeAll } from "../../hub/bytes_reader.ts";
+import { BytesReader, writeAll } from "../../hub/bytes_reader.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { encodeFrame, handshakeText, OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
 import { useTransport } from "../../hub/transport.ts";
@@ -155,7 +155,7 @@ Deno.test("the hub closes a connection with an unfinished request, but not one t
   assert.deepEqual(await socket.settled(), []);
   message[Symbol.dispose]();
   await writeAll(idle, utf8.encode(`GET /healthz HTTP/1.1\r\n${host}\r\nConnection: close\r\n\r\n`));
-  assert.equal(await ending(idle), "HTTP/1.1 200 OK");
+  assert.equal(new TextDecoder().decode(await new BytesReader(idle).rest()).match(/^HTTP\/1\.1 200/gm)?.length, 2);
 });
 
 Deno.test("unfinished TLS handshakes do not take all files that a hub can open, and other clients stay connected", async () => {
@@ -287,13 +287,19 @@ Deno.test("a message in 500,000 fragments closes its connection, and takes littl
 Deno.test("a body in 200,000 chunks is received, and takes the memory of one body", async () => {
   await using hub = await HubProcess.start();
   using client = await Deno.connect({ hostname: "127.0.0.1", port: hub.port });
-  const before = hub.memory;
   const head = `POST /pub/n HTTP/1.1\r\nHost: 127.0.0.1:${hub.port}\r\nTransfer-Encoding: chunked\r\n\r\n`;
-  await writeAll(client, utf8.encode(head + "1\r\nx\r\n".repeat(200_000)));
+  const body = utf8.encode(head + "1\r\nx\r\n".repeat(200_000));
+  // The garbage of the first such body makes V8 enlarge its young generation.
+  await writeAll(client, body);
+  await writeAll(client, utf8.encode("0\r\n\r\n"));
+  const responses = new BytesReader(client);
+  await responses.takeUntil("}\n");
+  const before = hub.memory;
+  await writeAll(client, body);
   await hub.metric("sockets");
   assert(hub.memory - before < 50_000_000, `${hub.memory - before} bytes more than before`);
   await writeAll(client, utf8.encode("0\r\n\r\n"));
-  assert.match(new TextDecoder().decode((await client.readable.getReader().read()).value), /^HTTP\/1.1 201 /);
+  assert.match(await responses.takeUntil("}\n") ?? "", /^HTTP\/1.1 201 /);
 });
 
 Deno.test("unfinished messages and bodies do not stop other clients from sending theirs", async () => {

@@ -140,7 +140,7 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new CommandError(`no hub answers at ${hostAndPort(hostname, asked)}`);
   }
   checkFileNames(values);
-  const port = portToServe(hostname, asked, values);
+  const port = await portToServe(hostname, asked);
   if (isAddressOf(bus, port)) {
     throw new UsageError(`cannot serve ${withoutLogin(bus)}: it is the address of this hub; name another bus`);
   }
