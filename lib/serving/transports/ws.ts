@@ -147,7 +147,7 @@ export class WsConnections {
     maxHeaderSize: MAX_HEAD_BYTES,
     headersTimeout: PATIENCE_MS,
     requestTimeout: 0,
-    keepAliveTimeout: IDLE_MS,
+    keepAliveTimeout: 0,
     connectionsCheckingInterval: CHECK_MS,
     // The HTTP client of Java offers h2c with each first request. That request is an ordinary one.
     ...{ shouldUpgradeCallback: ({ headers }: IncomingMessage) => wantsWebSocket(headers.upgrade) },
@@ -171,8 +171,8 @@ export class WsConnections {
       stream.unshift(head);
       this.#enqueue(request, undefined);
     });
-    Object.assign(this.#server, { httpAllowHalfOpen: true });
-    // This starts its timer for `headersTimeout`.
+    // A server that does not listen closes each connection after one response, and has no timer for `headersTimeout`.
+    Object.defineProperties(this.#server, { listening: { value: true }, httpAllowHalfOpen: { value: true } });
     this.#server.emit("listening");
   }
 
