@@ -35,8 +35,8 @@ export interface HubHandler extends HubControls {
   /**
    * Responds to a request.
    *
-   * @param request the very request that `Deno.serve` has made. Deno cannot open a WebSocket for a copy, such as the one
-   * that Hono's `mount` makes
+   * @param request the very request that `Deno.serve` has made. Deno cannot open a WebSocket for a copy, such as the
+   * one that Hono's `mount` makes
    * @param info the second argument of a handler of `Deno.serve`, which Hono calls `env`. It has the client's address
    */
   (request: Request, info?: { readonly remoteAddr?: Deno.Addr }): Promise<Response>;

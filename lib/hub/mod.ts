@@ -1,6 +1,7 @@
 /**
  * A bus for browsers and services, over WebSocket and HTTP. {@linkcode serveHub} does what `ollie hub` does.
- * {@linkcode createHubHandler} puts the same routes into a server of your own. A {@linkcode Hub} takes the WebSockets of any other server. {@linkcode HubBus} is the bus of a client of a hub.
+ * {@linkcode createHubHandler} puts the same routes into a server of your own. A {@linkcode Hub} takes the WebSockets
+ * of any other server. {@linkcode HubBus} is the bus of a client of a hub.
  *
  * ```ts
  * import { openBus } from "@ollie/ollie";
@@ -14,14 +15,14 @@
  * @module
  */
 export { createHubHandler, type HubControls, type HubHandler } from "./handler.ts";
-export { type HubTransport, type ServedHub, serveHub, type ServeHubOptions } from "./serve.ts";
+export { type ServedHub, serveHub, type ServeHubOptions } from "./serve.ts";
 export type { Certificate } from "../internal/network/listener.ts";
 export { Tokens } from "../auth/tokens.ts";
 export { TokensError } from "../auth/tokens.ts";
 export type { TokenVerifier } from "../auth/access.ts";
 export { Access, type AccessOptions } from "../auth/access.ts";
 export { Hub } from "./hub.ts";
-export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions } from "./options.ts";
+export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions, HubTransport } from "./options.ts";
 export type { HubStats } from "./stats.ts";
 export type { LatencyStats } from "../serving/latency_histogram.ts";
 export type { ConnectionKind, ConnectionStatus, PresenceChange } from "../serving/connection_status.ts";

@@ -5,9 +5,21 @@
  */
 import type { Access, TokenVerifier } from "../auth/access.ts";
 import type { HubSocket } from "./transports/socket.ts";
+import { isLoopback } from "../internal/network/address.ts";
 
 /** Default maximum number of WebSockets and event streams. */
 export const MAX_CONNECTIONS = 10_000;
+
+/** TCP connections beyond those, for requests that are answered at once. */
+export const SHORT_CONNECTIONS = 64;
+
+/** The name of a server of HTTP and WebSocket. */
+export type HubTransport = "deno" | "ws";
+
+/** Returns the transport of a hub whose operator names none: `ws` if strangers can reach it. */
+export function defaultTransport(hostname: string, trustedProxies: readonly string[]): HubTransport {
+  return isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws";
+}
 
 /** How long connections may take to close, in milliseconds. */
 export const DRAIN_MS = 4000;

@@ -5,7 +5,7 @@
  */
 import type { Bus } from "../bus/bus.ts";
 import { waitAtMost } from "../internal/async/timers.ts";
-import { hostAndPort, isLoopback } from "../internal/network/address.ts";
+import { hostAndPort } from "../internal/network/address.ts";
 import { closeStream, type DuplexStream } from "../internal/network/input.ts";
 import type { Certificate } from "../internal/network/listener.ts";
 import { changeCertificate, originPolicyOf, startListening } from "../serving/listening.ts";
@@ -13,10 +13,14 @@ import { serveOnDeno } from "../serving/transports/deno.ts";
 import type { HttpServer } from "../serving/transports/transport.ts";
 import type { WsConnections } from "../serving/transports/ws.ts";
 import { type HubControls, startServer } from "./handler.ts";
-import { DRAIN_MS, type HubHandlerOptions, MAX_CONNECTIONS } from "./options.ts";
-
-/** The name of a server of HTTP and WebSocket. */
-export type HubTransport = "deno" | "ws";
+import {
+  defaultTransport,
+  DRAIN_MS,
+  type HubHandlerOptions,
+  type HubTransport,
+  MAX_CONNECTIONS,
+  SHORT_CONNECTIONS,
+} from "./options.ts";
 
 /** Options of {@linkcode serveHub}. */
 export interface ServeHubOptions extends HubHandlerOptions {
@@ -92,9 +96,6 @@ const LAST_MS = 500;
 /** Time in which another hub takes over the clients, in milliseconds. */
 const HANDOVER_MS = 3000;
 
-/** TCP connections beyond the WebSockets and streams, for requests that are answered at once. */
-const SHORT_CONNECTIONS = 64;
-
 /**
  * Serves a bus over WebSocket and HTTP, as `ollie hub` does, but in this process and with its permissions.
  *
@@ -127,7 +128,7 @@ const SHORT_CONNECTIONS = 64;
  */
 export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise<ServedHub> {
   const { hostname = "127.0.0.1", port = 8080, tls, reusePort = false, trustedProxies = [], log = () => {} } = options;
-  const { transport = isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws" } = options;
+  const { transport = defaultTransport(hostname, trustedProxies) } = options;
   const { maxConnections = MAX_CONNECTIONS, maxMessageBytes = 1024 * 1024 } = options;
   const { maxTcpConnections = maxConnections + SHORT_CONNECTIONS } = options;
   const server = await startServer(bus, originPolicyOf("a hub", { ...options, hostname, port }), options);

@@ -22,33 +22,6 @@ export function concatenated(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 /**
- * Converts text in which each character stands for a byte, as in the headers of HTTP.
- *
- * @param text of characters up to U+00FF
- */
-export function bytesOfCharacters(text: string): Uint8Array<ArrayBuffer> {
-  // `Uint8Array.from` takes ten times as long.
-  const bytes = new Uint8Array(text.length);
-  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
-  return bytes;
-}
-
-/**
- * Converts bytes to text in which each character stands for a byte: the inverse of {@linkcode bytesOfCharacters}. A
- * `TextDecoder` for "latin1" converts the bytes from 0x80 to 0x9F to other characters.
- *
- * @param bytes any bytes
- */
-export function charactersOfBytes(bytes: Uint8Array): string {
-  let text = "";
-  // An engine limits the arguments of one call. A spread takes eight times as long.
-  for (let at = 0; at < bytes.length; at += 8192) {
-    text += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + 8192));
-  }
-  return text;
-}
-
-/**
  * Adds text to the end of a file, or nothing if there is no room for all of it.
  *
  * @param file the file, at its end

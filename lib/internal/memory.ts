@@ -71,7 +71,6 @@ const NONE = new Uint8Array(0);
 export class IncompleteBytes {
   readonly #maxBytes: number;
   readonly #memory: MemoryBudget;
-  readonly #onDrop: () => void;
   #buffer = NONE;
   #size = 0;
   #isDropped = false;
@@ -79,12 +78,10 @@ export class IncompleteBytes {
   /**
    * @param maxBytes maximum bytes; the caller must not add more
    * @param memory the memory to take them from
-   * @param onDrop is called when the bytes are dropped to make room for others
    */
-  constructor(maxBytes: number, memory: MemoryBudget, onDrop: () => void = () => {}) {
+  constructor(maxBytes: number, memory: MemoryBudget) {
     this.#maxBytes = maxBytes;
     this.#memory = memory;
-    this.#onDrop = onDrop;
   }
 
   /** The bytes so far. The array is valid until more are added. */
@@ -135,7 +132,6 @@ export class IncompleteBytes {
   drop(): void {
     this.clear();
     this.#isDropped = true;
-    this.#onDrop();
   }
 
   #reserve(size: number): boolean {

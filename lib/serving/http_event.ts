@@ -5,11 +5,11 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import type { EventHeaders } from "../bus/event/event.ts";
 import { readPayload } from "../bus/event/readable_payload.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import { LONG_BYTES, yieldForLongStep } from "../internal/async/event_loop.ts";
-import { bytesOfCharacters, charactersOfBytes } from "../internal/bytes.ts";
 import { IncompleteBytes, type MemoryBudget } from "../internal/memory.ts";
 import { messageOf } from "../internal/errors.ts";
 
@@ -22,7 +22,6 @@ const UNMARKED = /^(?:content-type|traceparent|tracestate|ce-.*)$/;
 /** Content types that `curl -d` and `fetch` add to any body. A client that means one of them marks it. */
 const ADDED_BY_CLIENTS = ["application/x-www-form-urlencoded", "text/plain;charset=UTF-8"];
 
-const utf8 = new TextEncoder();
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
@@ -67,7 +66,7 @@ export function contentTypeOf(payload: Uint8Array, read = readPayload(payload)):
 
 /** Encodes the value of a header: each byte of its UTF-8 becomes a character. */
 export function encodeHeader(value: string): string {
-  return charactersOfBytes(utf8.encode(value));
+  return Buffer.from(value).toString("latin1");
 }
 
 /**
@@ -77,7 +76,7 @@ export function encodeHeader(value: string): string {
  */
 export function decodeHeader(value: string): string {
   try {
-    return strictUtf8.decode(bytesOfCharacters(value));
+    return strictUtf8.decode(Buffer.from(value, "latin1"));
   } catch {
     return value;
   }

@@ -15,7 +15,7 @@ import { type ArchivedFile, npmPackage } from "./archive.ts";
 import { ROOT } from "./program.ts";
 
 /** The name of the package. */
-export const CLIENT_NAME = `${ABOUT.name.split("/")[0]}/client`;
+const CLIENT_NAME = `${ABOUT.name.split("/")[0]}/client`;
 
 /** The name of its file in a release. */
 export const CLIENT_FILE = "ollie-client.tgz";

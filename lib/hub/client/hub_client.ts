@@ -74,6 +74,11 @@ export class HubClient {
     this.#connect();
   }
 
+  /** Whether it has been closed, or has failed. */
+  get isClosed(): boolean {
+    return this.#closing !== undefined;
+  }
+
   /** Whether it is connected. */
   get isOpen(): boolean {
     return this.#connection?.isOpen ?? false;

@@ -1,6 +1,6 @@
 /**
- * Serves the dashboard, and `/spoke.js` for other pages. `deno task page` packs their files into a module, so a hub needs
- * no permission to read them.
+ * Serves the dashboard, and `/spoke.js` for other pages. `deno task page` packs their files into a module, so a hub
+ * needs no permission to read them.
  *
  * @module
  */

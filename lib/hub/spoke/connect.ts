@@ -36,7 +36,7 @@ export function connect(transport: Transport, handlers: HubClientHandlers, optio
     isAsking = true;
     const response = await transport.request?.("GET", "access").catch(() => undefined);
     isAsking = false;
-    if (response?.status === 401 && !client.isOpen) await giveUp({ ...ending, status: 401 });
+    if (response?.status === 401 && !client.isOpen && !client.isClosed) await giveUp({ ...ending, status: 401 });
   }
 
   const client = new HubClient(transport, { ...handlers, ended }, options);

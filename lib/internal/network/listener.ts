@@ -154,7 +154,7 @@ export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.
  * @param port the required port; 0 stands for any port
  * @throws {Deno.errors.AddrInUse} If a server listens there.
  */
-export function freePort(hostname: string, port: number): number {
+function freePort(hostname: string, port: number): number {
   const listener = Deno.listen({ hostname, port });
   listener.close();
   return listener.addr.port;

@@ -19,7 +19,7 @@ import { type Handler, type HttpServer, type HttpServerOptions, type Peer, wants
 import { isOverdue, PATIENCE_MS, WsHandshakes, type WsSocket } from "./ws_socket.ts";
 
 /** How long a connection stays open for another request, and how long its client may read nothing, in milliseconds. */
-const IDLE_MS = 60_000;
+const KEEP_ALIVE_MS = 60_000;
 
 /** How long a client may read nothing of a response before a new connection can replace its own, in milliseconds. */
 const UNREAD_MS = 1000;
@@ -124,13 +124,13 @@ class Connection extends NodeStream {
   check(now: number): void {
     if (this.writableLength === 0 || this.bytesSent > this.#sentBefore) this.#readAt = now;
     this.#sentBefore = this.bytesSent;
-    if (now - this.#readAt > IDLE_MS) this.destroy();
+    if (now - this.#readAt > KEEP_ALIVE_MS) this.destroy();
     else if (this.socket !== undefined) this.socket.check(now);
     else if (this.#isLate(now - this.since)) this.destroy();
   }
 
   #isLate(milliseconds: number): boolean {
-    if (this.request === undefined) return milliseconds > (this.writableEnded ? PATIENCE_MS : IDLE_MS);
+    if (this.request === undefined) return milliseconds > (this.writableEnded ? PATIENCE_MS : KEEP_ALIVE_MS);
     return !this.request.complete && isOverdue(milliseconds, this.bytesRead - this.bytesBefore);
   }
 }
@@ -267,7 +267,7 @@ export class WsConnections {
     connection.requests--;
     connection.begin(undefined);
     if (this.#plain.delete(connection)) this.#plain.add(connection);
-    // Drop the rest of the body. Closing a connection with unread bytes resets it, and the client may lose the response.
+    // Drop the rest of the body. To close a connection with unread bytes resets it, and may lose the response.
     if (!isUpgraded) incoming.resume();
     if (this.#closing !== undefined && !isUpgraded) connection.destroy();
   }

@@ -234,7 +234,7 @@ Deno.test("ollie hub names its transport, which is ws where strangers can reach 
     ["ws", "-l", "0.0.0.0:0", "--anonymous"],
     ["deno", "-l", "0.0.0.0:0", "--anonymous", "--transport", "deno"],
   ];
-  for (const [transport, ...args] of cases) {
+  await Promise.all(cases.map(async ([transport, ...args]) => {
     await using hub = new Running([...OLLIE, "hub", ...args]);
     const [, port, named] =
       /^ollie hub: listening on \S+:(\d+) \(transport (\w+)\)$/.exec(await hub.stderr.next() ?? "") ?? [];
@@ -243,5 +243,5 @@ Deno.test("ollie hub names its transport, which is ws where strangers can reach 
     using client = Deno.createHttpClient({ http1: false, http2: true });
     const health = await fetch(`http://127.0.0.1:${port}/healthz`, { client }).then((got) => got.text(), () => "none");
     assert.equal(health, transport === "deno" ? "ok\n" : "none");
-  }
+  }));
 });

@@ -1,9 +1,8 @@
 /** The units in docs/systemd: systemd accepts them, their exposure is low, and their command lines work. */
 import assert from "node:assert/strict";
-import { freePort } from "../../../lib/internal/network/listener.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { freePort, temporaryDirectory } from "../../support/temporary.ts";
 
 const UNITS = new URL("../../../docs/systemd/", import.meta.url).pathname;
 
@@ -104,7 +103,7 @@ Deno.test("ollie-hub-front@.service takes its socket from systemd, and passes We
   await using hub = await HubProcess.start();
   const { ExecStart } = settingsOf("ollie-hub-front@.service");
   const command = ExecStart.replace(":8080", `:${hub.port}`).split(" ");
-  const port = freePort("127.0.0.1", 0);
+  const port = freePort();
   await using front = new Running(["systemd-socket-activate", "--listen", `127.0.0.1:${port}`, ...command]);
   assert.match(await front.stderr.next() ?? "", /^Listening on 127\.0\.0\.1:/);
   const bus = `ws://127.0.0.1:${port}`;

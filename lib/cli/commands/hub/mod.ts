@@ -4,7 +4,7 @@
  * @module
  */
 import { withoutLogin } from "../../../bus/address.ts";
-import type { HubTransport } from "../../../hub/serve.ts";
+import { defaultTransport, type HubTransport, SHORT_CONNECTIONS } from "../../../hub/options.ts";
 import { RESERVED_FILES } from "../../../internal/network/accept.ts";
 import { AddressRange, hostAndPort, isLoopback } from "../../../internal/network/address.ts";
 import { CommandError, UsageError } from "../../errors.ts";
@@ -34,9 +34,6 @@ import { IROH_OPTIONS, parseIrohOptions, serveIrohTo } from "./iroh_clients.ts";
 import type { HubSettings } from "./worker.ts";
 
 const WHO = "ollie hub";
-
-/** Connections besides those of --max-connections, for short requests. */
-const SHORT_CONNECTIONS = 64;
 
 /** Files that the server opens besides its connections, with a reserve. */
 const SPARE_FILES = 2 * RESERVED_FILES;
@@ -157,7 +154,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const allowedOrigins = values["allow-origin"].map(parseOrigin);
   const irohOptions = parseIrohOptions(values, port);
   const trustedProxies = values["trust-proxy"].map(checkProxy);
-  const transport = parseTransport(values.transport ?? (loopback && trustedProxies.length === 0 ? "deno" : "ws"));
+  const transport = parseTransport(values.transport ?? defaultTransport(hostname, trustedProxies));
   const served = await readServedBus(bus, given, values.retain);
   const clients = new MessageChannel();
   // The library of Iroh can be loaded only before the process drops its permissions, and not in the worker.

@@ -4,7 +4,8 @@
  * @module
  */
 import { firstOf, type TokenVerifier } from "../../../auth/access.ts";
-import { type HubTransport, serveHub, type ServeHubOptions } from "../../../hub/serve.ts";
+import type { HubTransport } from "../../../hub/options.ts";
+import { serveHub, type ServeHubOptions } from "../../../hub/serve.ts";
 import { hostAndPort } from "../../../internal/network/address.ts";
 import { type LogDetails, logLine } from "../../output/failure.ts";
 import { followChanges, type FollowedFiles, parseTokenSource, readTokenFile } from "../../sandbox/file_changes.ts";
