@@ -27,8 +27,8 @@ const KEPT_MODE = 0o664;
  * @param text the content of the file
  * @throws {TokensError} If a line has an error.
  */
-export async function listTokens(text: string): Promise<TokenLine[]> {
-  return (await parseTokenLines(text.split("\n"))).filter((token) => token !== undefined);
+export function listTokens(text: string): TokenLine[] {
+  return parseTokenLines(text.split("\n")).filter((token) => token !== undefined);
 }
 
 /**
@@ -45,10 +45,10 @@ export async function addToken(path: string, name: string, words: readonly strin
   const split = [name, ...words].find((word) => !/^\S+$/.test(word));
   // The text after a space would become another permission.
   if (split !== undefined) throw new TokensError(`${JSON.stringify(split)} is not one word; write it without spaces`);
-  const line = [`sha256:${await hashOf(token)}`, name, ...words].join(" ");
-  await parseTokenLine(line);
-  await rewrite(path, async (text = HEADER) => {
-    await listTokens(text);
+  const line = [`sha256:${hashOf(token)}`, name, ...words].join(" ");
+  parseTokenLine(line);
+  await rewrite(path, (text = HEADER) => {
+    listTokens(text);
     return `${text}${text === "" || text.endsWith("\n") ? "" : "\n"}${line}\n`;
   });
   return token;
@@ -65,10 +65,10 @@ export async function addToken(path: string, name: string, words: readonly strin
  */
 export async function revokeTokens(path: string, which: string): Promise<readonly TokenLine[]> {
   const revoked: TokenLine[] = [];
-  await rewrite(path, async (text) => {
+  await rewrite(path, (text) => {
     if (text === undefined) throw new Deno.errors.NotFound("no such file or directory");
     const lines = text.split("\n");
-    const tokens = await parseTokenLines(lines);
+    const tokens = parseTokenLines(lines);
     const hasName = tokens.some((token) => token?.access.name === which);
     return lines.filter((_, index) => {
       const token = tokens[index];
@@ -80,12 +80,12 @@ export async function revokeTokens(path: string, which: string): Promise<readonl
   return revoked;
 }
 
-async function rewrite(path: string, change: (text: string | undefined) => Promise<string>): Promise<void> {
+async function rewrite(path: string, change: (text: string | undefined) => string): Promise<void> {
   const target = followOwnLink(path);
   using file = await openLocked(target);
   const old = file?.statSync();
   const before = file && readLocked(file);
-  const text = await change(before);
+  const text = change(before);
   if (text === before) return;
   using _ = replaceLocked(target, text.trim() === "" ? HEADER : text, (from, to) => {
     Deno.chmodSync(from, old === undefined ? 0o600 : (old.mode ?? 0) & KEPT_MODE);

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { createHash } from "node:crypto";
 import { BusError } from "../bus/errors.ts";
 import { canonicalTime } from "../bus/event/parse_time.ts";
 import { millisecondsOf } from "../bus/event/time.ts";
@@ -50,7 +51,7 @@ export class Tokens implements TokenVerifier {
         "the file is empty; add a token with ollie token add, or write a comment, which begins with #",
       );
     }
-    const tokens = await parseTokenLines(text.split("\n"));
+    const tokens = await Promise.try(parseTokenLines, text.split("\n"));
     const access = tokens.flatMap((token) => token === undefined ? [] : [[token.hash, token.access] as const]);
     return new Tokens(new Map(access));
   }
@@ -66,9 +67,9 @@ export class Tokens implements TokenVerifier {
    * @param token the token of a client
    * @returns its permissions; `undefined` if the token is unknown or has expired
    */
-  async accessOf(token: string): Promise<Access | undefined> {
-    const access = this.#access.get(await hashOf(token));
-    return (access?.expires ?? Infinity) > Date.now() ? access : undefined;
+  accessOf(token: string): Promise<Access | undefined> {
+    const access = this.#access.get(hashOf(token));
+    return Promise.resolve((access?.expires ?? Infinity) > Date.now() ? access : undefined);
   }
 }
 
@@ -114,12 +115,12 @@ export interface TokenLine {
  * @returns a token for each line; `undefined` stands for one that is empty or a comment
  * @throws {TokensError} If a line has another form, or two have the same token.
  */
-export async function parseTokenLines(lines: readonly string[]): Promise<(TokenLine | undefined)[]> {
+export function parseTokenLines(lines: readonly string[]): (TokenLine | undefined)[] {
   const parsed: (TokenLine | undefined)[] = [];
   const hashes = new Set<string>();
   for (const [index, line] of lines.entries()) {
     try {
-      const token = await parseTokenLine(line);
+      const token = parseTokenLine(line);
       parsed.push(token);
       if (token === undefined) continue;
       if (hashes.has(token.hash)) throw new TokensError("an earlier line has the same token; remove one");
@@ -138,7 +139,7 @@ export async function parseTokenLines(lines: readonly string[]): Promise<(TokenL
  * @returns `undefined` if the line is empty or a comment
  * @throws {TokensError} If the line has another form. The message does not name the line.
  */
-export async function parseTokenLine(line: string): Promise<TokenLine | undefined> {
+export function parseTokenLine(line: string): TokenLine | undefined {
   const [token, name, ...words] = line.split(/\s+/).filter((word) => word !== "");
   if (token === undefined || token.startsWith("#")) return undefined;
   const [, hashed] = HASHED.exec(token) ?? [];
@@ -151,7 +152,7 @@ export async function parseTokenLine(line: string): Promise<TokenLine | undefine
   if (/[:*>]/.test(name)) {
     throw new TokensError(`the name ${JSON.stringify(name)} has one of :*>; use another name`);
   }
-  const hash = hashed ?? await hashOf(token);
+  const hash = hashed ?? hashOf(token);
   return { hash, id: hash.slice(0, 8), access: accessOf(name, words), words };
 }
 
@@ -227,7 +228,7 @@ function checkedGroup(group: string): string {
  * @param token in the form in which a client sends it
  * @returns its SHA-256 in hexadecimal digits
  */
-export async function hashOf(token: string): Promise<string> {
-  const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(token));
-  return Array.from(new Uint8Array(hash), (byte) => byte.toString(16).padStart(2, "0")).join("");
+export function hashOf(token: string): string {
+  // Not `crypto.subtle`: if a client leaves while a handler waits, `Deno.serve` never closes its WebSocket.
+  return createHash("sha256").update(token).digest("hex");
 }

@@ -75,7 +75,8 @@ function segmentsOf(filter: string): string[] {
   if (filter === "") throw new FilterError(`the filter "" is empty: to match every event, use >`);
   if (segments.includes("")) {
     throw new FilterError(
-      `the filter ${JSON.stringify(filter)} has an empty segment: to match any one segment there, use *`,
+      `the filter ${JSON.stringify(filter)} has an empty segment: to match any one segment there, use *` +
+        (filter.includes(":") ? "; in an id, write a dot as %2E" : ""),
     );
   }
   if (segments.slice(0, -1).includes(">")) {

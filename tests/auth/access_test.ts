@@ -4,7 +4,8 @@ import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { HubProcess } from "../hub/hub_process.ts";
-import { RawWebSocket } from "../hub/raw_websocket.ts";
+import { handshakeText, RawWebSocket } from "../hub/raw_websocket.ts";
+import { until } from "../support/deadline.ts";
 import { ollie } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { Tokens } from "../../lib/hub/mod.ts";
@@ -448,4 +449,18 @@ Deno.test("a hub refuses a certificate without its key, and missing files", asyn
   const wrong = await ollie(["hub", "-l", "0", "--cert", path, "--key", path]);
   assert.equal(wrong.code, 1);
   assert.match(wrong.stderr, /^ollie hub: cannot listen at 127\.0\.0\.1:\d+: .+\n$/);
+});
+
+Deno.test("clients that leave right after a handshake with a token keep no file descriptors", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await hubWithTokens(directory.path);
+  const headers = bearer("all-1");
+  using _first = await RawWebSocket.connect(hub.port, { headers });
+  const before = hub.openFiles;
+  for (let i = 0; i < 200; i++) {
+    using connection = await Deno.connect({ hostname: "127.0.0.1", port: hub.port });
+    await writeAll(connection, new TextEncoder().encode(handshakeText(hub.port, { headers })));
+  }
+  using _last = await RawWebSocket.connect(hub.port, { headers });
+  await until("the hub has closed their connections", () => hub.openFiles <= before + 5);
 });

@@ -74,11 +74,13 @@ function brokenRule(topic: string): string | undefined {
   }
   if (PLAIN.test(topic) && topic.length <= MAX_TOPIC_BYTES) return undefined;
   if (topic.split(".").includes("")) {
-    return "has an empty segment: it must not start or end with a dot, or have two in a row";
+    return "has an empty segment: it must not start or end with a dot, or have two in a row" +
+      (topic.includes(":") ? "; in an id, write a dot as %2E" : "");
   }
   if (PATTERN.test(topic)) {
     return "is a filter, not a topic: no segment may be * or >, or end with :*";
   }
+  if (/:[^.]*\s/.test(topic)) return "holds white space: in an id, write a space as %20";
   if (/\s/.test(topic)) return "holds white space: its words can be joined by a dot, a dash or an underscore";
   if (CONTROL.test(topic)) return "holds a control character: it must be made of printable characters";
   if (!topic.isWellFormed()) return "holds half of a surrogate pair: it must be well-formed Unicode";

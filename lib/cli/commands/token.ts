@@ -114,7 +114,7 @@ function parseExpires(text: string): string {
 }
 
 /** Changes or reads a file, and names it in errors. */
-async function attempt<Result>(file: string, action: () => Promise<Result>): Promise<Result> {
+async function attempt<Result>(file: string, action: () => Result | Promise<Result>): Promise<Result> {
   try {
     return await action();
   } catch (error) {

@@ -80,7 +80,7 @@ export function readBareEvent(
 ): { readonly topic: string; readonly received: Received } | undefined {
   try {
     const { type, id, payload } = membersOf(parse(text));
-    const received = receivedIn({ type, id, payload });
+    const received = receivedIn({ type, id: typeof id === "number" ? String(id) : id, payload });
     if (received === undefined) return undefined;
     // The server compares the joined text. So the type `chat:room` with the id `7` is for subscribers of `chat:room:7`.
     const hasId = partsOf(received.type).id !== "";

@@ -45,6 +45,9 @@ const INCOMPLETE_BODIES = 4;
 const UNPUBLISHED_BYTES = 256 * 1024 * 1024;
 const LARGE_BYTES = 64 * 1024;
 
+/** How long a WebSocket may take to open, in milliseconds. */
+const OPENING_MS = 5000;
+
 const OPEN = 1;
 
 type Context = AppContext<TextSocket>;
@@ -286,7 +289,11 @@ export class HubServer {
 
   #count(socket: TextSocket): void {
     this.#sockets.add(socket);
+    // If a client has left while its token was checked, a socket of Deno gets no event at all.
+    const opening = socket.readyState === OPEN ? undefined : setTimeout(() => forget(), OPENING_MS);
+    socket.addEventListener?.("open", () => clearTimeout(opening), { once: true });
     const forget = () => {
+      clearTimeout(opening);
       this.#sockets.delete(socket);
       if (this.#sockets.size === 0) this.#allClosed?.();
     };

@@ -19,7 +19,7 @@ export interface SpokeSubscribeOptions {
   /**
    * The stored events to begin with: `"start"` for all, `"latest"` for the last of each topic, `{ last: 50 }`,
    * `{ since: time }` or `{ after: id }`. Live events follow, and none is missed or repeated in between. The bus must
-   * keep its events.
+   * keep its events. If the hub restarts, events from the five seconds before the subscription may follow, too.
    *
    * @default {"now"}
    */

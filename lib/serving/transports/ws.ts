@@ -110,9 +110,14 @@ class Connection extends NodeStream {
     this.handle = handle;
   }
 
-  /** Whether the server waits for the client: to send a request or its body, or to read a response. */
+  /** Whether the server waits for the client: to send a request or its body, to read a response, or to close. */
   get isWaiting(): boolean {
-    return this.request?.complete !== true || performance.now() - this.#readAt > UNREAD_MS;
+    return this.#hasSentAll || this.request?.complete !== true || performance.now() - this.#readAt > UNREAD_MS;
+  }
+
+  /** Whether the last response has been sent. Requests that were pipelined behind it are never answered. */
+  get #hasSentAll(): boolean {
+    return this.writableEnded && this.writableLength === 0;
   }
 
   begin(request: IncomingMessage | undefined): void {
@@ -130,7 +135,8 @@ class Connection extends NodeStream {
   }
 
   #isLate(milliseconds: number): boolean {
-    if (this.request === undefined) return milliseconds > (this.writableEnded ? PATIENCE_MS : KEEP_ALIVE_MS);
+    if (this.#hasSentAll) return milliseconds > PATIENCE_MS;
+    if (this.request === undefined) return milliseconds > KEEP_ALIVE_MS;
     return !this.request.complete && isOverdue(milliseconds, this.bytesRead - this.bytesBefore);
   }
 }

@@ -108,11 +108,13 @@ Deno.test("a client stays connected whatever text a bare server forwards", async
   server.forward("chat:room:7", "nonsense");
   server.forward("chat:room:7", '{"type":"chat:room","id":"7","payload":1,"at":"home","time":5}');
   server.forward("chat:room:7", '{"type":"chat","id":"room:7","payload":2,"at":"home"}');
-  await recorder.hears("chat:room:7 2");
+  server.forward("chat:room:7", '{"type":"chat:room","id":7,"payload":3}');
+  await recorder.hears("chat:room:7 3");
   assert.deepEqual(recorder.told, [
     "the server sent a frame that is not an envelope",
     "chat:room:7 1",
     "chat:room:7 2",
+    "chat:room:7 3",
   ]);
 });
 

@@ -243,6 +243,16 @@ Deno.test("clients that do not read their answers make room for the next", async
   await until("the next client has a place", async () => await health() === "ok\n");
 });
 
+Deno.test("clients with requests behind the last answer of their connection make room for the next", async () => {
+  await using hub = await HubProcess.start("--max-connections", "2");
+  using strangers = new Connections();
+  const request = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n";
+  await strangers.open(hub.port, 66, `GET / HTTP/1.1\r\n\r\n${request}${request}`);
+  for (const connection of strangers.all) assert.match(await ending(connection), /^HTTP\/1\.1 400 /);
+  const health = () => fetch(`${hub.url}/healthz`).then((response) => response.text(), () => "refused");
+  await until("the next client has a place", async () => await health() === "ok\n");
+});
+
 Deno.test("fragments of an endless message are not kept, and the connection closes", async () => {
   await using hub = await HubProcess.start();
   using bystander = await RawWebSocket.connect(hub.port);
