@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { createHash } from "node:crypto";
 import { BusError } from "../bus/errors.ts";
 import { canonicalTime } from "../bus/event/parse_time.ts";
 import { millisecondsOf } from "../bus/event/time.ts";
@@ -230,5 +229,6 @@ function checkedGroup(group: string): string {
  */
 export function hashOf(token: string): string {
   // Not `crypto.subtle`: if a client leaves while a handler waits, `Deno.serve` never closes its WebSocket.
+  const { createHash } = globalThis.process.getBuiltinModule("node:crypto");
   return createHash("sha256").update(token).digest("hex");
 }

@@ -212,7 +212,9 @@ Deno.test("clients and servers of 9P drop the permissions that they no longer ne
 
   for (const args of [["serve9p", "--listen", "tcp:127.0.0.1:0"], ["hub", "--listen", "127.0.0.1:0"]]) {
     await using server = new Running([...run, ...args, `${directory.path}/bus`]);
-    assert.match(await server.stderr.next() ?? "", /: listening on /);
+    const line = await server.stderr.next() ?? "";
+    // A hub first connects to its own port, to reserve it.
+    assert.match(line.startsWith("connect ") ? await server.stderr.next() ?? "" : line, /: listening on /);
     server.signal("SIGTERM");
     assert.equal(await server.stderr.next(), "removeSignalListener ");
   }
