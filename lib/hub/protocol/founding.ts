@@ -41,5 +41,15 @@ export function foundingEnvelopeOf({ topic, payload }: Pick<BusEvent, "topic" | 
   const read = readPayload(payload);
   if (read === undefined) return undefined;
   const json = read.json === undefined ? JSON.stringify(read.text) : jsonOnOneLine(read.text);
-  return `${JSON.stringify(partsOf(wordOfTopic(topic))).slice(0, -1)},"payload":${json}}`;
+  return envelopeWithJson(wordOfTopic(topic), json);
+}
+
+/**
+ * Does the same for a payload that is JSON already.
+ *
+ * @param topic of the event
+ * @param json its payload, on one line
+ */
+export function envelopeWithJson(topic: string, json: string): string {
+  return `${JSON.stringify(partsOf(topic)).slice(0, -1)},"payload":${json}}`;
 }

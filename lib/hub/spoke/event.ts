@@ -5,6 +5,7 @@
  */
 import { PUBLISHED_BY } from "../../bus/event/headers.ts";
 import { partsOf, type TypeAndId } from "../../bus/event/type_and_id.ts";
+import type { Received } from "../client/received.ts";
 
 /** Members of a {@linkcode SpokeEvent}. */
 export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
@@ -62,6 +63,11 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
     this.name = partsOf(init.topic);
     this.publisher = this.headers[PUBLISHED_BY];
   }
+}
+
+/** Returns the event of an envelope, for a receiver that has subscribed by the name `type`. */
+export function eventOf(type: string, topic: string, { payload, at, time, headers }: Received): SpokeEvent {
+  return new SpokeEvent(type, { detail: payload, topic, id: at, time, headers });
 }
 
 /** The `detail` of a {@linkcode Spoke}'s status events. */

@@ -9,7 +9,6 @@
 import type { Published } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { PRESENCE_TOPIC, RESERVED_PREFIX } from "../../bus/event/topic.ts";
-import { partsOf } from "../../bus/event/type_and_id.ts";
 import {
   type AnyEvents,
   type DeclaredName,
@@ -30,8 +29,9 @@ import type { Ending } from "../client/connection.ts";
 import type { HubClient } from "../client/hub_client.ts";
 import { workAtHub } from "../client/hub_worker.ts";
 import type { Received } from "../client/received.ts";
+import { envelopeWithJson } from "../protocol/founding.ts";
 import { connect } from "./connect.ts";
-import { SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
+import { eventOf, SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
 import { SpokeState } from "./state.ts";
 import {
   QueuedEvents,
@@ -507,7 +507,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   #send({ topic, json }: OutgoingEvent): Promise<Published> {
-    return this.#client.publish(topic, `${JSON.stringify(partsOf(topic)).slice(0, -1)},"payload":${json}}`);
+    return this.#client.publish(topic, envelopeWithJson(topic, json));
   }
 
   #sharedSource(filter: string, events: QueuedEvents): Source {
@@ -537,13 +537,12 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   #deliver(topic: string, received: Received, size: number): void {
-    const { payload, at, time, headers } = received;
     for (const receiver of this.#filters.match(topic)) {
       // The listener that was called before this one may have removed it.
       if (typeof receiver !== "string") {
         receiver.receive(topic, received, size);
       } else if (this.#listeners.has(receiver)) {
-        super.dispatchEvent(new SpokeEvent(receiver, { detail: payload, topic, id: at, time, headers }));
+        super.dispatchEvent(eventOf(receiver, topic, received));
       }
     }
   }

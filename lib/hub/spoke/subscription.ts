@@ -9,7 +9,7 @@ import { Queue } from "../../internal/async/queue.ts";
 import type { Received } from "../client/received.ts";
 import type { Transport } from "../client/transport.ts";
 import { connect } from "./connect.ts";
-import { SpokeEvent } from "./event.ts";
+import { eventOf, SpokeEvent } from "./event.ts";
 
 /** Maximum characters of envelopes that are queued for a subscriber. */
 const MAX_QUEUED = 16 * 1024 * 1024;
@@ -103,7 +103,7 @@ export class QueuedEvents implements SpokeSubscription {
   }
 
   /** Adds an event, whose envelope has `size` characters. */
-  receive(topic: string, { payload, at, time, headers }: Received, size: number): void {
+  receive(topic: string, received: Received, size: number): void {
     if (this.#size > MAX_QUEUED && this.#source.flow === undefined) {
       return this.fail(
         new SlowConsumerError(
@@ -112,7 +112,7 @@ export class QueuedEvents implements SpokeSubscription {
         ),
       );
     }
-    this.#push(new SpokeEvent(this.#name, { detail: payload, topic, id: at, time, headers }), size);
+    this.#push(eventOf(this.#name, topic, received), size);
     if (this.#size > MAX_QUEUED) this.#source.flow?.pause();
   }
 
