@@ -105,6 +105,8 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
   });
 
   await t.step("a page without a connection", async () => {
+    // A request that connects while the hub dies can fail with any error of a socket.
+    await page.route("**", (route) => route.abort("connectionrefused"));
     hub.signal("SIGKILL");
     await says(page, "#connection-state", "Reconnecting");
     await check(page, "a page without a connection");
