@@ -3,6 +3,8 @@
  *
  * @module
  */
+import { UsageError } from "./lib/cli/errors.ts";
+import { listed, nearest } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
 
 /**
@@ -133,8 +135,6 @@ async function general(name: string | undefined, rest: readonly string[]): Promi
       return await answer(`ollie ${VERSION}`);
     }
     default: {
-      const { listed, nearest } = await import("./lib/cli/options/args.ts");
-      const { UsageError } = await import("./lib/cli/errors.ts");
       const near = nearest(name, [...Object.keys(SUBCOMMANDS), "help", "--help", "--version"]);
       const what = name.startsWith("-") ? "option" : "subcommand";
       const subcommands = `the subcommands are ${listed(Object.keys(SUBCOMMANDS), "and")}`;

@@ -76,6 +76,6 @@ export {
 export { reply, REPLY_ERROR, REPLY_TO, RequestError } from "./lib/bus/request.ts";
 export { Job, type JobAnswer, type JobOwner } from "./lib/bus/job.ts";
 export type { GroupStatus, Jobs, JobState, JobStatus, WorkGroups, WorkOptions, WorkOrder } from "./lib/bus/work.ts";
-export type { Position, Settled, StartPosition } from "./lib/bus/position/position.ts";
+export type { Position, StartPosition } from "./lib/bus/position/position.ts";
 export { type Clock, formatTime, systemClock } from "./lib/bus/event/time.ts";
 export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX, TopicError } from "./lib/bus/event/topic.ts";

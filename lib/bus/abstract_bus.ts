@@ -62,8 +62,13 @@ export abstract class AbstractBus implements Bus {
    * @param filters one or more, which have been checked
    * @param options those of {@linkcode Bus.subscribe}, with times in the form of `formatTime`. The backend ignores
    * `cursor` and `ack`
+   * @param cursor where the subscriber keeps its position, if it does
    */
-  protected abstract subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription;
+  protected abstract subscribeTo(
+    filters: readonly string[],
+    options: SubscribeOptions,
+    cursor?: SubscribeOptions["cursor"],
+  ): Subscription;
 
   async publishJson(topic: string, value: unknown, options?: PublishOptions): Promise<Published> {
     const json = JSON.stringify(value);
@@ -80,7 +85,7 @@ export abstract class AbstractBus implements Bus {
     const dated = withCanonicalTimes(options);
     const { cursor } = dated;
     if (cursor === undefined) return this.subscribeTo(filters, dated);
-    return new DurableSubscription({ ...dated, cursor }, (from) => this.subscribeTo(filters, from));
+    return new DurableSubscription({ ...dated, cursor }, (from) => this.subscribeTo(filters, from, cursor));
   }
 
   request(topic: string, payload: Uint8Array | string, options: RequestOptions = {}): Promise<BusEvent> {

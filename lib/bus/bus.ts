@@ -182,11 +182,10 @@ export interface SubscribeOptions {
    *
    * - `"now"`: events published after {@linkcode Subscription.ready} resolves, or a moment before.
    * - `"start"`: all events that the bus keeps, then live ones.
-   * - `{ after }`: events after the one with this id, then live ones.
+   * - `{ after }`: events that arrived after the one with this id, or after this {@linkcode Position}, then live ones.
    * - `"latest"`: the last event of each matching topic, then live ones.
    * - `{ last }`: the last so many matching events, then live ones.
    * - `{ since }`: events dated from this time on, then live ones. ISO 8601; without a zone, it is the local time.
-   * - a {@linkcode Position}: all events that were not handled at that position, then live ones.
    *
    * @default {"now"}
    */
@@ -200,10 +199,12 @@ export interface SubscribeOptions {
    */
   readonly until?: "now" | { readonly before: string };
   /**
-   * If `from` is `"now"`, {@linkcode Subscription.ready} resolves to a {@linkcode Position} only with this option. The
-   * position names each event of the last `windowMs` milliseconds.
+   * Whether the subscriber needs {@linkcode Subscription.position}. A directory then returns its stored events in the
+   * order of their arrival. Otherwise it returns them by date.
+   *
+   * @default {false}
    */
-  readonly windowMs?: number;
+  readonly resumable?: boolean;
   /** Cancels the subscription when it is aborted. */
   readonly signal?: AbortSignal;
   /**
@@ -245,11 +246,19 @@ export interface SubscribeOptions {
  */
 export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>, AsyncDisposable {
   /**
-   * Resolves once the subscription cannot miss an event published from then on. The value is the position where it
-   * begins. It is `undefined` if the bus does not report one, and for `from: "now"` without
-   * {@linkcode SubscribeOptions.windowMs}. Rejects, as `next()` then does, if the subscription could not begin.
+   * Resolves once the subscription cannot miss an event published from then on. Rejects, as `next()` then does, if the
+   * subscription could not begin.
    */
-  readonly ready: Promise<Position | undefined>;
+  readonly ready: Promise<void>;
+
+  /**
+   * The position after all events that `next()` has returned, and all gaps that were reported. A subscription with the
+   * same filters and `from: { after: position }` continues there. Read it before the next call of `next()`.
+   *
+   * A {@linkcode SubscribeOptions.resumable} subscription has one as soon as it is ready. It is `undefined` on a bus
+   * that keeps no events. On NATS and Redis, `from: "latest"` has none until its first event.
+   */
+  readonly position: Position | undefined;
 
   /**
    * Whether a call of `next()` waits and the subscription has returned all events that the bus holds for it. If two
@@ -257,19 +266,6 @@ export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>
    * filters match the same. Always `undefined` where the bus is in another process and cannot report it.
    */
   readonly caughtUp: boolean | undefined;
-
-  /**
-   * A moment: `next()` has returned every event that had arrived before it. ISO 8601, UTC. `undefined` while it is not
-   * known, and where the bus cannot report it.
-   */
-  readonly settled: string | undefined;
-
-  /**
-   * While `next()` returns the stored events in order: the moment when they were listed, in ISO 8601, UTC. If an event
-   * had arrived by then and comes before the last returned event in the order of events, `next()` has returned it.
-   * `undefined` while late events come (those that arrived long after their date), and after the stored events.
-   */
-  readonly listed: string | undefined;
 
   /**
    * Returns the next event; `done` once the subscription is cancelled.

@@ -16,6 +16,20 @@ export interface CatalogEntry extends EventHead {
   readonly bytes: number;
 }
 
+/** The stored events of one topic. */
+export interface TopicCount {
+  /** The topic. */
+  readonly topic: string;
+  /** Number of events. */
+  readonly events: number;
+  /** Size of all payloads together, in bytes. */
+  readonly bytes: number;
+  /** The time of the first event: ISO 8601, UTC. */
+  readonly first: string;
+  /** The time of the last event. */
+  readonly last: string;
+}
+
 /** Lists and finds the stored events of a bus. */
 export interface EventCatalog {
   /**

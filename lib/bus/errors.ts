@@ -72,27 +72,30 @@ export class OversizedEventError extends UnreadableEventError {
 export class GapError extends BusError {
   /** `"GapError"`. */
   override name = "GapError";
-  /**
-   * The id of the event before the gap. `undefined` if the subscriber had received none, or if late events may be in
-   * the gap.
-   */
+  /** The id of the event before the gap, if it is known. */
   readonly after: string | undefined;
   /** The last removed event that is known. */
   readonly until: EventKey;
+  /** The topics of the removed events; `undefined` if the bus does not know them. */
+  readonly topics: readonly string[] | undefined;
 
   /**
    * Makes the error of one gap.
    *
    * @param where the bus, with which the message begins
-   * @param gap the event before the gap, and the last removed one
+   * @param gap the event before the gap, the last removed one, and the topics
    */
-  constructor(where: string, { after, until }: { readonly after: string | undefined; readonly until: EventKey }) {
+  constructor(
+    where: string,
+    { after, until, topics }: Pick<GapError, "after" | "until"> & Partial<Pick<GapError, "topics">>,
+  ) {
     const since = after === undefined ? "" : ` after ${JSON.stringify(after)} and`;
     // A hub does not name an event that its client may not read.
     const last = until.id === "" ? until.time : JSON.stringify(until.id);
     super(`${where}: events${since} up to ${last} were removed before they were read`);
     this.after = after;
     this.until = until;
+    this.topics = topics;
   }
 }
 

@@ -24,8 +24,8 @@
 import type { Access } from "../auth/access.ts";
 import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
 import { BusError, type GapError, type UnreadableEventError } from "../bus/errors.ts";
-import type { EventKey } from "../bus/event/event.ts";
 import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
+import type { Position } from "../bus/position/position.ts";
 import type { Jobs, WorkOptions } from "../bus/work.ts";
 import { LongWork } from "../internal/async/event_loop.ts";
 import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
@@ -329,29 +329,9 @@ export class Hub {
     return { connections: this.#clients.size, subscriptions, ...counters, queuedBytes, maxQueuedBytes, lateness };
   }
 
-  /**
-   * A moment: the hub has received every event that had arrived before it. ISO 8601; `undefined` while it is unknown.
-   */
-  get settled(): string | undefined {
-    return this.#fanOut.settled;
-  }
-
-  /**
-   * The newest event, after which a client that begins now could resume. `null` if the bus held none yet; `undefined`
-   * if the bus cannot report it.
-   */
-  get position(): EventKey | null | undefined {
+  /** The position after all events that the hub has received; `undefined` if its bus keeps no events. */
+  get position(): Position | undefined {
     return this.#fanOut.position;
-  }
-
-  /**
-   * Returns the same for a client that may not read every event: the newest one that it may read.
-   *
-   * @param access what the client may do; everything if it is `undefined`
-   * @returns a promise if the hub has to look it up on the bus
-   */
-  positionFor(access: Access | undefined): EventKey | null | undefined | Promise<EventKey | null | undefined> {
-    return this.#fanOut.positionFor(access);
   }
 
   /**
@@ -411,11 +391,13 @@ export class Hub {
     this.#closeAll(1013, "the hub may have missed events of its bus: connect again, and resume");
   }
 
-  /** Reports removed events to every subscriber of live events, since their topics are unknown. */
+  /** Reports removed events to the clients that would have received them, or to all if their topics are unknown. */
   #reportGap(gap: GapError): void {
     this.#options.log?.(gap.message);
+    const receivers = this.#fanOut.skip(gap.topics ?? []);
+    const { position } = this.#fanOut;
     for (const { session } of this.#clients.values()) {
-      if (session.hasLiveFilter) session.tellGap(gap);
+      session.deliverGap(gap, gap.topics && (receivers.get(session) ?? []), position);
     }
   }
 
@@ -425,10 +407,12 @@ export class Hub {
    */
   #reportUnreadable(error: UnreadableEventError): void {
     this.#options.log?.(error.message);
+    const receivers = this.#fanOut.skip(error.event === undefined ? [] : [error.event.topic]);
+    const { position } = this.#fanOut;
     const sessions = error.event === undefined
       ? Array.from(this.#clients.values(), ({ session }) => session)
-      : this.#fanOut.skip(error.event);
-    for (const session of sessions) guarded(this.#options, () => session.deliverUnreadable(error));
+      : receivers.keys();
+    for (const session of sessions) guarded(this.#options, () => session.deliverUnreadable(error, position));
   }
 }
 

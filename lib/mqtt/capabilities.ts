@@ -31,7 +31,10 @@ export async function capabilitiesOf(bus: Bus): Promise<Capabilities> {
   }
   return {
     hasLatest: await succeeds(bus, { from: "latest", until: "now" }, (subscription) => subscription.next()),
-    canResume: await succeeds(bus, { from: "now", windowMs: 1 }, async ({ ready }) => await ready !== undefined),
+    canResume: await succeeds(bus, { resumable: true }, async (subscription) => {
+      await subscription.ready;
+      return subscription.position !== undefined;
+    }),
   };
 }
 

@@ -7,9 +7,8 @@
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import type { Bus, Subscription } from "../bus/bus.ts";
 import type { CursorStore } from "../bus/position/cursor_store.ts";
-import type { BusError } from "../bus/errors.ts";
+import type { BusError, UnreadableEventError } from "../bus/errors.ts";
 import type { BusEvent, EventKey } from "../bus/event/event.ts";
-import { CLOCK_TOLERANCE_MS } from "../bus/position/position.ts";
 import { millisecondsOf } from "../bus/event/time.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { BusFilters } from "./protocol/topic.ts";
@@ -56,29 +55,19 @@ export interface ClientSubscriptionOptions {
   readonly onMissed: (error: BusError) => void;
 }
 
-/**
- * Minimum time between two saves of a cursor, in milliseconds. A cursor may have a record for each event of the last
- * seconds, so saving it for every event would be slow.
- */
-const SAVE_MS = 200;
-
-/**
- * The server limits the subscriptions of kept sessions. If a cursor is long, each of its pieces with this number of
- * characters counts as a further subscription.
- */
-const SIZE_CHARACTERS = 4000;
+/** Assumed maximum difference between the clocks of a publisher and this server, in milliseconds. */
+const CLOCK_TOLERANCE_MS = 2000;
 
 /** A cursor in memory. */
 class MemoryCursor implements CursorStore {
-  text: string | undefined;
+  #text: string | undefined;
 
   load(): string | undefined {
-    return this.text;
+    return this.#text;
   }
 
-  save(text: string): Promise<void> {
-    this.text = text;
-    return new Promise((resolve) => setTimeout(resolve, SAVE_MS));
+  save(text: string): void {
+    this.#text = text;
   }
 }
 
@@ -106,14 +95,6 @@ export class ClientSubscription {
     this.filters = options.filters;
     this.qos = options.qos;
     this.#cursor = options.isDurable && options.capabilities.canResume ? new MemoryCursor() : undefined;
-  }
-
-  /**
-   * What it counts as in the limit of kept sessions: 1, and more if its cursor is long. After 10,000 events in a few
-   * seconds, the cursor has a megabyte.
-   */
-  get size(): number {
-    return 1 + Math.floor((this.#cursor?.text?.length ?? 0) / SIZE_CHARACTERS);
   }
 
   /**
@@ -146,13 +127,14 @@ export class ClientSubscription {
    */
   async run(live: Subscription, deliver: Deliver, inTurn: InTurn): Promise<void> {
     await this.sendLatest(deliver, inTurn);
+    let recorded = Promise.resolve();
     for await (const event of live) {
       if (isTurnOver()) await yieldToEventLoop();
       const delivery = this.#matches(event)
         ? this.#sent.get(event.id) ?? await deliver(event, this.qos, false)
         : SKIPPED;
       this.#sent.delete(event.id);
-      acknowledgeLater(live, event, delivery);
+      if (this.#cursor !== undefined) recorded = acknowledgeLater(live, event, [recorded, delivery.acknowledged]);
     }
   }
 
@@ -211,17 +193,24 @@ export class ClientSubscription {
 
   #subscribe(options: Parameters<Bus["subscribe"]>[1]): Subscription {
     const { bus, onMissed } = this.#options;
-    const subscription = bus.subscribe(this.filters.filters, { ...options, onGap: onMissed, onUnreadable: onMissed });
+    const onUnreadable = (error: UnreadableEventError) => {
+      onMissed(error);
+      // Otherwise, the cursor would name each of the next 10,000 events.
+      if (error.event !== undefined) acknowledgeLater(subscription, error.event, []);
+    };
+    const subscription = bus.subscribe(this.filters.filters, { ...options, onGap: onMissed, onUnreadable });
     this.#open.add(subscription);
     return subscription;
   }
 }
 
 /**
- * Records an event in the cursor once the client has acknowledged it. Does not wait for that, nor until the cursor is
- * saved.
+ * Records an event in the cursor after some promises have resolved. MQTT requires acknowledgements in order. So an
+ * event also waits for the one before it, and a client cannot make its cursor long.
  */
-function acknowledgeLater(live: Subscription, { id, time }: EventKey, { acknowledged }: Delivery): void {
-  // If the subscription has ended, the cursor does not record the event, and the client receives it again.
-  acknowledged.then(() => live.ack({ id, time })).catch(() => {});
+function acknowledgeLater(live: Subscription, { id, time }: EventKey, after: readonly Promise<void>[]): Promise<void> {
+  return Promise.all(after).then(() => {
+    // If the subscription has ended, the cursor does not record the event, and the client receives it again.
+    live.ack({ id, time }).catch(() => {});
+  });
 }

@@ -32,7 +32,7 @@ interface KeptSession {
   /** When to remove it, in milliseconds since 1970. */
   readonly expires: number;
   /**
-   * What it counts as in the limit: 1, and the sizes of its subscriptions and received messages at that moment. The
+   * What it counts as in the limit: 1, and the number of its subscriptions and received messages at that moment. The
    * session may shrink later, when the bus refuses a message.
    */
   readonly size: number;
@@ -82,8 +82,7 @@ export class Sessions {
   release(name: string, session: Session): void {
     this.#owners.delete(name);
     if (session.lifetimeMs === 0) return;
-    let size = 1 + session.received.size;
-    for (const subscription of session.subscriptions.values()) size += subscription.size;
+    const size = 1 + session.received.size + session.subscriptions.size;
     this.#kept.set(name, { session, expires: Date.now() + session.lifetimeMs, size });
     this.#keptSize += size;
     for (const oldest of this.#kept.keys()) {

@@ -107,7 +107,7 @@ export class NtfyServer {
       const access = await this.#access.of(login);
       if (action === "auth") return json({ success: true });
       if (!PUBLISHES.includes(action)) {
-        return this.#subscribe(request, topic, action, { request: login, access }) ?? await next();
+        return await this.#subscribe(request, topic, action, { request: login, access }) ?? await next();
       }
       if (this.#options.tokens === undefined || login === request) {
         throw new HttpError(
@@ -145,12 +145,12 @@ export class NtfyServer {
     return text(`${message}\n`);
   }
 
-  #subscribe(
+  async #subscribe(
     request: Request,
     topics: string,
     format: string,
     client: Pick<Reader, "request" | "access">,
-  ): Response | undefined {
+  ): Promise<Response | undefined> {
     const { access } = client;
     const { from, isPoll } = readSubscription(request);
     const streamFormat = formatNamed(format, topics, isPoll, this.#warn);
@@ -170,11 +170,12 @@ export class NtfyServer {
         format: streamFormat,
         mayReceive: (topic) => access?.mayReceive(topic) ?? true,
         isPrivate: access !== undefined,
-        position: undefined,
         warning: undefined,
         counters: this.#responses.counters[kind],
         onEnd: () => this.#responses.delete(stream),
       }));
+    // A client may publish as soon as it has the headers.
+    await stream.ready;
     return new Response(stream.body, {
       headers: { "content-type": streamFormat.contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
     });

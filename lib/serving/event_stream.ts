@@ -9,7 +9,7 @@ import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import { GapError, UnreadableEventError } from "../bus/errors.ts";
 import type { BusEvent, EventKey } from "../bus/event/event.ts";
 import { timeAt, type Timer } from "../bus/event/time.ts";
-import type { StartPosition } from "../bus/position/position.ts";
+import type { Position, StartPosition } from "../bus/position/position.ts";
 import { REJECT } from "../bus/subscription/subscription.ts";
 import { isTurnOver, queueMacrotask, turnToEncode, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { concatenated } from "../internal/bytes.ts";
@@ -17,7 +17,6 @@ import { messageOf } from "../internal/errors.ts";
 import type { ResponseCounters } from "./active_responses.ts";
 import { ageOf } from "./connection_status.ts";
 import { UNREADABLE } from "./private_texts.ts";
-import { formatStreamId, withSettled } from "./stream_id.ts";
 
 /** Options of an {@linkcode EventStream}. */
 export interface EventStreamOptions extends EventTextsOptions {
@@ -43,12 +42,18 @@ const MAX_STALLED = 4;
  */
 const CHUNK_BYTES = 16 * 1024;
 
+/**
+ * Stands for the first position on a bus that keeps no events. A client that reconnects with it learns that it cannot
+ * resume.
+ */
+const NO_POSITION = "__none";
+
 /** One event stream of a client. */
 export class EventStream {
   /** The body of the response. */
   readonly body: ReadableStream<Uint8Array>;
-  /** Resolves when the subscription has begun or failed. */
-  ready: Promise<void> = Promise.resolve();
+  /** Resolves with the first position, if there is one, when the subscription has begun or failed. */
+  ready: Promise<Position | undefined> = Promise.resolve(undefined);
   readonly #options: EventStreamOptions;
   readonly #texts: EventTexts;
   /** The next text, if the stream waits for it already. */
@@ -113,11 +118,9 @@ export class EventStream {
     this.#controller?.close();
   }
 
-  async #start(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+  async #start(controller: ReadableStreamDefaultController<Uint8Array>): Promise<Position | undefined> {
     this.#controller = controller;
-    const { format, position, warning, waitMs } = this.#options;
-    const first = [format.begin(position), ...warning === undefined ? [] : [format.error(warning)]];
-    controller.enqueue(concatenated(first));
+    const { format, warning, waitMs } = this.#options;
     this.#heartbeat = setInterval(() => {
       if ((controller.desiredSize ?? 0) > 0) {
         this.#stalled = 0;
@@ -131,7 +134,10 @@ export class EventStream {
         this.end();
       }
     }, HEARTBEAT_MS);
-    await this.#texts.ready();
+    const position = await this.#texts.ready();
+    const first = [format.begin(position), ...warning === undefined ? [] : [format.error(warning)]];
+    if (!this.#isClosed) controller.enqueue(concatenated(first));
+    return position;
   }
 
   /** Sends the next text, and those that follow without a wait. */
@@ -182,35 +188,33 @@ export interface StreamSelection {
   readonly from: StartPosition;
   /** Where it ends, if it does. */
   readonly until: SubscribeOptions["until"];
-  /** Number of events after which the stream ends, but not after a late event: a client could not resume there. */
+  /** Number of events after which the stream ends. */
   readonly limit: number;
   /** For a stream that ends after the events that are there: how long to wait for a first event, in milliseconds. */
   readonly waitMs: number | undefined;
 }
 
 /**
- * The format of an event stream. `position` is an id of `stream_id.ts`, with which a client resumes; it is `undefined`
- * if the one before still holds.
+ * The format of an event stream. A client resumes after a `position`; it is `undefined` if the one before still
+ * holds.
  */
 export interface StreamFormat {
   /** The media type of the response. */
   readonly contentType: string;
   /** Keeps a silent connection open. A later position replaces the last one. */
-  heartbeat(position: string | undefined): Uint8Array;
+  heartbeat(position: Position | undefined): Uint8Array;
   /** Formats the first position. The client may have to resume before it has received an event. */
-  begin(position: string | undefined): Uint8Array;
+  begin(position: Position | undefined): Uint8Array;
   /** Formats an event. */
-  event(event: BusEvent, position: string | undefined): Uint8Array;
-  /** Formats a gap. A private one has no ids, so a client that resumes gets it again. */
-  gap(gap: GapError, position: string | undefined, isPrivate: boolean): Uint8Array;
+  event(event: BusEvent, position: Position | undefined): Uint8Array;
+  /** Formats a gap. A private one has no ids. */
+  gap(gap: GapError, position: Position | undefined, isPrivate: boolean): Uint8Array;
   /** Formats an error: of one event, if it is given, else of the stream. */
-  error(reason: string, event?: EventKey, position?: string): Uint8Array;
+  error(reason: string, event?: EventKey, position?: Position): Uint8Array;
 }
 
 /** Options of {@linkcode EventTexts}. */
 export interface EventTextsOptions extends StreamSelection {
-  /** Where a client resumes if it has received no event yet. */
-  readonly position: string | undefined;
   /** The bus to subscribe to. */
   readonly bus: Bus;
   /** Formats the events. */
@@ -230,8 +234,8 @@ class EventTexts {
   hasEvent = false;
   readonly #options: EventTextsOptions;
   readonly #subscription: Subscription;
-  /** Where the client resumes. */
-  #position: string | undefined;
+  /** The last position that the client was sent. */
+  #position: Position | undefined;
   /** Time of the last event that has been returned. Until there is one, the time when the stream began. */
   #time = timeAt(Date.now());
   /** Number of events that have been returned. */
@@ -239,8 +243,6 @@ class EventTexts {
   /** Value of `#returned` at the last call of {@linkcode takeCount}, and the time of the first event since then. */
   #counted = 0;
   #firstTime: string | undefined;
-  /** Whether a client can resume after the last event. */
-  #hasPosition = true;
   #ended = false;
   /** Ends the wait for the first event. */
   #patience: Timer | undefined;
@@ -253,18 +255,18 @@ class EventTexts {
    * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
    */
   constructor(options: EventTextsOptions) {
-    const { bus, filters, from, until, position } = options;
+    const { bus, filters, from, until } = options;
     this.#options = options;
-    this.#position = position;
-    this.#subscription = bus.subscribe(filters, { from, until, ...REJECT });
+    this.#subscription = bus.subscribe(filters, { from, until, resumable: true, ...REJECT });
   }
 
-  /** Resolves once the subscription has begun. From then on, the client waits for the first event. */
-  async ready(): Promise<void> {
+  /** Resolves with the first position once the subscription has begun. Then the wait for the first event begins. */
+  async ready(): Promise<Position | undefined> {
     // `next()` reports a failure.
     await this.#subscription.ready.catch(() => {});
-    const { waitMs } = this.#options;
+    const { waitMs, from } = this.#options;
     if (waitMs !== undefined && !this.#ended) this.#patience = setTimeout(() => this.end(), waitMs);
+    return this.#takePosition() ?? (from === "now" ? NO_POSITION : undefined);
   }
 
   /** Cancels the subscription. A waiting call of {@linkcode next} returns `undefined`. */
@@ -275,17 +277,16 @@ class EventTexts {
   }
 
   /**
-   * Moves the position on if the client has received all events, so that it does not resume at a moment of long ago.
+   * Moves the position past the events that are not for the client, so that a resumed stream need not read them.
    *
    * @returns the new position; `undefined` if the last one still holds
    */
-  moveOn(): string | undefined {
-    const { caughtUp, settled } = this.#subscription;
-    if (this.hasEvent || caughtUp !== true) return undefined;
-    if (settled === undefined || this.#position === undefined) return undefined;
-    const position = withSettled(this.#position, settled);
-    if (position === this.#position) return undefined;
-    return this.#position = position;
+  moveOn(): Position | undefined {
+    return this.hasEvent || this.#subscription.position === this.#position ? undefined : this.#takePosition();
+  }
+
+  #takePosition(): Position | undefined {
+    return this.#position = this.#subscription.position;
   }
 
   /** Age of the last returned event, in milliseconds; 0 if the bus holds no further events for the client. */
@@ -301,16 +302,15 @@ class EventTexts {
     return counted;
   }
 
-  /** Whether the client has enough events. The stream then ends, unless another text follows without a wait. */
+  /** Whether a waiting client has an event. The stream then ends, unless another text follows without a wait. */
   get isEnough(): boolean {
-    const { waitMs, limit } = this.#options;
-    return this.#returned >= (waitMs === undefined ? limit : 1);
+    return this.#options.waitMs !== undefined && this.#returned > 0;
   }
 
   /** Returns the next text; `undefined` at the end. */
   async next(): Promise<Uint8Array | undefined> {
     this.hasEvent = false;
-    while (!this.#ended && !(this.#returned >= this.#options.limit && this.#hasPosition)) {
+    while (!this.#ended && this.#returned < this.#options.limit) {
       try {
         const { value, done } = await this.#subscription.next();
         if (done) break;
@@ -318,13 +318,11 @@ class EventTexts {
           // Thousands of streams may have the same large event to format.
           this.hasEvent = true;
           for (let turn; (turn = turnToEncode(value.payload.length)) !== undefined;) await turn;
-          const position = this.#positionAt(value.id);
-          this.#hasPosition = position !== undefined;
           this.#returned++;
           this.#time = value.time;
           // Do not measure how late a copy is sent, since its link has delayed it.
           if (value.via === undefined) this.#firstTime ??= value.time;
-          return this.#options.format.event(value, position);
+          return this.#options.format.event(value, this.#takePosition() ?? value.id);
         }
       } catch (error) {
         if (!this.#isSecret(error)) {
@@ -337,41 +335,21 @@ class EventTexts {
     return undefined;
   }
 
-  /** Whether an error is about an event that the client may not receive. */
+  /** Whether an error is only about events that the client may not receive. */
   #isSecret(error: unknown): boolean {
-    return error instanceof UnreadableEventError && error.event !== undefined &&
-      !this.#options.mayReceive(error.event.topic);
+    const { mayReceive } = this.#options;
+    if (error instanceof GapError) return error.topics !== undefined && !error.topics.some(mayReceive);
+    return error instanceof UnreadableEventError && error.event !== undefined && !mayReceive(error.event.topic);
   }
 
   #reportOf(error: unknown): Uint8Array {
     const { format, isPrivate } = this.#options;
-    // A private gap has no id, since the client may not read the event.
-    if (error instanceof GapError) {
-      return format.gap(error, isPrivate ? undefined : this.#positionAt(error.until.id), isPrivate);
-    }
+    if (error instanceof GapError) return format.gap(error, this.#takePosition(), isPrivate);
     if (!(error instanceof UnreadableEventError)) {
       this.end();
       return format.error(messageOf(error));
     }
-    if (error.event === undefined) return format.error(isPrivate ? UNREADABLE : error.message);
-    // The client may receive the event, so it may also resume after it.
-    return format.error(error.message, error.event, this.#positionAt(error.event.id));
+    const reason = isPrivate && error.event === undefined ? UNREADABLE : error.message;
+    return format.error(reason, error.event, this.#takePosition());
   }
-
-  /**
-   * Returns the position with which a client resumes after an event. A late event has none, so the client keeps the
-   * position before it.
-   */
-  #positionAt(event: string): string | undefined {
-    const { settled, listed } = this.#subscription;
-    if (settled === undefined && listed === undefined && isExact(this.#options.from)) return undefined;
-    const position = formatStreamId(event, { settled, listed });
-    this.#position = position ?? this.#position;
-    return position;
-  }
-}
-
-/** Whether a stream resumes at a position that says which events had arrived. */
-function isExact(from: StartPosition): boolean {
-  return typeof from === "object" && "settled" in from && from.settled !== undefined;
 }

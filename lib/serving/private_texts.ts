@@ -4,18 +4,19 @@
  *
  * @module
  */
+import type { GapError } from "../bus/errors.ts";
 
 /** Replaces an error that names the event. */
 export const UNREADABLE = "an event was passed by, since it cannot be read; the operator of this hub can find out why";
 
-/** A gap without the ids of events. */
-export interface GapWithoutIds {
+/** A gap, as a `__gap` reports it. */
+export interface GapReport {
   /** A sentence. */
   readonly reason: string;
-  /** Replaces the event before the gap. */
-  readonly after: null;
-  /** Replaces the last event in it. */
-  readonly at: "";
+  /** Id of the event before the gap, if the report names it. */
+  readonly after: string | null;
+  /** Id of the last event in it; empty if the report does not name it. */
+  readonly at: string;
   /** When the last event in it was published. */
   readonly time: string;
 }
@@ -23,8 +24,12 @@ export interface GapWithoutIds {
 /**
  * Describes a gap.
  *
- * @param time when the last event in it was published
+ * @param gap as the bus has reported it
+ * @param isPrivate whether to hide the ids of events
  */
-export function gapWithoutIds(time: string): GapWithoutIds {
+export function gapReport({ message, after, until: { id, time } }: GapError, isPrivate: boolean): GapReport {
+  // A gap without ids has nothing to hide, and may have another cause than removed events.
+  const namesEvents = after !== undefined || id !== "";
+  if (!isPrivate || !namesEvents) return { reason: message, after: after ?? null, at: id, time };
   return { reason: `events up to ${time} were removed before they were read`, after: null, at: "", time };
 }

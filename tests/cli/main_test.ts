@@ -98,7 +98,6 @@ Deno.test("a wrong command line is reported in one line that names the remedy, w
     [["completions", "bash", "zsh"], 'ollie completions: unexpected argument "zsh"'],
     [["manual", "pub"], 'ollie manual: unexpected argument "pub"'],
     [["sub", "-H", "-n", bus], "ollie sub: --historic and --new do not go together"],
-    [["sub", "--window", "1s", bus], "ollie sub: --window needs --cursor"],
   ];
   await Promise.all(mistakes.map(async ([args, message]) => {
     const { code, stdout, stderr } = await ollie(args, { stdin: "never published" });

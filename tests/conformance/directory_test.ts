@@ -12,6 +12,7 @@ const directory = storing("a directory", (stack) =>
   Promise.resolve(() => {
     const { path } = stack.use(temporaryDirectory());
     return {
+      knowsTopics: true,
       open: () => new DirectoryBus(path),
       remove: ({ length }, count) => prune(path, { keep: length - count }),
     };

@@ -3,13 +3,11 @@ import assert from "node:assert/strict";
 import type { Bus, SubscribeOptions } from "../../mod.ts";
 import { take } from "../support/reading.ts";
 import { within } from "../support/deadline.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
+import { freePort, temporaryDirectory } from "../support/temporary.ts";
 import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
 
 /** Publishes events. The topic of each is its payload without digits. Returns their ids. */
 async function publish(store: Store, payloads: readonly string[]): Promise<string[]> {
-  // A directory's publisher writes the names of its last events when it is closed, or some milliseconds later. A new
-  // subscriber that finds such a name when the event is already removed gets a gap.
   await using bus = store.open();
   const ids = [];
   for (const payload of payloads) ids.push((await bus.publish(payload.replace(/\d/, ""), payload)).id);
@@ -68,7 +66,7 @@ async function resume(
     return found.splice(0).join(" ");
   };
   let bus = store.open();
-  let server = await access.serve(bus, 0);
+  let server = await access.serve(bus, resumes === "itself" ? freePort() : 0);
   let client = access.connect(bus, server.port);
   let events = await subscribe(client, from);
   const ids = await publish(store, RECEIVED);
@@ -79,7 +77,7 @@ async function resume(
   ids.push(...await publish(store, MISSED));
   if (removed > 0) await store.remove(ids, removed);
   bus = store.open();
-  server = await access.serve(bus, server.port);
+  server = await access.serve(bus, resumes === "itself" ? server.port : 0);
   if (resumes !== "itself") {
     client = access.connect(bus, server.port);
     events = await subscribe(client, { after: ids[RECEIVED.length - 1] });
@@ -180,11 +178,13 @@ export function testGaps(backend: StoringBackend): void {
       await Promise.all(
         Object.entries({ direct, hub, ninep }).map(async ([name, access]) => {
           for (const [handled, expected] of Object.entries(UNHANDLED)) {
-            const found = [];
-            for (const removed of expected.keys()) {
-              found.push(await resumeUnhandled(create(), access, handled, removed));
+            for (const [removed, events] of expected.entries()) {
+              const store = create();
+              // Only the event `other` is missing after the position.
+              const isFalseGap = !store.knowsTopics && handled === "n1 n2 n4" && removed === 3;
+              const found = await resumeUnhandled(store, access, handled, removed);
+              assert.equal(found, isFalseGap ? `GAP ${events}` : events, `${name}, ${handled}, ${removed} removed`);
             }
-            assert.deepEqual(found, expected, `${name}, ${handled}`);
           }
         }),
       );
@@ -212,8 +212,7 @@ export function testGaps(backend: StoringBackend): void {
       await store.remove(ids, 2);
       await begin(late, store, access);
       assert.equal(await readWith(early, store, access), "GAP n3", name);
-      // At a server, a cursor that has acknowledged no event can get a false gap (docs/promises.md).
-      if (access === direct) assert.equal(await readWith(late, store, access), "n3", name);
+      assert.equal(await readWith(late, store, access), "n3", name);
     }
   });
 

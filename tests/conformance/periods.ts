@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import type { Bus, Published, SubscribeOptions } from "../../mod.ts";
-import { take, textsOf } from "../support/reading.ts";
+import { REJECT, take, textsOf } from "../support/reading.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 /** The events of a case, in their order: the last part of the topic, and the payload. */
@@ -81,11 +81,37 @@ function liveCase({ from, events, isMoving = false }: Period): Case {
   };
 }
 
+/** Returns a case that resumes at the position where the subscription begins, and at the one after each event. */
+function resumingCase({ from, events }: Period): Case {
+  return async (bus, topic) => {
+    const filter = `${topic}.*`;
+    const start = from(await publishHistory(bus, topic));
+    await using subscription = bus.subscribe(filter, { ...REJECT, from: start, resumable: true });
+    await subscription.ready;
+    const positions = [subscription.position];
+    const expected = `${events} 6 7`.trim().split(" ");
+    for (const payload of expected) {
+      if (Number(payload) > HISTORY.length) await bus.publish(`${topic}.red`, payload);
+      assert.deepEqual(await textsOf(subscription, 1), [payload]);
+      positions.push(subscription.position);
+    }
+    // On a stream, a position does not show that the subscriber wants only the latest events.
+    const first = start === "latest" && positions[0] === undefined ? events.split(" ").length : 0;
+    for (const [count, after] of Array.from(positions.entries()).slice(first)) {
+      assert(after !== undefined && /^\S{1,99}$/.test(after) && !after.includes(topic), after);
+      const rest = await allOf(bus, filter, { ...REJECT, from: { after }, until: "now" });
+      assert.equal(rest, expected.slice(count).join(" "), `after ${count} events`);
+    }
+  };
+}
+
 const CASES: Readonly<Record<string, Case>> = {
   ...Object.fromEntries(PERIODS.flatMap((period) => [
     [`${period.name}, until now`, endingCase(period, () => "now")],
     [`${period.name}, then live events`, liveCase(period)],
+    [`${period.name}, resumed at each position`, resumingCase(period)],
   ])),
+  "from now, resumed at each position": resumingCase({ from: () => "now", events: "" }),
   "from the start, until before an event": endingCase(
     { from: () => "start", events: "1 2 3" },
     ([, , , fourth]) => ({ before: fourth.time }),

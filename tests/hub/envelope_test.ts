@@ -7,7 +7,7 @@ import {
   isControl,
   parseEnvelope,
   payloadOf,
-  withPosition,
+  withMembers,
 } from "../../lib/hub/protocol/envelope.ts";
 
 const encoder = new TextEncoder();
@@ -79,7 +79,7 @@ Deno.test("a payload is a JSON value, a string, or base64", () => {
     '{"type":"message.sent","id":"conv-1","payload":null,"payload_base64":"/w=="}',
   );
   assert.equal(
-    withPosition(envelope("red"), { id: '7 "a"', time: "2026-05-08T12:34:56Z" }),
+    withMembers(envelope("red"), JSON.stringify({ at: '7 "a"', time: "2026-05-08T12:34:56Z" })),
     '{"type":"message.sent","id":"conv-1","payload":"red","at":"7 \\"a\\"","time":"2026-05-08T12:34:56Z"}',
   );
   // The name of a file may have characters that are invalid in a topic.

@@ -1,5 +1,7 @@
 /** A client of Server-Sent Events that returns the fields of each event as they were sent, without comments. */
+import assert from "node:assert/strict";
 import { within } from "../support/deadline.ts";
+import type { Heard } from "./raw_websocket.ts";
 
 /** The fields of an event. */
 export interface StreamedEvent {
@@ -9,13 +11,15 @@ export interface StreamedEvent {
   readonly event: string;
   /** The `id` field, if this event has one. */
   readonly id: string | undefined;
-  /** The id of the bus's event in the `id` field. */
+  /** The id of the bus's event, or of the last one in a gap: the `at` of the data. */
   readonly eventId: string | undefined;
 }
 
-/** Returns the id that the bus gave to an event. The id in the stream also has a part for the hub. */
-export function eventIdOf(id: string): string {
-  return id.replace(/ (?:settled|listed)=\S*$/, "");
+/** Returns the envelope of an event without its `at` and `time`, which it must have. */
+export function envelopeIn({ data }: Pick<StreamedEvent, "data">): Heard {
+  const { at, time, ...envelope } = JSON.parse(data);
+  assert.deepEqual([typeof at, typeof time], ["string", "string"]);
+  return envelope;
 }
 
 /** A stream that is only read on request. It is closed at the end of the block. */
@@ -58,7 +62,7 @@ export class EventStream implements AsyncDisposable {
     for (let block; (block = await this.#block()) !== undefined;) {
       if (block.data === undefined) continue;
       const { data, event = "message", id } = block;
-      return { data, event, id, eventId: id === undefined ? undefined : eventIdOf(id) };
+      return { data, event, id, eventId: JSON.parse(data).at };
     }
     return undefined;
   }

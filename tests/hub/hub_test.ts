@@ -398,7 +398,8 @@ Deno.test("a replay holds no event that its client has been sent", async () => {
       await bus.publish("n" + i, "x".repeat(3_000_000));
       await new Promise((resolve) => {
         // It reports that it has yet to send the event, so the replay waits.
-        const socket = { bufferedAmount: 0, send: ({ length }) => resolve(socket.bufferedAmount = length), close() {} };
+        const send = ({ length }) => length > 1000 && resolve(socket.bufferedAmount = length);
+        const socket = { bufferedAmount: 0, send, close() {} };
         hub.addConnection(socket);
         hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: "n" + i, after: null } }));
       });

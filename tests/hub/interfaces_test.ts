@@ -6,7 +6,7 @@ import { parseEnvelope, payloadOf } from "../../lib/hub/protocol/envelope.ts";
 import { OLLIE, Running, shell, startServer } from "../support/ollie.ts";
 import { until } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
-import { EventStream } from "./event_stream.ts";
+import { envelopeIn, EventStream } from "./event_stream.ts";
 import { HubProcess } from "./hub_process.ts";
 import { RawWebSocket } from "./raw_websocket.ts";
 
@@ -178,7 +178,7 @@ Deno.test("an event from a shell or a WebSocket arrives at a WebSocket, a stream
   assert.equal(code, 0);
   const red = { type: "color", id: "", payload: "red\n" };
   assert.deepEqual(await browser.hear(), red);
-  assert.deepEqual(JSON.parse((await stream.event()).data), red);
+  assert.deepEqual(envelopeIn(await stream.event()), red);
   assert.equal(await ninep.stdout.next(), "color red");
   assert.equal(await sub.stdout.next(), "color red");
 

@@ -99,6 +99,8 @@ export class RawWebSocket implements Disposable {
   readonly connection: Connection;
   /** The subprotocol that the server has selected. */
   readonly protocol: string | undefined;
+  /** The last position among the envelopes that have been read. */
+  position: string | undefined;
   readonly #reader: BytesReader;
 
   private constructor(connection: Connection, reader: BytesReader, protocol: string | undefined) {
@@ -192,9 +194,13 @@ export class RawWebSocket implements Disposable {
     }
   }
 
-  /** Returns the next envelope, which must be alone in its frame. */
+  /** Returns the next envelope, which must be alone in its frame. Skips those that only report a position. */
   async hear(): Promise<Heard> {
-    return JSON.parse(await this.text());
+    for (;;) {
+      const heard: Heard = JSON.parse(await this.text());
+      this.position = (heard.type.startsWith("__") ? heard.payload?.position : heard.position) ?? this.position;
+      if (heard.type !== "__position" && heard.type !== "__live") return heard;
+    }
   }
 
   /** Returns the next few envelopes. */

@@ -3,6 +3,7 @@
  * messages.
  */
 import assert from "node:assert/strict";
+import { membersOf } from "../../lib/hub/client/received.ts";
 import { BATCH_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
 import { Queue } from "../../lib/internal/async/queue.ts";
 import { within } from "../support/deadline.ts";
@@ -108,7 +109,7 @@ export class Peer {
   constructor(socket: WebSocket, protocols: readonly string[]) {
     this.#socket = socket;
     this.protocols = protocols;
-    socket.addEventListener("message", ({ data }) => this.#asked.push(withoutSettled(JSON.parse(data))));
+    socket.addEventListener("message", ({ data }) => this.#asked.push(JSON.parse(data)));
     this.closed = new Promise((resolve) => socket.addEventListener("close", resolve));
   }
 
@@ -130,15 +131,17 @@ export class Peer {
   }
 
   /** Waits for a `__subscribe` and accepts it. Returns its payload. */
-  async accept(at?: string | null, time?: string): Promise<unknown> {
-    const { payload } = await this.expect("__subscribe");
-    this.subscribed(payload, at, time);
-    return payload;
+  async accept(position?: string): Promise<unknown> {
+    const request = await this.expect("__subscribe");
+    this.subscribed(request, position);
+    return request.payload;
   }
 
-  /** Accepts a `__subscribe`. */
-  subscribed(payload: unknown, at?: string | null, time?: string): void {
-    this.send({ type: "__subscribed", payload: { topic: topicOf(payload), at, time } });
+  /** Accepts a `__subscribe`, whose filters are live from a position on. */
+  subscribed({ payload, ref }: Asked, position?: string): void {
+    const topic = topicOf(payload);
+    if (membersOf(payload).replay === 0) return this.send({ type: "__subscribed", payload: { topic, ref, position } });
+    this.send({ type: "__subscribed", payload: { topic, ref } }, { type: "__live", payload: { ref, position } });
   }
 
   /** Refuses a `__subscribe`. */
@@ -161,9 +164,14 @@ export class Peer {
     this.raw(envelopes.map((envelope) => JSON.stringify({ id: "", ...envelope })).join("\n"));
   }
 
-  /** Sends events of the topic `n`. Each number is the payload, id and time of one. */
+  /** Sends events of the topic `n`. Each number is the payload, id and time of one, and part of its position. */
   events(...numbers: readonly number[]): void {
     this.send(...numbers.map((n) => eventOf("n", n)));
+  }
+
+  /** Does the same for the replay of a request. */
+  replay({ ref }: Asked, ...numbers: readonly number[]): void {
+    this.send(...numbers.map((n) => ({ ...eventOf("n", n), ref })));
   }
 
   /** Sends a frame. */
@@ -179,21 +187,12 @@ export class Peer {
 
 /** Returns an event as a hub sends it, dated in the given second. */
 export function eventOf(type: string, n: number): object {
-  return { type, payload: n, at: String(n), time: timeOf(n) };
+  return { type, payload: n, at: String(n), time: timeOf(n), position: `p${n}` };
 }
 
 /** Returns a time some seconds after the first one. */
 export function timeOf(seconds: number): string {
   return new Date(Date.UTC(2026, 4, 8) + seconds * 1000).toISOString().replace("Z", "000000Z");
-}
-
-/** Removes the member that every client sends: the request to report when the hub has caught up. */
-function withoutSettled(asked: Asked): Asked {
-  const { type, payload } = asked;
-  if (type !== "__subscribe" || typeof payload !== "object" || payload === null) return asked;
-  assert("settled" in payload);
-  const { settled, ...others } = payload;
-  return settled === true ? { ...asked, payload: others } : asked;
 }
 
 function topicOf(payload: unknown): unknown {

@@ -27,17 +27,17 @@ Deno.test("a client that asks for via receives it with stored and live events, a
   await askingNow.say({ type: "__ping", payload: 1 });
   await askingNow.hear();
   const members = async (peer: RawWebSocket) => Object.keys(await peer.hear()).slice(3);
-  assert.deepEqual(await members(positioned), ["at", "time"]);
+  assert.deepEqual(await members(positioned), ["at", "time", "position"]);
   assert.deepEqual((await asking.hear() as unknown as { via: unknown }).via, via);
   assert.deepEqual([(await positioned.hear()).type, (await asking.hear()).type], ["__subscribed", "__subscribed"]);
 
   await publish("new", { via });
   assert.deepEqual(await members(plain), []);
-  assert.deepEqual(await members(positioned), ["at", "time"]);
-  assert.deepEqual(await members(asking), ["at", "time", "via"]);
-  assert.deepEqual(await members(askingNow), ["at", "time", "via"]);
+  assert.deepEqual(await members(positioned), ["at", "time", "position"]);
+  assert.deepEqual(await members(asking), ["at", "time", "position", "via"]);
+  assert.deepEqual(await members(askingNow), ["at", "time", "position", "via"]);
   await publish("of here", {});
-  for (const peer of [positioned, asking, askingNow]) assert.deepEqual(await members(peer), ["at", "time"]);
+  for (const peer of [positioned, asking, askingNow]) assert.deepEqual(await members(peer), ["at", "time", "position"]);
 
   for (const wrong of [[], "x", ["x"], Array(65).fill(via[0])]) {
     const { reason, refused } = await publish("wrong", { via: wrong }) as { reason: string; refused?: boolean };

@@ -123,21 +123,19 @@ Deno.test("a request for stored events is refused if a member has more than 1000
   await hub.ready;
   const client = new Client(hub);
   const long = "x".repeat(1000);
-  for (const more of [{ after: long }, { listed: long }, { settled: long, after: "x" }]) {
-    client.say("__subscribe", { topic: "n", ...more });
-  }
+  client.say("__subscribe", { topic: "n", after: long });
   hub.receive(
     client.socket,
     JSON.stringify({ type: "__subscribe", payload: { topic: "n", replay: "all" }, ref: long }),
   );
   client.say("__subscribe", { topic: Array(100_000).fill("n"), replay: 0 });
-  await until("the answer", () => client.heard.length === 5);
+  await until("the answer", () => client.heard.length === 3);
   const payloads = client.heard.map((text) => JSON.parse(text).payload);
   assert.deepEqual(
-    payloads.slice(0, 4).map(({ reason }) => reason),
-    ["after", "listed", "settled", "ref"].map((name) => `"${name}" has more than 1000 characters`),
+    payloads.slice(0, 2).map(({ reason }) => reason),
+    ["after", "ref"].map((name) => `"${name}" has more than 1000 characters`),
   );
-  assert.deepEqual(payloads[4].topic, ["n"]);
+  assert.deepEqual(payloads[2].topic, ["n"]);
   await hub.close();
 });
 

@@ -1,9 +1,5 @@
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { ClientSubscription } from "../../lib/mqtt/client_subscription.ts";
 import { Sessions } from "../../lib/mqtt/sessions.ts";
-import { within } from "../support/deadline.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
 
 const OWNER = { takeOver: () => Promise.reject(new Error("the session is free")) };
 
@@ -43,37 +39,4 @@ Deno.test("if a kept session shrinks, the limit counts only what is left of it",
   }
   await isKept(sessions, "b");
   assert.equal(await isKept(sessions, "b"), true);
-});
-
-Deno.test("a session whose subscription remembers many events counts as much as several", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const subscription = new ClientSubscription({
-    bus,
-    capabilities: { hasLatest: false, canResume: true },
-    filters: { filters: ["a"], isOneLevel: false },
-    qos: 0,
-    isDurable: true,
-    onMissed: assert.ifError,
-  });
-  const live = await subscription.begin();
-  const received = Promise.withResolvers<void>();
-  let count = 0;
-  const deliver = () => {
-    if (++count === 501) received.resolve();
-    return Promise.resolve({ acknowledged: Promise.resolve() });
-  };
-  const running = subscription.run(live, deliver, (send) => send());
-  for (let i = 0; i <= 500; i++) await bus.publish("a", "x");
-  await within(received.promise, "the events");
-  await subscription.end();
-  await running;
-
-  for (const [max, isPresent] of [[10, false], [100, true]] as const) {
-    const sessions = new Sessions(max);
-    const { session } = await sessions.open("a", OWNER, { isClean: false, lifetimeMs: 60_000 });
-    session.subscriptions.set("a", subscription);
-    sessions.release("a", session);
-    assert.equal(await isKept(sessions, "a"), isPresent);
-  }
 });

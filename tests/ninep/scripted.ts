@@ -1,5 +1,12 @@
 /** A bus that a test controls, so that it can fail at any moment. */
-import { AbstractBus, BusEvent, type Published, type SubscribeOptions, type Subscription } from "../../mod.ts";
+import {
+  AbstractBus,
+  BusEvent,
+  GapError,
+  type Published,
+  type SubscribeOptions,
+  type Subscription,
+} from "../../mod.ts";
 import { PulledSubscription, type ReaderOptions } from "../../lib/bus/subscription/subscription.ts";
 
 /** Returns an event of the topic `n`. */
@@ -33,8 +40,6 @@ export class ScriptedBus extends AbstractBus {
   }
 
   protected override subscribeTo(_filters: readonly string[], options: SubscribeOptions): Subscription {
-    // This subscription only asks for the current position.
-    if (options.windowMs !== undefined) return new ScriptedSubscription([], options, () => {});
     this.asked.push(options.from);
     return new ScriptedSubscription(this.#scripts.shift() ?? [], options, () => this.taken++);
   }
@@ -51,6 +56,7 @@ export class ScriptedBus extends AbstractBus {
 class ScriptedSubscription extends PulledSubscription {
   readonly #script: (BusEvent | Error)[];
   readonly #onTake: () => void;
+  #position: string | undefined;
 
   constructor(script: readonly (BusEvent | Error)[], options: ReaderOptions, onTake: () => void) {
     super(options);
@@ -59,11 +65,18 @@ class ScriptedSubscription extends PulledSubscription {
     this.begun();
   }
 
+  /** The id of the last event, or of the last one in a gap. */
+  override get position(): string | undefined {
+    return this.#position;
+  }
+
   protected take(): BusEvent | undefined {
     const next = this.#script.shift();
     if (next === undefined) return undefined;
     this.#onTake();
+    if (next instanceof GapError) this.#position = next.until.id;
     if (next instanceof Error) throw next;
+    this.#position = next.id;
     return next;
   }
 

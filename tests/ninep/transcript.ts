@@ -175,7 +175,7 @@ export async function runTranscript(text: string): Promise<void> {
           await yieldToEventLoop();
         } else if (word === "publish") {
           const [topic, payload] = splitAt(rest, " ");
-          await served.bus.publish(topic, JSON.parse(payload));
+          await publishAndDeliver(served.bus, topic, JSON.parse(payload));
         } else if (word === "send") {
           await conversation.sendBytes(Uint8Array.from(rest.split(" "), (byte) => parseInt(byte, 16)));
         } else if (word === "closed") {
@@ -278,3 +278,11 @@ const UNTOUCHED = {
   n_gid: 0xffff_ffff,
   n_muid: 0xffff_ffff,
 };
+
+/** Publishes an event. On a directory, also waits until its subscribers have it. */
+async function publishAndDeliver(bus: Bus, topic: string, payload: string): Promise<void> {
+  await using live = bus instanceof DirectoryBus ? bus.subscribe(">") : undefined;
+  await live?.ready;
+  await bus.publish(topic, payload);
+  if (live !== undefined) await within(live.next(), "the event");
+}

@@ -10,7 +10,6 @@ import { textOf } from "../../lib/bus/event/text.ts";
 import type { OpenMode } from "../../lib/ninep/tree/file.ts";
 import { ORDWR, OREAD, OWRITE } from "../../lib/ninep/protocol/message.ts";
 import { formatMessage } from "../../lib/ninep/protocol/text.ts";
-import { CurrentPosition } from "../../lib/ninep/tree/current_position.ts";
 import { EventStream } from "../../lib/ninep/tree/event.ts";
 import { LinePublisher } from "../../lib/ninep/tree/pub.ts";
 import { MemoryBudget } from "../../lib/internal/memory.ts";
@@ -407,7 +406,7 @@ Deno.test("no read returns an event of the old filter after the new one was writ
     await using bus = new MemoryBus();
     const counters = { subscriptions: 0, published: 0, delivered: 0 };
     const how = openMode({ read: true });
-    const source = { bus, counters, currentPosition: new CurrentPosition(bus) };
+    const source = { bus, counters };
     const stream = await EventStream.open(source, { record: textOf, check() {} }, how);
     const answers: string[] = [];
     stream.read({

@@ -7,7 +7,7 @@ import { ResponseCounters } from "../../lib/serving/active_responses.ts";
 import { EventStream, type EventStreamOptions } from "../../lib/serving/event_stream.ts";
 import { JsonLines, SERVER_SENT_EVENTS } from "../../lib/hub/routes/stream_format.ts";
 import { BusEvent, MemoryBus } from "../../mod.ts";
-import { until, within } from "../support/deadline.ts";
+import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Replaces the timer of heartbeats by a function that the test calls. */
@@ -33,7 +33,6 @@ function open(bus: Bus, options: Partial<EventStreamOptions> = {}): EventStream 
     format: SERVER_SENT_EVENTS,
     mayReceive: () => true,
     isPrivate: false,
-    position: undefined,
     warning: undefined,
     counters: new ResponseCounters(),
     onEnd: () => {},
@@ -50,22 +49,17 @@ Deno.test("a heartbeat moves the position of a client that has received all even
   const stream = open(bus, { from: "start" });
   const reader = stream.body.getReader();
   const read = async () => new TextDecoder().decode((await within(reader.read(), "the next text")).value);
-  assert.equal(await read(), "retry: 1000\n\n");
-  const { id } = await bus.publish("n", "");
+  assert.match(await read(), /^retry: 1000\nid: \S+\n\n$/);
+  await bus.publish("n", "");
   const [, first] = /^id: (.*)\n/.exec(await read()) ?? [];
-  // After the next event, which is not for the client, the bus lists its directory again, and `settled` moves on.
-  const { settled } = all;
   await bus.publish("other", "");
   for (let count = 0; count < 2; count++) await within(all.next(), "an event");
-  await until("a later moment", async () => {
-    await bus.publish("other", "");
-    await all.next();
-    return all.settled !== settled && all.settled !== undefined && !first.endsWith(all.settled);
-  });
   heartbeats.beat();
-  const [, second, moment] = /^id: (.*) settled=(.*)\n\n$/.exec(await read()) ?? [];
-  assert.equal(second, id);
-  assert(moment > first.slice(first.indexOf("=") + 1), `${moment} follows ${first}`);
+  const [, second] = /^id: (.*)\n\n$/.exec(await read()) ?? [];
+  assert.notEqual(second, first);
+  await bus.publish("other", "later");
+  await using resumed = bus.subscribe(">", { from: { after: second } });
+  assert.equal((await within(resumed.next(), "an event")).value?.text(), "later");
   stream.end();
   await reader.cancel();
   await yieldToEventLoop();
@@ -83,7 +77,7 @@ Deno.test("a stream has as many events as its limit says, also if each takes lon
   const stream = open(bus, { format, limit: 2 });
   await stream.ready;
   for (const payload of "12") await bus.publish("n", payload);
-  assert.equal(await within(new Response(stream.body).text(), "the end"), "retry: 1000\n\n12");
+  assert.equal(await within(new Response(stream.body).text(), "the end"), "retry: 1000\nid: __none\n\n12");
 });
 
 Deno.test("before a stream ends, it sends the event that waits for its turn", async () => {

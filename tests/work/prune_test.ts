@@ -41,11 +41,9 @@ Deno.test("prune removes nothing if it cannot read which events a work group has
     await jobs.ready;
   }
   await bus.publish("a", "x");
-  // Another process may replace this file while prune reads the journal.
-  for (const { name } of [...Deno.readDirSync(`${path}/work/g`)]) {
-    if (name.startsWith("position.")) Deno.removeSync(`${path}/work/g/${name}`);
-  }
-  await assert.rejects(prune(path, { keep: 0 }), /position\.\w+ is missing/);
+  Deno.renameSync(`${path}/work/g/jobs`, `${path}/jobs`);
+  Deno.symlinkSync(`${path}/jobs`, `${path}/work/g/jobs`);
+  await assert.rejects(prune(path, { keep: 0 }), /symbolic link/);
   assert.equal((await prune(path, { keep: 0, force: true })).events, 1);
 });
 

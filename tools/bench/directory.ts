@@ -62,7 +62,7 @@ export async function publishing(): Promise<Row[]> {
     },
     {
       what: "`ollie pub --lines`",
-      target: "at least 0.6 × a bare loop of write and rename",
+      target: "at least 0.8 × a bare loop of write and rename",
       measured: `${(bare / ours).toFixed(2)} ×`,
     },
     {

@@ -8,8 +8,8 @@ import { latency, million, publishing, replay } from "./directory.ts";
 import { fanout } from "./fanout.ts";
 import { filters } from "./filter.ts";
 import { hub } from "./hub.ts";
+import { index } from "./index.ts";
 import { lateness } from "./lateness.ts";
-import { latest } from "./latest.ts";
 import { link } from "./link.ts";
 import { execute, type Row } from "./measure.ts";
 import { nats } from "./nats.ts";
@@ -18,7 +18,7 @@ import { ninep } from "./ninep.ts";
 import { redis } from "./redis.ts";
 import { REPORT, tableOf, withFigures } from "./report.ts";
 import { describeSetup } from "./setup.ts";
-import { restart } from "./restart.ts";
+import { restart, resume } from "./restart.ts";
 import { retention } from "./retention.ts";
 import { startup } from "./startup.ts";
 import { work } from "./work.ts";
@@ -29,13 +29,14 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<Row[]>>> = {
   replay,
   latency,
   million,
-  latest,
+  index,
   lateness,
   retention,
   filters,
   ninep,
   hub,
   restart,
+  resume,
   fanout,
   dashboard,
   ndjson,

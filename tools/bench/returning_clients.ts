@@ -1,6 +1,7 @@
 /**
- * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts URL COUNT`. It prints
- * two lines of JSON: how long all took to connect, in milliseconds, and a {@linkcode Return} when all have returned.
+ * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts URL COUNT [TOPIC]`. It
+ * prints two lines of JSON: how long all took to connect, in milliseconds, and a {@linkcode Return} when all have
+ * returned. With a TOPIC, a client has returned only when it has also received an event of that topic.
  */
 import { parseHubAddress } from "../../lib/hub/client/address.ts";
 import { HubClient } from "../../lib/hub/client/hub_client.ts";
@@ -11,7 +12,7 @@ import { timed } from "./measure.ts";
 export interface Return {
   /** When the clients tried to connect. */
   readonly attempts: readonly number[];
-  /** When the last client was subscribed again. */
+  /** When the last client had returned. */
   readonly end: number;
 }
 
@@ -22,23 +23,33 @@ const AT_ONCE = 100;
 const TIMING = { connectMs: 60_000, idleMs: 60_000 };
 
 const [url, count] = [Deno.args[0], Number(Deno.args[1])];
+const awaited = Deno.args.at(2);
 const transport = transportTo(parseHubAddress(url));
 const attempts: number[] = [];
 const left = new Set<number>();
 const away = new Set<number>();
 
 async function connect(number: number): Promise<void> {
+  const received = Promise.withResolvers<void>();
+  if (awaited === undefined) received.resolve();
   const client: HubClient = new HubClient(transport, {
-    event: () => {},
+    event: (topic) => {
+      if (topic === awaited) received.resolve();
+    },
+    missed: (reason) => {
+      console.error(`a client did not resume: ${reason}`);
+      Deno.exit(1);
+    },
     ended: (_, retryMs = 0) => {
       attempts.push(Date.now() + retryMs);
       if (away.has(number)) return;
       left.add(number);
       away.add(number);
-      client.settled().then(() => returned(number));
+      Promise.all([client.settled(), received.promise]).then(() => returned(number));
     },
   }, { timing: TIMING });
   client.add(`user:${number}`);
+  if (awaited !== undefined) client.add(awaited);
   await client.settled();
 }
 

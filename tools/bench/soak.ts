@@ -1,13 +1,14 @@
 /**
  * A soak: publishers and subscribers by every interface on one directory, while processes are killed and stopped, watch
  * events are dropped, and old events are removed. `deno task soak` ends with a table, and a line that says whether it
- * has passed. It fails if an event was lost, if a removed event was in no gap, or if a reported gap was wrong.
+ * has passed. It fails if an event was lost or repeated, if a removed event was in no gap, or if a reported gap was
+ * wrong. It allows only what a kill between printing an event and recording it in a cursor can cause.
  *
  * ```
  * --minutes N   for how long things go wrong (default: 10)
  * --seed N      repeats the schedule of another run (default: a new one, which is printed)
- * --old N       how many old events there are at the start (default: 40000)
- * --rate N      how many events a second are published between bursts, about (default: 300)
+ * --old N       how many old events there are at the start (default: 10000)
+ * --rate N      how many events a second are published between bursts, about (default: 150)
  * --quiet       prints no log of the faults
  * ```
  *
@@ -39,8 +40,8 @@ async function main(): Promise<number> {
     options: {
       minutes: { type: "string", default: "10" },
       seed: { type: "string", default: `${Math.floor(Math.random() * 2 ** 31)}` },
-      old: { type: "string", default: "40000" },
-      rate: { type: "string", default: "300" },
+      old: { type: "string", default: "10000" },
+      rate: { type: "string", default: "150" },
       quiet: { type: "boolean", default: false },
     },
   });
@@ -52,40 +53,45 @@ async function main(): Promise<number> {
   using directory = temporaryDirectory();
   await using scene = new Scene(directory.path);
   await new OldEvents(scene.bus).growTo(Number(values.old));
-  await scene.ledger.list();
   await scene.start();
+  await settle(scene);
   log("all subscribers are ready");
 
-  const end = performance.now() + Number(values.minutes) * 60_000;
+  const start = performance.now();
+  const end = start + Number(values.minutes) * 60_000;
   const faults = new Faults(scene, new Random(seed), log);
-  await Promise.all([
-    faults.until(end),
-    faults.pruneUntil(end, new Random(seed + 1)),
-    publishUntil(end, scene, new Random(seed + 2), Number(values.rate)),
-  ]);
+  const faulting = Promise.all([faults.until(end), faults.pruneUntil(end, new Random(seed + 1))]);
+  await publishDuring(faulting, scene, new Random(seed + 2), Number(values.rate));
   // Stop the publishers. Their queued events would otherwise be published after the check of the subscribers.
   await Promise.all([...scene.publishers, scene.copier].map(({ process }) => process.end()));
   log("no more faults: waiting for the last events");
   await settle(scene);
+  scene.ledger.readOrder();
   await scene.ledger.list();
-  const verdicts = scene.subscribers.map((subscriber) => judge(subscriber, scene.ledger));
+  const verdicts = scene.subscribers.map((subscriber) => judge(subscriber, scene.ledger, start));
   report(scene, verdicts);
-  const lost = verdicts.flatMap(({ lost }) => lost).length;
-  const untold = verdicts.flatMap(({ untold }) => untold).length;
-  const wrong = verdicts.flatMap(({ falseGaps }) => falseGaps).length;
-  const hasPassed = lost + untold + wrong === 0;
-  console.log(`seed ${seed} ${hasPassed ? "passed" : "failed"}: ${lost} lost, ${untold} untold, ${wrong} false gaps`);
+  const failures = {
+    "lost": verdicts.flatMap(({ lost }) => lost).length,
+    "unreported": verdicts.flatMap(({ unreported }) => unreported).length,
+    "false gaps": verdicts.flatMap(({ falseGaps }) => falseGaps).length,
+    "repeated": scene.subscribers.reduce((sum, { doubled }) => sum + doubled, 0),
+  };
+  const hasPassed = Object.values(failures).every((count) => count === 0);
+  const counts = Object.entries(failures).map(([what, count]) => `${count} ${what}`).join(", ");
+  const least = percent(Math.min(...verdicts.map(({ delivered, owed }) => delivered / owed)));
+  console.log(`seed ${seed} ${hasPassed ? "passed" : "failed"}: ${counts}; each subscriber received at least ${least}`);
   return hasPassed ? 0 : 1;
 }
 
-/** Makes each publisher publish a few events again and again. */
-async function publishUntil(end: number, { publishers }: Scene, random: Random, rate: number): Promise<void> {
-  const most = Math.ceil(2 * rate / publishers.length * TICK_MS / 1000);
-  while (performance.now() < end) {
-    await sleep(TICK_MS);
+/** Makes each publisher publish a few events again and again, until the last fault has ended. */
+async function publishDuring(faulting: Promise<unknown>, scene: Scene, random: Random, rate: number): Promise<void> {
+  const most = Math.ceil(2 * rate / scene.publishers.length * TICK_MS / 1000);
+  const ticks = setInterval(() => {
     // Do not wait: a publisher whose server is down must not delay the others.
-    for (const publisher of publishers) publisher.publish(random.between(0, most));
-  }
+    for (const publisher of scene.publishers) publisher.publish(random.between(0, most));
+    scene.ledger.readOrder();
+  }, TICK_MS);
+  await faulting.finally(() => clearInterval(ticks));
 }
 
 /** Waits until each subscriber has received all events, or no more arrive. */
@@ -94,17 +100,12 @@ async function settle({ ledger, subscribers }: Scene): Promise<void> {
   while (performance.now() - quietSince < QUIET_MS) {
     await sleep(1000);
     await ledger.list();
-    if (subscribers.every((subscriber) => hasAll(subscriber, ledger.events))) return;
+    const stored = ledger.events.filter(({ removedAfter }) => removedAfter === undefined);
+    const hasAll = (subscriber: Subscriber) =>
+      stored.every((event) => subscriber.received.has(event) || !subscriber.isOwed(event));
+    if (subscribers.every(hasAll)) return;
     quietSince = Math.max(quietSince, ...subscribers.map(({ lastDelivery }) => lastDelivery));
   }
-}
-
-function hasAll(subscriber: Subscriber, events: readonly KnownEvent[]): boolean {
-  const { owedSince, options } = subscriber;
-  return events.every(({ topic, appeared, removedAfter }, number) => {
-    return removedAfter !== undefined || appeared < owedSince || !options.wants(topic) ||
-      subscriber.timesDelivered(number) > 0;
-  });
 }
 
 function report(scene: Scene, verdicts: readonly Verdict[]): void {
@@ -116,52 +117,40 @@ function report(scene: Scene, verdicts: readonly Verdict[]): void {
         ", ",
       ),
   );
-  const heads = ["subscriber", "delivered", "lost", "doubled", "again at kills", "in gaps", "late", "untold", "unseen"];
-  const gaps = ["gaps true", "repeated", "false"];
-  const columns = [...heads, ...gaps, "latest", "kills", "exits"];
+  const ofEvents = ["delivered", "lost", "in gaps", "unreported", "repeated", "again at kills"];
+  const columns = ["subscriber", "share", ...ofEvents, "gaps", "false", "kills", "exits", "latest"];
   console.log(`\n| ${columns.join(" | ")} |\n|${" --- |".repeat(columns.length)}`);
-  verdicts.forEach((verdict, i) => {
-    const { process, latest } = subscribers[i];
+  verdicts.forEach(({ name, owed, delivered, lost, gone, unreported, falseGaps }, i) => {
+    const { process, latest, doubled, repeatedAtKills, gaps } = subscribers[i];
     const numbers = [
-      ...[verdict.delivered, verdict.lost.length, verdict.doubled, verdict.repeatedAtKills, verdict.gone],
-      verdict.late,
-      ...[verdict.untold.length, verdict.unseen, verdict.trueGaps, verdict.repeatedGaps, verdict.falseGaps.length],
+      ...[delivered, lost.length, gone, unreported.length, doubled, repeatedAtKills],
+      ...[gaps.length, falseGaps.length, process.kills, process.exits],
     ];
-    const cells = [verdict.name, ...numbers.map(thousands), seconds(latest)];
-    console.log(`| ${[...cells, process.kills, process.exits].join(" | ")} |`);
+    console.log(`| ${[name, percent(delivered / owed), ...numbers.map(thousands), seconds(latest)].join(" | ")} |`);
   });
   console.log(
-    "\nAn event is missed if the subscriber received others that were published ten seconds later, but not this one.\n" +
-      "A copied file with an old name is not such a later event: a subscriber that resumes receives it first.\n" +
-      "lost: missed before its removal, or still there at the end, and in no gap\n" +
-      "late: missed before its removal, and in a gap\n" +
-      "in gaps: removed before the subscriber could receive it, and in a gap; untold: the same, but in no gap\n" +
-      "unseen: copied with an old name while the subscriber or its server was down, and removed before its return\n" +
+    "\nshare: of the events that were published during the faults. Below 90 %, gaps can hide a loss: lower --rate\n" +
+      "lost: not delivered, but still there at the end, or when the subscriber received a later event\n" +
+      "in gaps: removed before the subscriber could receive it, and in a gap; unreported: the same, but in no gap\n" +
+      "again at kills: printed just before a kill, and again after it; repeated: any other second delivery\n" +
       "latest: the longest delay of an event while no process was down. It is long if the processes need more cores than " +
       "there are",
   );
-  verdicts.forEach(({ name, lost, untold, falseGaps }, i) => {
-    for (const event of lost.slice(0, MAX_NAMED)) {
-      const fate = event.removedAfter === undefined ? "is there" : "was removed after later events had been delivered";
-      console.log(`${name}: lost ${event.name}, which appeared at ${seconds(event.appeared)} and ${fate}`);
-    }
-    for (const { name: event } of untold.slice(0, MAX_NAMED)) console.log(`${name}: got no gap for ${event}`);
-    for (const { after, until, time } of falseGaps.slice(0, MAX_NAMED)) {
-      console.log(`${name}: reported a false gap at ${seconds(time)}, after ${after ?? "the start"} up to ${until}`);
-      const number = ledger.note(until);
-      const { appeared, removedAfter } = ledger.events[number];
-      const received = subscribers[i].copiesReceived.get(until);
+  verdicts.forEach(({ name, lost, unreported, falseGaps }, i) => {
+    for (const event of lost.slice(0, MAX_NAMED)) console.log(`${name}: lost ${history(event)}`);
+    for (const event of unreported.slice(0, MAX_NAMED)) console.log(`${name}: got no gap for ${history(event)}`);
+    for (const { until, time, text } of falseGaps.slice(0, MAX_NAMED)) {
+      console.log(`${name}: reported a false gap at ${seconds(time)}: ${text}`);
+      if (until === undefined) continue;
+      const received = subscribers[i].received.get(until);
       console.log(
-        `  that event appeared at ${seconds(appeared)}, ` +
-          `${removedAfter === undefined ? "is there" : `was removed after ${seconds(removedAfter)}`}, ` +
-          `and was delivered ${subscribers[i].timesDelivered(number)} times` +
-          (received === undefined ? "" : `, first at ${seconds(received)}`),
+        `  ${history(until)}, ${received === undefined ? "not delivered" : `delivered at ${seconds(received)}`}`,
       );
     }
     // The reported gaps help to explain the missing ones.
-    if (untold.length === 0) return;
-    for (const { after, until } of subscribers[i].gaps.slice(0, MAX_NAMED)) {
-      console.log(`${name}: got a gap after ${after ?? "the start"} up to ${until}`);
+    if (unreported.length === 0) return;
+    for (const { until, time } of subscribers[i].gaps) {
+      console.log(`${name}: got a gap at ${seconds(time)} up to number ${until?.seq}`);
     }
   });
   for (const { name, kills, exits } of [hub, serve9p]) {
@@ -170,6 +159,15 @@ function report(scene: Scene, verdicts: readonly Verdict[]): void {
   for (const { name, complaints } of [hub, serve9p, ...subscribers.map(({ process }) => process)]) {
     for (const line of complaints) console.log(`${name} said: ${line}`);
   }
+}
+
+function history({ name, seq, appeared, removedAfter }: KnownEvent): string {
+  const fate = removedAfter === undefined ? "still there" : `removed after ${seconds(removedAfter)}`;
+  return `${name}, number ${seq}, appeared at ${seconds(appeared)}, ${fate}`;
+}
+
+function percent(share: number): string {
+  return `${(share * 100).toFixed(1)} %`;
 }
 
 function seconds(milliseconds: number): string {

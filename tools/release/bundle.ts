@@ -20,6 +20,15 @@ const root = fileURLToPath(ROOT);
 /** The path of another file in a module. `cli.ts` has a function for it. */
 const REFERENCE = /(?<=beside\(")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.url)/g;
 
+/** The path of a module that another one loads late by a literal name. */
+const LATE_IMPORT = /(?<=(?<!typeof )import\(")\.[^"]+/g;
+
+/**
+ * The module of `ollie pub`. esbuild puts modules into one chunk only if the same entry points reach them. So every entry
+ * point imports this module, and `ollie pub` loads one chunk instead of twenty. That saves a tenth of its time.
+ */
+const PUB = join(root, "lib/cli/commands/pub/mod.ts");
+
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE = "npm:@number0/iroh";
 
@@ -34,7 +43,8 @@ const OPTIONAL = ["bufferutil", "utf-8-validate"];
  */
 export async function writeBundle(directory: string): Promise<void> {
   const modules = [ENTRY, ...globSync("lib/**/*.ts", { cwd: root })].map((path) => join(root, path));
-  const referred = [...new Set([modules[0], ...modules.flatMap(referencesOf)])].sort();
+  const referred = [...new Set([modules[0], ...modules.flatMap((module) => pathsIn(module, REFERENCE))])].sort();
+  const entries = new Set([...referred, ...modules.flatMap((module) => pathsIn(module, LATE_IMPORT))]);
   rmSync(directory, { recursive: true, force: true });
   const { outputFiles } = await build({
     entryPoints: referred.filter(isModule).map((path) => ({ in: path, out: bundledName(path).slice(0, -3) })),
@@ -49,7 +59,7 @@ export async function writeBundle(directory: string): Promise<void> {
     sourcemap: "linked",
     sourcesContent: false,
     logLevel: "warning",
-    plugins: [references, packages],
+    plugins: [sources(entries), packages],
   }).finally(stop);
   Deno.mkdirSync(directory, { recursive: true });
   for (const { path, contents } of outputFiles) Deno.writeFileSync(join(directory, relative(root, path)), contents);
@@ -75,8 +85,8 @@ function isModule(path: string): boolean {
   return path.endsWith(".ts");
 }
 
-function referencesOf(module: string): string[] {
-  return Array.from(Deno.readTextFileSync(module).matchAll(REFERENCE), ([path]) => resolve(dirname(module), path));
+function pathsIn(module: string, pattern: RegExp): string[] {
+  return Array.from(Deno.readTextFileSync(module).matchAll(pattern), ([path]) => resolve(dirname(module), path));
 }
 
 /** The bundle is flat, so a relative URL is right in whichever chunk it stands. */
@@ -84,18 +94,21 @@ function bundledName(path: string): string {
   return relative(root, path).replace(/[\\/]/g, "-").replace(/\.ts$/, ".js");
 }
 
-/** Replaces the paths of other files with their names in the bundle. */
-const references: Plugin = {
-  name: "references",
-  setup({ onLoad }) {
-    onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => ({
-      loader: "ts",
-      contents: Deno.readTextFileSync(path).replace(REFERENCE, (other) => {
-        return `./${bundledName(resolve(dirname(path), other))}${other.endsWith("/") ? "/" : ""}`;
-      }),
-    }));
-  },
-};
+/** Replaces the paths of other files with their names in the bundle, and makes entry points import {@linkcode PUB}. */
+function sources(entries: ReadonlySet<string>): Plugin {
+  return {
+    name: "sources",
+    setup({ onLoad }) {
+      onLoad({ filter: /\.ts$/, namespace: "file" }, ({ path }) => {
+        const source = Deno.readTextFileSync(path).replace(REFERENCE, (other) => {
+          return `./${bundledName(resolve(dirname(path), other))}${other.endsWith("/") ? "/" : ""}`;
+        });
+        // At the end, the import moves no line of the source map.
+        return { loader: "ts", contents: entries.has(path) ? `${source}import ${JSON.stringify(PUB)};` : source };
+      });
+    },
+  };
+}
 
 /** Finds packages in Deno's cache, in the versions of `deno.lock`. */
 const packages: Plugin = {

@@ -25,6 +25,8 @@ export const PERMISSIONS = [
   "--allow-net",
   "--allow-env=OLLIE_BUS,OLLIE_9P,NATS_CREDS,NOTIFY_SOCKET,TRACEPARENT,NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI",
   "--allow-ffi",
+  // To tell a network file system, where an index cannot be shared.
+  "--allow-sys=statfs",
   // All subcommands but `ollie work` and `ollie doctor` drop this before they load another module.
   "--allow-run",
 ];

@@ -4,51 +4,46 @@
  * ```
  * DIR/tmp/      events being written
  * DIR/events/   published events: <time>_<topic>
- * DIR/pruned    tombstones: the events that `ollie prune` has removed
- * DIR/pruning   locked while a process removes events
- * DIR/recent/   the names of the events of the last minutes, one file a minute
- * DIR/latest    a cache of the last event of each topic
+ * DIR/index/    the order in which the events arrived; it can be removed at any time
  * DIR/id        the identity of the bus
  * DIR/via/      the buses that an event has been on, if a link has copied it
  * DIR/headers/  the headers of an event, if it has some
  * DIR/keys/     the deduplication ids of the last minutes
  * DIR/later/    the delayed events
  * DIR/work/     the work groups
- * DIR/arrivals/ the order in which servers have found the last events
  * DIR/cursors/  the paths of the subscribers' cursors
  * ```
  *
  * The layout and the names are those of the shell pair `inotify-pub` and `inotify-sub`. Each side receives the events
  * of the other. The directory is the queue: a subscription is a position in it. So a slow reader drops nothing, and
- * costs only the memory of the names that it has yet to read. A payload is read when the subscriber asks for the event.
+ * costs only a number. A payload is read when the subscriber asks for the event.
  *
  * @module
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { EventCatalog } from "../../bus/catalog.ts";
+import type { EventCatalog, TopicCount } from "../../bus/catalog.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
-import { BusError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
-import { type Clock, millisecondsOf } from "../../bus/event/time.ts";
+import type { Clock } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
-import { type Position, startPosition } from "../../bus/position/position.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
-import { FilterTree } from "../../filter/filter.ts";
-import { isTurnOver, notifyInTurns, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { RETRY_MS } from "../../internal/async/timers.ts";
+import { followOwnLink } from "../../internal/files/own_link.ts";
+import { unlessMissing } from "../../internal/files/paths.ts";
 import { StoredGroups } from "../../work/groups.ts";
-import { DirectoryRecords } from "./arrivals/records.ts";
-import { DirectoryCatalog } from "./catalog.ts";
+import { type Ask, DirectoryCatalog } from "./catalog.ts";
 import { DueSchedule } from "./delayed/due_publisher.ts";
 import { EventFiles, SharedEvents } from "./event_files.ts";
-import { DirectoryFollower } from "./follow/follower.ts";
 import { directoryIdentity } from "./identity.ts";
-import { parseName, topicOfName } from "./names/name.ts";
+import type { EventIndex } from "./index/event_index.ts";
+import { indexInMemory, openPrivateIndex, openSharedIndex } from "./index/open.ts";
+import { recordCursor } from "./known_cursors.ts";
+import { timeOf } from "./name.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
-import { recordCursor } from "./subscribe/known_cursors.ts";
-import { LatestEvents } from "./subscribe/latest_events.ts";
-import { StoredSelection } from "./subscribe/stored_selection.ts";
-import { DirectorySubscription } from "./subscribe/subscription.ts";
+import { DirectoryReader } from "./reader.ts";
+import { DirectorySubscription } from "./subscription.ts";
 import { DirectoryGroups } from "./work/directory_groups.ts";
 
 /** Options of a {@linkcode DirectoryBus}. */
@@ -56,10 +51,21 @@ export interface DirectoryBusOptions {
   /** Returns the time. `@default {systemClock}` */
   readonly clock?: Clock;
   /**
-   * Whether to record in `DIR/arrivals/` in which order events arrive. A server does. After it was restarted, its
-   * clients then resume exactly after the last event that they received. `@default {false}`
+   * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
+   *
+   * @param doing the phase
+   * @param done number of files that it has handled
+   * @param total number of its files, if known
    */
-  readonly recordsArrivals?: boolean;
+  readonly onProgress?: (doing: "listing" | "indexing", done: number, total: number | undefined) => void;
+}
+
+/** The stored events of a directory. */
+export interface DirectorySummary {
+  /** The topics that have events, in no order. */
+  readonly topics: readonly TopicCount[];
+  /** The time of the last removed event: ISO 8601, UTC. */
+  readonly pruned: string | undefined;
 }
 
 /**
@@ -91,16 +97,20 @@ export class DirectoryBus extends AbstractBus {
   readonly #files: EventFiles;
   readonly #events: SharedEvents;
   readonly #groups: DirectoryGroups;
+  readonly #path: string;
+  readonly #onProgress: DirectoryBusOptions["onProgress"];
   readonly #subscriptions = new Set<DirectorySubscription>();
-  readonly #matching = new FilterTree<DirectorySubscription>();
-  readonly #records: DirectoryRecords;
-  #latest: LatestEvents;
+  readonly #beginning = new Set<DirectorySubscription>();
+  /** Reads through the shared index, or through one in memory if this process cannot use that. */
+  readonly #reader: DirectoryReader;
+  /** Reads through an index in memory while the shared one has stalled. */
+  readonly #fallback: DirectoryReader;
+  /** The readers with private indexes, until they are closed. */
+  readonly #privateReaders = new Set<DirectoryReader>();
   #identity: string | undefined;
   /** Aborted when the bus closes. */
   #closing = new AbortController();
-  #follower: DirectoryFollower | undefined;
   #dueSchedule: DueSchedule | undefined;
-  #started: Promise<void> = Promise.resolve();
   #stopped: Promise<unknown> = Promise.resolve();
 
   /**
@@ -111,11 +121,13 @@ export class DirectoryBus extends AbstractBus {
    */
   constructor(path: string, options: DirectoryBusOptions = {}) {
     super();
-    this.#records = new DirectoryRecords(path, options.recordsArrivals ?? false);
+    this.#path = path;
+    this.#onProgress = options.onProgress;
+    this.#reader = this.#newReader(async () => await openSharedIndex(path) ?? indexInMemory(path));
+    this.#fallback = this.#newReader(() => Promise.resolve(indexInMemory(path)));
     this.#files = new EventFiles(path);
     this.#events = new SharedEvents((name) => this.#files.read(name));
-    this.catalog = new DirectoryCatalog(path, this.#files);
-    this.#latest = this.#newLatest();
+    this.catalog = new DirectoryCatalog(path, this.#files, this.#ask);
     this.#publisher = new CompletePublisher(path, options.clock);
     this.later = this.#publisher.delayed;
     this.#groups = new DirectoryGroups({
@@ -137,7 +149,10 @@ export class DirectoryBus extends AbstractBus {
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     checkTopic(topic);
     const { id, time, isNew } = await this.#publisher.publish(topic, checkedPayload(topic, payload), options);
-    if (isNew) this.#follower?.published(id);
+    if (isNew) {
+      this.#reader.follower.published(id);
+      for (const subscription of this.#beginning) subscription.firstPublished ??= id;
+    }
     if (options?.due !== undefined) this.#dueSchedule?.look();
     return { id, time };
   }
@@ -152,18 +167,22 @@ export class DirectoryBus extends AbstractBus {
     const subscription = super.subscribe(filter, { ...options, signal: AbortSignal.any(signals) });
     const { cursor } = options;
     // A failure reaches next(), too.
-    if (typeof cursor === "string") subscription.ready.then(() => recordCursor(this.#records.path, cursor), () => {});
+    if (typeof cursor === "string") subscription.ready.then(() => recordCursor(this.#path, cursor), () => {});
     return subscription;
   }
 
   /**
-   * Subscribes. Stored events come in the order of their names, live ones in order of arrival. So a live event may be
-   * dated before one that was delivered already.
+   * Subscribes. Live events come in order of arrival, so one may be dated before another that was delivered already.
+   * Stored events come by date, unless the subscription is `resumable` or begins after an event.
    *
    * @throws {BusError} If `from` is not a position in a directory.
    */
-  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    return this.#subscribe(filters, options, (name) => {
+  protected override subscribeTo(
+    filters: readonly string[],
+    options: SubscribeOptions,
+    cursor?: SubscribeOptions["cursor"],
+  ): Subscription {
+    return this.#subscribe(filters, { ...options, cursor }, (name) => {
       // A single subscription reads each event only once.
       return this.#subscriptions.size > 1 ? this.#events.read(name) : this.#files.read(name);
     });
@@ -179,28 +198,85 @@ export class DirectoryBus extends AbstractBus {
   }
 
   #subscribe(filters: readonly string[], options: SubscribeOptions, read: EventFiles["read"]): Subscription {
-    const start = startPosition(options.from ?? "now");
-    checkPosition(start);
+    const readers: DirectoryReader[] = [];
     const subscription = new DirectorySubscription({
-      bus: this.#records.path,
+      bus: this.#path,
       read,
-      // The last events of the topics come from a file, which can be ahead of the follower.
-      isGone: (name) => options.from !== "latest" && this.#follower?.isGone(name) === true,
-      log: this.#records.log,
       filters,
-      start,
       options,
-      catchUp: async () => {
-        const follower = this.#follow();
-        if (!await follower.catchUp()) await follower.list();
-      },
-      release: () => this.#detach(subscription, filters),
+      release: () => this.#detach(subscription, readers),
     });
     this.#subscriptions.add(subscription);
-    for (const filter of filters) this.#matching.add(filter, subscription);
-    if (options.signal?.aborted) subscription.end();
-    else this.#begin(subscription, options);
+    this.#dueSchedule ??= new DueSchedule(this.#path);
+    if (options.signal?.aborted) {
+      subscription.end();
+    } else {
+      this.#beginning.add(subscription);
+      this.#begin(subscription, options, readers).catch((error) => subscription.fail(error))
+        .finally(() => this.#beginning.delete(subscription));
+    }
     return subscription;
+  }
+
+  /** Chooses the index of a subscription, and begins it. Adds the readers that it tries to a list. */
+  async #begin(subscription: DirectorySubscription, options: SubscribeOptions, readers: DirectoryReader[]) {
+    const join = async (reader: DirectoryReader) => {
+      readers.push(reader);
+      await reader.add(subscription);
+      return reader;
+    };
+    const { cursor, resumable, from } = options;
+    let reader = await join(typeof cursor === "string" ? this.#cursorReader(cursor) : this.#reader);
+    const hasPosition = resumable || (typeof from === "object" && "after" in from);
+    // A subscription without a position does not need the shared numbers, so it need not wait for them.
+    if (reader.follower.stall !== undefined && !hasPosition && this.#subscriptions.has(subscription)) {
+      await reader.delete(subscription);
+      if (this.#subscriptions.has(subscription)) reader = await join(this.#fallback);
+    }
+    const { follower } = reader;
+    while (subscription.needsIndex && !follower.index && follower.stall && this.#subscriptions.has(subscription)) {
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    }
+    if (isTurnOver()) await yieldToEventLoop();
+    if (this.#subscriptions.has(subscription)) await reader.retried(() => subscription.begin(reader.follower));
+  }
+
+  /** Returns a reader whose positions outlast this process. Without the shared index, it has one beside the cursor. */
+  #cursorReader(cursor: string): DirectoryReader {
+    const directory = `${followOwnLink(cursor)}.index`;
+    const isPrivate = unlessMissing(() => Deno.lstatSync(directory)) !== undefined;
+    if (!isPrivate && this.#reader.follower.index?.database.directory !== undefined) return this.#reader;
+    return this.#privateReader(async () =>
+      (isPrivate ? undefined : await openSharedIndex(this.#path)) ?? await openPrivateIndex(this.#path, directory)
+    );
+  }
+
+  #privateReader(open: () => Promise<EventIndex>): DirectoryReader {
+    const reader = this.#newReader(open);
+    this.#privateReaders.add(reader);
+    return reader;
+  }
+
+  #newReader(open: () => Promise<EventIndex>): DirectoryReader {
+    return new DirectoryReader(this.#path, { open, onProgress: this.#onProgress });
+  }
+
+  readonly #ask: Ask = async (question) => {
+    const answer = await this.#reader.ask(question);
+    if (this.#reader.follower.stall === undefined) return answer;
+    return await this.#fallback.ask(question);
+  };
+
+  /**
+   * Counts the stored events by topic, as `ollie topics` does.
+   *
+   * @throws {BusError} If the directory cannot be read.
+   */
+  summary(): Promise<DirectorySummary> {
+    return this.#ask((index) => {
+      const pruned = index?.lastRemoved();
+      return { topics: index?.topics() ?? [], pruned: pruned === undefined ? undefined : timeOf(pruned) };
+    });
   }
 
   /**
@@ -210,7 +286,7 @@ export class DirectoryBus extends AbstractBus {
    */
   // deno-lint-ignore require-await -- so that an error becomes a rejection
   override async identity(): Promise<string> {
-    return this.#identity ??= directoryIdentity(this.#records.path);
+    return this.#identity ??= directoryIdentity(this.#path);
   }
 
   /** Cancels all subscriptions. Published events stay. */
@@ -221,131 +297,20 @@ export class DirectoryBus extends AbstractBus {
     this.#closing = new AbortController();
     for (const subscription of this.#subscriptions) subscription.end();
     await this.#publisher.close();
-    await this.#stopped;
+    await Promise.all([this.#stopped, this.#reader.follower.close(), this.#fallback.follower.close()]);
   }
 
-  async #begin(subscription: DirectorySubscription, options: SubscribeOptions): Promise<void> {
-    const { from = "now", until, windowMs } = options;
-    try {
-      if (from === "latest") return await this.#latest.begin(subscription, until === "now");
-      const selection = new StoredSelection(this.#records, subscription, options);
-      const follower = this.#follow();
-      const start = startPosition(from);
-      if (start !== undefined && this.#records.settled !== undefined && await follower.catchUp()) {
-        if (!this.#subscriptions.has(subscription)) return;
-        const arrived = await selection.selectArrived();
-        if (arrived !== undefined) return subscription.begin(arrived);
-      }
-      // Request the listing before awaiting the start. The start needs a listing, too, and both then share one.
-      const listing = from === "now" && windowMs === undefined ? undefined : follower.list();
-      const [, listed] = await Promise.all([this.#started, listing]);
-      if (isTurnOver()) await yieldToEventLoop();
-      if (!this.#subscriptions.has(subscription)) return;
-      subscription.begin(
-        listed === undefined
-          ? { late: [], rest: [], settled: this.#records.settled, isListed: false }
-          : await selection.select(listed),
-      );
-    } catch (error) {
-      subscription.fail(error);
-    }
-  }
-
-  /** Returns the follower of the directory, which runs while there are subscriptions. */
-  #follow(): DirectoryFollower {
-    if (this.#follower !== undefined) return this.#follower;
-    const follower = new DirectoryFollower(this.#records.path, {
-      arrived: (name) => this.#arrived(name),
-      settled: (moment) => {
-        this.#records.settledBefore(moment);
-        this.#latest.settled(moment);
-        for (const subscription of this.#subscriptions) subscription.settledBefore(moment);
-      },
-      wereThere: (names, since) => this.#records.wereThere(names, since),
-      overtaken: (name) => this.#latest.overtaken(name),
-      missed: (name) => {
-        this.#records.missed(name);
-        this.#log(name, (subscription, position, turn) => subscription.missed(position, name, turn));
-      },
-      failed: (error) => {
-        this.#unfollow();
-        for (const subscription of this.#subscriptions) subscription.fail(error);
-      },
-    });
-    this.#follower = follower;
-    this.#dueSchedule ??= new DueSchedule(this.#records.path);
-    this.#started = follower.start().then(() => {
-      if (this.#follower === follower) this.#records.begin();
-    }, (error) => {
-      if (this.#follower === follower) this.#follower = undefined;
-      throw error;
-    });
-    // A subscription from the latest events only waits for a listing, which fails, too.
-    this.#started.catch(() => {});
-    return follower;
-  }
-
-  #arrived(name: string): void {
-    this.#records.add(name);
-    this.#latest.arrived(name);
-    this.#log(name, (subscription, position, turn) => subscription.arrived(position, turn));
-  }
-
-  /** Adds an event to the log, and notifies each subscription with a matching filter. */
-  #log(
-    name: string,
-    tell: (subscription: DirectorySubscription, position: number, turn: Promise<void> | undefined) => void,
-  ): void {
-    const matching = this.#matching.match(topicOfName(name));
-    if (matching.size === 0) return;
-    const position = this.#records.log.push(name);
-    notifyInTurns(matching, (subscription, turn) => tell(subscription, position, turn));
-    this.#records.log.trim(this.#subscriptions);
-  }
-
-  #detach(subscription: DirectorySubscription, filters: readonly string[]): void {
+  #detach(subscription: DirectorySubscription, readers: readonly DirectoryReader[]): void {
     this.#subscriptions.delete(subscription);
-    this.#forgetFilters(subscription, filters);
-    if (this.#subscriptions.size > 0) return;
-    if (this.#follower !== undefined) this.#stopped = Promise.all([this.#stopped, this.#follower.stop()]);
-    this.#unfollow();
-    this.#records.log.clear();
-  }
-
-  /** Forgets the records that are only complete while the follower runs. */
-  #unfollow(): void {
-    this.#follower = undefined;
-    this.#stopped = Promise.all([this.#stopped, this.#dueSchedule?.close()]);
-    this.#dueSchedule = undefined;
-    this.#records.clear();
-    this.#latest = this.#newLatest();
-  }
-
-  #newLatest(): LatestEvents {
-    return new LatestEvents(this.#records, () => this.#follow());
-  }
-
-  /** Removes the filters of an ended subscription. There may be 10,000 of them, so the event loop has its turns. */
-  async #forgetFilters(subscription: DirectorySubscription, filters: readonly string[]): Promise<void> {
-    for (const filter of filters) {
-      this.#matching.delete(filter, subscription);
-      if (isTurnOver()) await yieldToEventLoop();
+    const closing: unknown[] = [this.#stopped];
+    for (const reader of readers) {
+      reader.delete(subscription);
+      if (this.#privateReaders.delete(reader)) closing.push(reader.follower.close());
     }
-  }
-}
-
-/** Refuses a position that is not one in a directory. */
-function checkPosition(position: Position | undefined): void {
-  if (position === undefined) return;
-  const { after, seen, gone, settled } = position;
-  if (settled !== undefined && Number.isNaN(millisecondsOf(settled.time))) {
-    throw new BusError(`cannot resume at ${JSON.stringify(settled.time)}: it is not a time`);
-  }
-  for (const id of [after?.id, gone?.id, settled?.last, ...seen.map(({ id }) => id)]) {
-    if (id === undefined || parseName(id) !== undefined) continue;
-    throw new BusError(
-      `${JSON.stringify(id)} is not the id of an event in a directory: ` +
-        "such an id looks like 2026-05-08T12:34:56,123456789+00:00_color",
-    );
+    if (this.#subscriptions.size === 0) {
+      closing.push(this.#dueSchedule?.close());
+      this.#dueSchedule = undefined;
+    }
+    if (closing.length > 1) this.#stopped = Promise.all(closing).then(() => {});
   }
 }

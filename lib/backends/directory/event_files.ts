@@ -23,7 +23,7 @@ import {
   TooLargeError,
 } from "../../internal/files/plain_file.ts";
 import { checkPart } from "./layout.ts";
-import { isLinked, mayHaveHeaders, parseName } from "./names/name.ts";
+import { isLinked, mayHaveHeaders, parseName } from "./name.ts";
 
 /** Time between two checks of the directory's permissions, in milliseconds. */
 const LOOK_MS = 1000;

@@ -17,9 +17,8 @@ export type Part =
   | "via"
   | "headers"
   | "keys"
-  | "recent"
+  | "index"
   | "cursors"
-  | "arrivals"
   | "later"
   | "work"
   | `work/${string}`;
@@ -29,6 +28,12 @@ export type Part =
  * system.
  */
 const MAX_DIRECTORY_BYTES = 256 * 1024;
+
+/**
+ * Time after a change, in milliseconds, in which another change may leave the modification time the same. Some file
+ * systems count in steps of two seconds.
+ */
+export const SETTLED_MS = 2000;
 
 /** The set-group-ID bit of a directory, and the permission bits of the group. */
 const SET_GROUP = 0o2000;

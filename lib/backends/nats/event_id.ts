@@ -2,6 +2,9 @@
  * The ids of events in a stream: `SEQUENCE-STREAM`. The second part identifies the stream by its time of creation. If a
  * stream is removed and created again, its sequence numbers begin again, and ids of the old one must not match.
  *
+ * A position is such an id, with the sequence 0 before the first event. After a received event, `@` and the time of the
+ * event follow. The time shows whether the server has lost the event and given its number to another one.
+ *
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
@@ -48,10 +51,19 @@ export function streamIdOf(created: string): string {
   return nanosecondsOf(created).toString(36);
 }
 
-/** Returns the events that a position names. */
-export function eventsIn(position: Position | undefined): EventKey[] {
-  const { after, seen = [], gone } = position ?? {};
-  return [after, ...seen, gone].filter((event) => event !== undefined);
+/** Returns the position after a received event. */
+export function positionOfEvent({ id, time }: EventKey): Position {
+  return `${id}@${time}`;
+}
+
+/**
+ * Parses a position, or the id of an event.
+ *
+ * @throws {BusError} If the text is neither.
+ */
+export function parsePosition(position: Position): EventIdParts & { readonly time: string | undefined } {
+  const [, id = position, time] = /^(.*)@(\d{4}-[\d:.T-]+Z)$/.exec(position) ?? [];
+  return { ...parseEventId(id), time };
 }
 
 /**

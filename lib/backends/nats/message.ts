@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { BusEvent } from "../../bus/event/event.ts";
+import { BusEvent, unmarkedId } from "../../bus/event/event.ts";
 import { type Clock, formatTime } from "../../bus/event/time.ts";
 import { formatEventId, normalTime } from "./event_id.ts";
 import { type HeaderLine, headersOf, headersOfStored, readHeaders } from "./headers.ts";
@@ -102,7 +102,7 @@ function eventOf(
 export function readLiveMessage(prefix: string, message: Msg, clock: Clock): BusEvent {
   const { messageId, time = formatTime(clock()), originalTime, via, headers } = readHeaders(headersOf(message));
   return new BusEvent({
-    id: messageId ?? `${time}-unmarked`,
+    id: messageId ?? unmarkedId(time),
     time,
     topic: topicOfSubject(prefix, message.subject),
     payload: message.data,

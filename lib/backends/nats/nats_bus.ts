@@ -15,7 +15,6 @@ import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
-import { startPosition } from "../../bus/position/position.ts";
 import { LiveSelection } from "../../bus/subscription/live_source.ts";
 import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
 import { MAX_COMPARED_FILTERS } from "../../bus/subscription/shared_readers.ts";
@@ -23,7 +22,7 @@ import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
-import { eventsIn, parseEventId } from "./event_id.ts";
+import { parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
 import type { NatsOptions } from "./options.ts";
@@ -291,7 +290,7 @@ export class NatsBus extends AbstractBus {
   }
 
   #subscribeToStream(filters: readonly string[], options: SubscribeOptions): StreamSubscription {
-    for (const { id } of eventsIn(startPosition(options.from ?? "now"))) parseEventId(id);
+    if (typeof options.from === "object" && "after" in options.from) parsePosition(options.from.after);
     const subscription = new StreamSubscription(filters, options, () => {
       this.#subscriptions.delete(subscription);
     });

@@ -17,7 +17,6 @@ import { formatEventId } from "./event_id.ts";
 import { asHeaders, encodeHeaders, repeatableMessageId } from "./headers.ts";
 import { storedEvent } from "./message.ts";
 import { randomName } from "./subject.ts";
-import type { ConsumerPosition } from "./stream/shared_consumer.ts";
 import type { Stream } from "./stream/stream.ts";
 
 /** Maximum time until an event is acknowledged, in milliseconds. */
@@ -56,7 +55,9 @@ interface Waiting {
 }
 
 /** The position of an event that was published. */
-export interface PublishedPosition extends ConsumerPosition {
+export interface PublishedPosition {
+  /** Its number in the stream. */
+  readonly sequence: number;
   /** The id of the stream. It changes if the stream is created again. */
   readonly streamId: string;
 }
@@ -274,7 +275,7 @@ export class NatsPublisher {
     if (this.#stream === undefined) return;
     const { time } = waiting;
     const { id: streamId } = this.#stream;
-    if (sequence > (this.#last?.sequence ?? 0)) this.#last = { sequence, time, streamId };
+    if (sequence > (this.#last?.sequence ?? 0)) this.#last = { sequence, streamId };
     this.#settle(token, waiting, { id: formatEventId({ sequence, streamId }), time });
   }
 

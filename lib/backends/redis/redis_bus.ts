@@ -23,11 +23,10 @@ import { RedisServer } from "./redis_server.ts";
 import { textOf } from "./resp.ts";
 import { RedisDelayedEvents } from "./stream/delayed_events.ts";
 import { StreamFollower } from "./stream/follower.ts";
-import { BEFORE_FIRST } from "./stream/id.ts";
+import { BEFORE_FIRST, checkEventId } from "./stream/id.ts";
 import { StreamKeys } from "./stream/keys.ts";
 import { RedisPublisher } from "./stream/publisher.ts";
 import { Retention } from "./stream/retention.ts";
-import { checkStartPosition } from "./stream/start.ts";
 import { StreamSubscription } from "./stream/subscription.ts";
 import { RedisGroups } from "./work/redis_groups.ts";
 
@@ -228,7 +227,7 @@ export class RedisBus extends AbstractBus {
     filters: readonly string[],
     options: SubscribeOptions,
   ): StreamSubscription {
-    checkStartPosition(options.from ?? "now");
+    if (typeof options.from === "object" && "after" in options.from) checkEventId(options.from.after);
     const subscription = new StreamSubscription(filters, options, () => this.#subscriptions.delete(subscription));
     this.#begin(subscription, () => {
       return subscription.begin({

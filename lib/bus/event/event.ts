@@ -115,3 +115,13 @@ export type EventHead = Pick<EventParts, "id" | "time" | "topic">;
 
 /** The order of events: by time, then by id. */
 export type EventKey = Pick<EventParts, "id" | "time">;
+
+/** Whether an event is dated after another one. Of two with the same time, the one with the higher id is later. */
+export function isAfter(event: EventKey, other: EventKey): boolean {
+  return event.time > other.time || (event.time === other.time && event.id > other.id);
+}
+
+/** Returns the id of an event that has none of its own, on a bus that keeps no events. */
+export function unmarkedId(time: string): string {
+  return `${time}-unmarked`;
+}

@@ -127,7 +127,7 @@ export function headersMember(headers: EventHeaders | undefined): string {
  * @param time of an event
  * @returns a comma and the member; an empty text if there is none
  */
-export function originalTimeMember(time: string | undefined): string {
+function originalTimeMember(time: string | undefined): string {
   return time === undefined ? "" : `,"original_time":${JSON.stringify(time)}`;
 }
 
@@ -136,6 +136,6 @@ export function originalTimeMember(time: string | undefined): string {
  *
  * @param via their identities
  */
-export function viaMember(via: readonly string[]): string {
+function viaMember(via: readonly string[]): string {
   return `"via":${JSON.stringify(via)}`;
 }

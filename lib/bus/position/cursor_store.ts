@@ -3,15 +3,13 @@
  *
  * @module
  */
-import { type Cursor, CursorState, type Progress } from "./cursor.ts";
+import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 import { BusError } from "../errors.ts";
-import type { EventKey } from "../event/event.ts";
-import type { Position } from "./position.ts";
 import { messageOf } from "../../internal/errors.ts";
 
 /**
- * Where a subscription keeps its cursor: a text that is replaced whole. It has about 100 bytes for each event of the
- * last seconds, and for up to a thousand stored events.
+ * Where a subscription keeps its cursor: a text that is replaced whole. It has about 100 bytes, and as many for each
+ * event that was acknowledged before an earlier one.
  */
 export interface CursorStore {
   /** Returns the text that was saved last, `undefined` if there is none. */
@@ -22,64 +20,47 @@ export interface CursorStore {
 
 /** A cursor in a {@linkcode CursorStore}. */
 export class StoredCursor implements Cursor {
+  readonly state: CursorState = new CursorState();
   readonly #store: CursorStore;
-  readonly #state: CursorState;
-  #isNew = true;
   #saving: Promise<void> = Promise.resolve();
   #next: Promise<void> | undefined;
 
-  private constructor(store: CursorStore, state: CursorState) {
+  private constructor(store: CursorStore) {
     this.#store = store;
-    this.#state = state;
   }
 
   /**
    * Opens a cursor.
    *
    * @param store the store, which may be empty
-   * @param windowMs how far back events are remembered one by one, where the bus does not report when events arrived
    * @throws {BusError} If the store cannot be read, or holds another text than a cursor's.
    */
-  static async open(store: CursorStore, windowMs: number): Promise<StoredCursor> {
-    const cursor = new StoredCursor(store, new CursorState(windowMs));
+  static async open(store: CursorStore): Promise<StoredCursor> {
+    const cursor = new StoredCursor(store);
     try {
       const text = await store.load();
-      if (text !== undefined) {
-        for (const record of JSON.parse(text)) cursor.#state.restore(record);
-        cursor.#isNew = false;
-      }
+      if (text !== undefined) cursor.#load(text);
     } catch (error) {
       throw new BusError(`cannot read the cursor from its store: ${messageOf(error)}`, { cause: error });
     }
     return cursor;
   }
 
-  get position(): Position | undefined {
-    return this.#isNew ? undefined : this.#state.position;
-  }
-
-  async begin(position: Position): Promise<void> {
-    if (this.#isNew) this.#state.begin(position);
-    else if (!this.#state.resume(position)) return;
-    this.#isNew = false;
-    await this.#save();
-  }
-
-  returned(event: EventKey): void {
-    this.#state.returned(event);
-  }
-
-  async record(event: EventKey, progress: Progress = {}): Promise<void> {
-    this.#state.record(event, progress);
-    await this.#save();
-  }
-
-  async recordGap(until: EventKey): Promise<void> {
-    if (this.#state.recordGap(until) !== undefined) await this.#save();
+  record(record: CursorRecord): Promise<void> {
+    this.state.add(record);
+    return this.#save();
   }
 
   /** The store is the program's own. */
   [Symbol.dispose](): void {}
+
+  #load(text: string): void {
+    const records = JSON.parse(text);
+    if (typeof records?.[0]?.position !== "string") {
+      throw new Error("another program or another version of Ollie wrote it; empty the store to start again");
+    }
+    for (const record of records) this.state.add(record);
+  }
 
   /** Saves the state. Calls that come during a save share the next one. */
   #save(): Promise<void> {
@@ -94,7 +75,7 @@ export class StoredCursor implements Cursor {
 
   async #saveNow(): Promise<void> {
     try {
-      await this.#store.save(JSON.stringify(this.#state.compact()));
+      await this.#store.save(JSON.stringify(this.state.compact()));
     } catch (error) {
       throw new BusError(`cannot save the cursor in its store: ${messageOf(error)}`, { cause: error });
     }

@@ -6,19 +6,19 @@
  */
 import { Queue } from "../../internal/async/queue.ts";
 import type { SubscribeOptions, Subscription } from "../bus.ts";
-import type { Cursor } from "../position/cursor.ts";
+import type { Cursor, CursorRecord } from "../position/cursor.ts";
 import type { CursorStore } from "../position/cursor_store.ts";
 import { BusError, GapError, OversizedEventError, UnreadableEventError } from "../errors.ts";
 import { BusEvent, type EventKey } from "../event/event.ts";
-import type { Position, StartPosition } from "../position/position.ts";
+import type { Position } from "../position/position.ts";
+import { MAX_TIMER_MS, millisecondsOf, type Timer } from "../event/time.ts";
 import { REJECT, warn } from "./subscription.ts";
-import { timeAt } from "../event/time.ts";
 
 /**
- * How far back a cursor remembers events one by one, in milliseconds, where the bus does not report when events
- * arrived.
+ * Number of later events after which a cursor passes an unreadable event. Until then, the cursor names each of them,
+ * and each run tries the event again.
  */
-const WINDOW_MS = 5000;
+const MAX_AFTER_UNREADABLE = 10_000;
 
 /** Options of a {@linkcode DurableSubscription}. */
 export type DurableOptions = SubscribeOptions & { readonly cursor: string | CursorStore };
@@ -43,19 +43,18 @@ class DurableEvent extends BusEvent {
   }
 }
 
-/** An event that has been returned. */
+/** An event or a gap that the bus has returned. */
 interface Returned {
-  readonly event: EventKey;
-  /** {@linkcode Subscription.settled} when it was returned. */
-  readonly settled: string | undefined;
-  /** {@linkcode Subscription.listed} at that time. */
-  readonly listed: string | undefined;
+  /** The position after it. */
+  readonly position: Position | undefined;
+  /** The number of the event in the cursor. A gap has that of the event before it. */
+  readonly number: number;
   isHandled: boolean;
 }
 
 /** A subscription with a cursor. */
 export class DurableSubscription implements Subscription {
-  readonly ready: Promise<Position | undefined>;
+  readonly ready: Promise<void>;
   readonly #isManual: boolean;
   readonly #onGap: (gap: GapError) => void;
   readonly #onUnreadable: (error: UnreadableEventError) => void;
@@ -65,14 +64,14 @@ export class DurableSubscription implements Subscription {
   /** The last change of the cursor. It is saved after all changes before it. */
   #saved: void | Promise<void> = undefined;
   #subscription: Subscription | undefined;
-  /** The events that have been returned, beginning with the oldest that has not been handled. */
+  /** The events and gaps after the position of the cursor. */
   readonly #returned = new Queue<Returned>();
-  /**
-   * Those of them that are dated before all that follow, so the first is the oldest. That may be a handled event from a
-   * clock that is behind. A client of a hub on NATS must not resume after it, since it would miss an unhandled one.
-   */
-  readonly #oldest: EventKey[] = [];
+  /** The events among them that the subscriber has yet to acknowledge, by their ids. */
   readonly #unhandled = new Map<string, Returned>();
+  /** The events among them that could not be read. The subscriber need not acknowledge these. */
+  readonly #unreadable = new Map<string, Returned>();
+  /** The number of the last returned event. */
+  #number = 0;
   /** The events that the following calls of `next()` acknowledge, one each. */
   readonly #toAcknowledge = new Queue<BusEvent>();
   /** Resolves when the last call of `next()` has been answered. */
@@ -80,6 +79,14 @@ export class DurableSubscription implements Subscription {
   #isCancelled = false;
   /** Whether there are no more events. */
   #hasEnded = false;
+  /**
+   * The time from which on the subscriber wants no events. The bus is not told, since its position would pass such an
+   * event, and the next run would miss it.
+   */
+  readonly #before: string | undefined;
+  #endTimer: Timer | undefined;
+  /** Once that time has come: subscribes to the stored events that are left. */
+  #subscribeToRest: (() => Subscription) | undefined;
 
   /**
    * Opens the cursor, then subscribes.
@@ -88,11 +95,12 @@ export class DurableSubscription implements Subscription {
    * @param subscribe subscribes to the bus without a cursor
    */
   constructor(options: DurableOptions, subscribe: (options: SubscribeOptions) => Subscription) {
+    this.#before = typeof options.until === "object" ? options.until.before : undefined;
     this.#isManual = options.ack === "manual";
     this.#onGap = options.onGap ?? warn;
     this.#onUnreadable = options.onUnreadable ?? warn;
     const opening = this.#open(options, subscribe);
-    this.ready = opening.then((subscription) => subscription?.ready);
+    this.ready = opening.then(() => {});
     // A failure reaches next(), too.
     this.ready.catch(() => {});
     this.#opened = opening;
@@ -102,16 +110,12 @@ export class DurableSubscription implements Subscription {
     return this.#subscription === undefined ? false : this.#subscription.caughtUp;
   }
 
-  get settled(): string | undefined {
-    return this.#subscription?.settled;
-  }
-
-  get listed(): string | undefined {
-    return this.#subscription?.listed;
+  get position(): Position | undefined {
+    return this.#subscription?.position;
   }
 
   async next(): Promise<IteratorResult<BusEvent, undefined>> {
-    // One call at a time: `settled` of the subscription belongs to the event that it returned last.
+    // One call at a time: the position of the subscription belongs to the event that it returned last.
     const before = this.#answered;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#answered = promise;
@@ -136,79 +140,99 @@ export class DurableSubscription implements Subscription {
 
   async #next(): Promise<IteratorResult<BusEvent, undefined>> {
     const subscription = await this.#opened;
-    const value = subscription && await this.#take(subscription);
+    const value = subscription && await this.#take();
     if (value === undefined) return { done: true, value };
-    const { id, time } = value;
-    const { settled, listed } = subscription ?? {};
-    const returned: Returned = { event: { id, time }, settled, listed, isHandled: false };
-    this.#returned.push(returned);
-    this.#oldest.length = this.#oldest.findLastIndex((earlier) => earlier.time < time) + 1;
-    this.#oldest.push(returned.event);
-    this.#unhandled.set(id, returned);
-    this.#cursor?.returned(returned.event);
     const event = new DurableEvent(value, this);
     if (!this.#isManual) this.#toAcknowledge.push(event);
     return { done: false, value: event };
   }
 
-  /** Takes the next event of the subscription. Returns `undefined` if there are no more. */
-  async #take(subscription: Subscription): Promise<BusEvent | undefined> {
+  /** Takes the next event that no earlier run has handled. Returns `undefined` if there are no more. */
+  async #take(): Promise<BusEvent | undefined> {
     for (;;) {
+      let event: BusEvent | undefined;
       try {
-        const { value } = await subscription.next();
-        if (value === undefined) await this.#end();
-        return value;
+        event = (await this.#subscription?.next())?.value;
       } catch (error) {
-        if (error instanceof GapError) {
-          this.#onGap(error);
-          await this.#save((cursor) => cursor.recordGap(error.until));
-        } else if (error instanceof UnreadableEventError) {
-          this.#onUnreadable(error);
-          // The payload will always be too long, so never deliver the event again. An event that is unreadable for
-          // another reason may be readable at the next start.
-          if (error instanceof OversizedEventError) await this.ack(error.event);
-        } else {
-          await this.#end();
-          throw error;
-        }
+        await this.#report(error);
+        continue;
       }
+      if (event === undefined && this.#subscribeToRest !== undefined && !this.#isCancelled) {
+        this.#subscription = this.#subscribeToRest();
+        this.#subscribeToRest = undefined;
+      } else if (event === undefined) {
+        await this.#end();
+        return undefined;
+      } else if (this.#before !== undefined && event.time >= this.#before) {
+        // It stays unhandled, for the next run.
+        this.#returned.push({ position: undefined, number: ++this.#number, isHandled: false });
+      } else if (this.#track(event, this.#unhandled)) return event;
     }
   }
 
-  async ack(event: EventKey): Promise<void> {
+  /** Passes a gap or an unreadable event to its callback. Throws any other error, which ends the subscription. */
+  async #report(error: unknown): Promise<void> {
+    if (error instanceof GapError) {
+      this.#onGap(error);
+      this.#returned.push({ position: this.position, number: this.#number, isHandled: true });
+      await this.#save(this.#advance());
+    } else if (error instanceof UnreadableEventError) {
+      if (error.event !== undefined && !this.#track(error.event, this.#unreadable)) return;
+      this.#onUnreadable(error);
+      // The payload will always be too long, so never deliver the event again. An event that is unreadable for another
+      // reason may be readable at the next start.
+      if (error instanceof OversizedEventError) await this.ack(error.event);
+    } else {
+      await this.#end();
+      throw error;
+    }
+  }
+
+  /** Queues the event that the bus has just returned. Adds it to `waiting` and returns true unless it is handled. */
+  #track(event: EventKey, waiting: Map<string, Returned>): boolean {
+    const isHandled = this.#cursor?.state.has(event) ?? false;
+    const returned = { position: this.position, number: ++this.#number, isHandled };
+    this.#returned.push(returned);
+    if (isHandled) return false;
+    // A bus that cannot vouch for a position repeats events. The acknowledgement then counts for the later one.
+    const earlier = waiting.get(event.id);
+    if (earlier !== undefined) earlier.isHandled = true;
+    waiting.set(event.id, returned);
+    return true;
+  }
+
+  /** Dequeues the handled events and gaps at the front. Returns the position after them, if there are any. */
+  #advance(): CursorRecord | undefined {
+    for (const [id, returned] of this.#unreadable) {
+      if (this.#number - returned.number < MAX_AFTER_UNREADABLE) break;
+      returned.isHandled = true;
+      this.#unreadable.delete(id);
+    }
+    let last: Returned | undefined;
+    while (this.#returned.first?.isHandled) last = this.#returned.shift();
+    return last?.position === undefined ? undefined : { position: last.position, number: last.number };
+  }
+
+  async ack({ id, time }: EventKey): Promise<void> {
     if (this.#cursor === undefined) {
       throw new BusError(
         `cannot acknowledge the event ${
-          JSON.stringify(event.id)
+          JSON.stringify(id)
         }: its subscription has ended; acknowledge events before you cancel it`,
       );
     }
-    const returned = this.#unhandled.get(event.id);
-    if (returned !== undefined) {
+    const returned = this.#unhandled.get(id) ?? this.#unreadable.get(id);
+    this.#unhandled.delete(id);
+    this.#unreadable.delete(id);
+    if (returned === undefined) {
+      // The event is acknowledged already, but the cursor may have failed to store that.
+      await this.#save(this.#cursor.state.reached);
+    } else {
       returned.isHandled = true;
-      this.#unhandled.delete(event.id);
+      const reached = this.#advance();
+      const isAhead = returned.number >= (this.#returned.first?.number ?? Infinity);
+      await Promise.all([this.#save(reached), this.#save(isAhead ? { id, time, number: returned.number } : undefined)]);
     }
-    // The moment that the bus reported with an event is valid once all events before it have been handled, too.
-    let last: Returned | undefined;
-    let passed = 0;
-    for (let first; (first = this.#returned.first)?.isHandled;) {
-      last = first;
-      this.#returned.shift();
-      if (this.#oldest[passed] === first.event) passed++;
-    }
-    this.#oldest.splice(0, passed);
-    const settled = last?.settled;
-    // While a bus returns a list of its events, others may arrive that come before them.
-    const isNext = last !== undefined && (settled === undefined ? last.listed === undefined : last === returned);
-    await this.#save((cursor) =>
-      cursor.record(event, {
-        settled,
-        listed: last?.listed,
-        isNext,
-        unhandledCount: this.#unhandled.size,
-        unhandledSince: () => this.#oldest.at(0)?.time,
-      })
-    );
     if (this.#hasEnded) await this.#end();
   }
 
@@ -230,9 +254,9 @@ export class DurableSubscription implements Subscription {
     return this;
   }
 
-  async #save(change: (cursor: Cursor) => void | Promise<void>): Promise<void> {
-    if (this.#cursor === undefined) return;
-    await (this.#saved = change(this.#cursor));
+  async #save(record: CursorRecord | undefined): Promise<void> {
+    if (this.#cursor === undefined || record === undefined) return;
+    await (this.#saved = this.#cursor.record(record));
   }
 
   /**
@@ -241,11 +265,13 @@ export class DurableSubscription implements Subscription {
    */
   async #end(): Promise<void> {
     this.#hasEnded = true;
+    clearTimeout(this.#endTimer);
     if (this.#unhandled.size === 0) await this.#close();
   }
 
   /** Closes the cursor once it is saved, so that another subscription can open it. */
   async #close(): Promise<void> {
+    clearTimeout(this.#endTimer);
     const cursor = this.#cursor;
     this.#cursor = undefined;
     // The caller of ack() receives the error.
@@ -253,29 +279,50 @@ export class DurableSubscription implements Subscription {
     cursor?.[Symbol.dispose]();
   }
 
+  get #untilEndMs(): number {
+    return this.#before === undefined ? 0 : millisecondsOf(this.#before) + 1 - Date.now();
+  }
+
+  /** Replaces the live subscription by one to the remaining stored events when the end has come. */
+  #endInTime(subscribeToRest: () => Subscription): void {
+    if (this.#isCancelled) return;
+    if (this.#untilEndMs > 0) {
+      this.#endTimer = setTimeout(() => this.#endInTime(subscribeToRest), Math.min(this.#untilEndMs, MAX_TIMER_MS));
+    } else {
+      this.#subscribeToRest = subscribeToRest;
+      this.#subscription?.return();
+    }
+  }
+
   async #open(
     options: DurableOptions,
     subscribe: (options: SubscribeOptions) => Subscription,
   ): Promise<Subscription | undefined> {
-    const { windowMs = WINDOW_MS, from = "start", signal, until } = options;
+    const { from = "start", signal, until } = options;
     checkStartPosition(from);
-    const cursor = await openCursor(options.cursor, windowMs);
+    const cursor = await openCursor(options.cursor);
     this.#cursor = cursor;
     if (this.#isCancelled) return undefined;
-    const { position } = cursor;
+    const { reached } = cursor.state;
+    this.#number = reached?.number ?? 0;
     try {
-      const subscription = subscribe({ signal, from: position ?? from, until, windowMs, ...REJECT });
+      const start = reached === undefined ? from : { after: reached.position };
+      const common = { signal, resumable: true, ...REJECT };
+      const end = until === undefined || this.#untilEndMs > 0 ? undefined : "now";
+      const subscription = subscribe({ ...common, from: start, until: end });
       this.#subscription = subscription;
-      const reported = await subscription.ready;
-      const start = reported === undefined && position === undefined && typeof from === "object" && "since" in from
-        ? await positionBefore(from.since, (period) => subscribe({ signal, ...period }))
-        : reported;
-      if (start !== undefined) {
-        await cursor.begin(start);
-      } else if (position === undefined && signal?.aborted !== true && !this.#isCancelled) {
+      await subscription.ready;
+      if (until !== undefined && end === undefined) {
+        this.#endInTime(() => subscribe({ ...common, from: { after: this.position ?? "" }, until: "now" }));
+      }
+      if (reached !== undefined) return subscription;
+      const { position } = subscription;
+      if (position !== undefined) {
+        await this.#save({ position, number: 0 });
+      } else if (signal?.aborted !== true && !this.#isCancelled) {
         throw new BusError(
-          "cannot begin a cursor with new events: the bus does not report which events it has; " +
-            "begin with the stored events, or after one of them",
+          "cannot begin a cursor with new events: the bus keeps no events; " +
+            "leave the cursor out, or use a directory or a stream",
         );
       }
       return subscription;
@@ -285,28 +332,6 @@ export class DurableSubscription implements Subscription {
       throw error;
     }
   }
-}
-
-/**
- * Returns the position before the first event dated at a time or later, for a bus that does not report this position.
- * Hubs and 9P servers do not report it.
- *
- * @param time in the form of `formatTime`
- * @param subscribe subscribes to the same events
- */
-async function positionBefore(time: string, subscribe: (options: SubscribeOptions) => Subscription): Promise<Position> {
-  const keysIn = async (from: StartPosition, before: string) => {
-    const keys: EventKey[] = [];
-    // Ignore removed and unreadable events. They are dated before the time, too, so the subscriber does not want them.
-    const events = subscribe({ from, until: { before }, onGap() {}, onUnreadable() {} });
-    for await (const { id, time } of events) keys.push({ id, time });
-    return keys;
-  };
-  // The bus repeats an event that arrived just before the subscription, unless the position names it.
-  const recent = timeAt(Date.now() - 2 * WINDOW_MS);
-  const edge = time < recent ? time : recent;
-  const [after] = await keysIn({ last: 1 }, edge);
-  return { after, seen: edge < time ? await keysIn({ since: edge }, time) : [] };
 }
 
 /**
@@ -324,11 +349,11 @@ function checkStartPosition(from: NonNullable<SubscribeOptions["from"]>): void {
   );
 }
 
-async function openCursor(cursor: string | CursorStore, windowMs: number): Promise<Cursor> {
+async function openCursor(cursor: string | CursorStore): Promise<Cursor> {
   if (typeof cursor === "string") {
     const { CursorFile } = await import("../position/cursor_file.ts");
-    return await CursorFile.open(cursor, windowMs);
+    return await CursorFile.open(cursor);
   }
   const { StoredCursor } = await import("../position/cursor_store.ts");
-  return await StoredCursor.open(cursor, windowMs);
+  return await StoredCursor.open(cursor);
 }

@@ -7,7 +7,7 @@
 import { notifyInTurns } from "../../internal/async/event_loop.ts";
 import type { Selection } from "../bus.ts";
 import { GapError, type UnreadableEventError } from "../errors.ts";
-import type { BusEvent } from "../event/event.ts";
+import { type BusEvent, unmarkedId } from "../event/event.ts";
 import { withinLimit } from "../event/payload.ts";
 import { formatTime, systemClock } from "../event/time.ts";
 import { QueuedEvent, QueuedSubscription } from "./queued.ts";
@@ -119,7 +119,7 @@ export abstract class LiveSource {
  */
 export function outageGap(address: string, cause = "was away"): GapError {
   const time = formatTime(systemClock());
-  const gap = new GapError(address, { after: undefined, until: { id: `${time}-unmarked`, time } });
+  const gap = new GapError(address, { after: undefined, until: { id: unmarkedId(time), time } });
   gap.message = `${address} ${cause}, and events that were published meanwhile are lost: only a stream keeps them`;
   return gap;
 }
@@ -127,13 +127,6 @@ export function outageGap(address: string, cause = "was away"): GapError {
 /** A subscription whose filters change. It has a source of its own, and receives all that comes from there. */
 export class LiveSelection extends QueuedSubscription implements Selection {
   #source: LiveSource | undefined;
-
-  /** Begins, without a filter. */
-  override begin(): void {
-    // No client can resume here. But a client that tries learns that it may have missed events.
-    const time = formatTime(systemClock());
-    super.begin({ after: { id: `${time}-unmarked`, time }, seen: [] });
-  }
 
   /** Receives the events of a source, which ends with this subscription. */
   join(source: LiveSource): void {

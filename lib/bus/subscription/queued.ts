@@ -8,7 +8,6 @@ import { Queue } from "../../internal/async/queue.ts";
 import { type BudgetedQueue, QueueBudget } from "../../internal/memory.ts";
 import { SlowConsumerError } from "../errors.ts";
 import { BusEvent } from "../event/event.ts";
-import type { Position } from "../position/position.ts";
 import { type Arrival, EVENT_BYTES, PulledSubscription, queuedBytes, type ReaderOptions } from "./subscription.ts";
 
 /** Default maximum of the bytes queued for one subscriber. */
@@ -110,9 +109,9 @@ export class QueuedSubscription extends PulledSubscription implements BudgetedQu
     return this.#bytes;
   }
 
-  /** Records that the subscription has begun, and where: no event can be missed from here on. */
-  begin(position?: Position): void {
-    this.begun(position);
+  /** Records that the subscription has begun: no event can be missed from here on. */
+  begin(): void {
+    this.begun();
   }
 
   /**

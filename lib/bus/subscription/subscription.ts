@@ -59,9 +59,9 @@ export function warn({ message }: { readonly message: string }): void {
 /** A subscription that is read by pulling: it takes an event from the backend when a subscriber asks for one. */
 export abstract class PulledSubscription implements Subscription {
   /** The result of beginning, once it is known. */
-  #beginning: { readonly position: Position | undefined } | { readonly error: unknown } | undefined;
+  #beginning: "begun" | { readonly error: unknown } | undefined;
   /** Made when it is first read: there may be tens of thousands of subscriptions, and few callers read it. */
-  #ready: PromiseWithResolvers<Position | undefined> | undefined;
+  #ready: PromiseWithResolvers<void> | undefined;
   #waiting: Reader[] = [];
   /** Whether the waiting calls will be answered in a later turn. */
   #isWaking = false;
@@ -88,7 +88,7 @@ export abstract class PulledSubscription implements Subscription {
     signal.addEventListener("abort", this.#abort, { once: true });
   }
 
-  get ready(): Promise<Position | undefined> {
+  get ready(): Promise<void> {
     if (this.#ready === undefined) {
       this.#ready = Promise.withResolvers();
       // A failure reaches next(), too.
@@ -101,8 +101,8 @@ export abstract class PulledSubscription implements Subscription {
   /** Settles {@linkcode ready}, once it has been read and the result is known. */
   #announce(): void {
     if (this.#beginning === undefined) return;
-    if ("error" in this.#beginning) this.#ready?.reject(this.#beginning.error);
-    else this.#ready?.resolve(this.#beginning.position);
+    if (this.#beginning === "begun") this.#ready?.resolve();
+    else this.#ready?.reject(this.#beginning.error);
   }
 
   /**
@@ -170,8 +170,8 @@ export abstract class PulledSubscription implements Subscription {
   protected abstract release(): void;
 
   /** Records that the subscription has begun: no event can be missed from here on. */
-  protected begun(position?: Position): void {
-    this.#beginning ??= { position };
+  protected begun(): void {
+    this.#beginning ??= "begun";
     this.#announce();
     this.wake();
     if (this.#untilTimer === undefined) this.#awaitEnd();
@@ -181,13 +181,8 @@ export abstract class PulledSubscription implements Subscription {
     return this.#waiting.length > 0 && !this.#isWaking && this.#beginning !== undefined;
   }
 
-  /** Unknown, unless a backend overrides it. */
-  get settled(): string | undefined {
-    return undefined;
-  }
-
-  /** Unknown, unless a backend overrides it. */
-  get listed(): string | undefined {
+  /** A backend that keeps events overrides it. */
+  get position(): Position | undefined {
     return undefined;
   }
 
@@ -256,7 +251,7 @@ export abstract class PulledSubscription implements Subscription {
     if (this.#ended) return;
     this.#ended = true;
     this.#failure = undefined;
-    this.#beginning ??= { position: undefined };
+    this.#beginning ??= "begun";
     this.#announce();
     if (this.#abort !== undefined) this.#signal?.removeEventListener("abort", this.#abort);
     clearTimeout(this.#untilTimer);

@@ -213,7 +213,8 @@ async function printAll(file: RemoteFile, onMissed: OnMissed): Promise<void> {
 }
 
 function isMissed(error: unknown): error is NinepError {
-  return error instanceof NinepError && (error.message.startsWith(UNREADABLE) || parseGap(error.message) !== undefined);
+  return error instanceof NinepError &&
+    (error.message.startsWith(UNREADABLE) || parseGap(error.message, "") !== undefined);
 }
 
 /** Returns a function that escapes control characters in the pieces of a file, if they go to a terminal. */

@@ -35,8 +35,8 @@ export const command: Command = {
   description: `Remove old events from a directory: those beyond any of the limits. Give one limit at least. Files in
 DIR/tmp that are more than an hour old are removed, too: killed writers have left them there.
 
-Running subscribers miss nothing. A subscriber that resumes later, such as by --cursor, gets a gap error for removed
-events. DIR/pruned records them. Events dated in the future stay, and do not count.
+A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
+dated in the future stay, and do not count.
 
 Events that a work group has not finished stay, unless you give --force. \`ollie jobs DIR\` shows them.
 

@@ -7,18 +7,18 @@ import { findBackend } from "../../backends/registry.ts";
 import { withoutLogin } from "../../bus/address.ts";
 import { BusError } from "../../bus/errors.ts";
 import { directoryIdentity, hasIdentity } from "../../backends/directory/identity.ts";
-import { type KnownCursor, knownCursors } from "../../backends/directory/subscribe/known_cursors.ts";
-import { timeOf } from "../../backends/directory/names/name.ts";
-import { TombstonesReader } from "../../backends/directory/prune/tombstones_file.ts";
+import { type KnownCursor, knownCursors } from "../../backends/directory/known_cursors.ts";
+import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { printable } from "../../internal/text/printable.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../options/backend.ts";
 import { defaultBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { countInDirectory, countOnBus, type EventCounts } from "../output/event_counts.ts";
+import { countOnBus, EventCounts } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
 import { requireBus } from "../options/missing_bus.ts";
 import { printAnswer } from "../output/stdout.ts";
+import { ProgressBar } from "../output/terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 
 const options = {
@@ -32,7 +32,7 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }],
   description:
     `Describe a bus: its kind and identity, and how many events it keeps, of how many topics, with how many bytes of payload,
-and from when to when. For a directory, "pruned" is the time of the last event that ollie prune has removed. ollie also
+and from when to when. For a directory, "pruned" is the time of the last event that has been removed. ollie also
 lists the cursors of its subscribers on this machine, and when each last moved.
 
 BUS is a directory, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends all of its
@@ -93,12 +93,14 @@ function formatMember(name: string, value: Description[string]): string[] {
 
 async function describeDirectory(path: string): Promise<Description> {
   requireBus(path);
-  const pruned = new TombstonesReader(path).last();
+  using bar = new ProgressBar();
+  await using bus = new DirectoryBus(path, { onProgress: bar.show.bind(bar) });
+  const { topics, pruned } = await bus.summary();
   return {
     // Do not create the identity, as the first request for it would.
     identity: hasIdentity(path) ? directoryIdentity(path) : undefined,
-    ...describeCounts(await countInDirectory(path, [">"])),
-    pruned: pruned === undefined ? undefined : timeOf(pruned),
+    ...describeCounts(new EventCounts(topics)),
+    pruned,
     cursors: knownCursors(path),
   };
 }

@@ -29,17 +29,12 @@ export const options = {
     value: "TIME",
     help: "begin at TIME: 10m (ago), or 2026-12-01T08:00 (local)",
   },
-  after: { value: "ID", help: "begin after the event with this id" },
+  after: { value: "ID", help: "begin with the events that arrived after the event ID" },
   until: { value: "TIME", help: "print the events before TIME, then exit" },
   cursor: {
     value: "FILE",
     help:
       "resume where the last run with FILE ended; the options that say where to begin apply only if FILE does not exist",
-  },
-  window: {
-    value: "DURATION",
-    help: "find late events up to DURATION old (default: 5s); this is for --cursor, on a bus that does not " +
-      "report when events arrived",
   },
   speed: {
     value: "SPEED",

@@ -5,19 +5,20 @@
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { BusError } from "../../bus/errors.ts";
-import { formatTime, systemClock } from "../../bus/event/time.ts";
+import { momentOf } from "../../bus/event/parse_time.ts";
+import { formatTime } from "../../bus/event/time.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
-import { filterList } from "../../filter/filter.ts";
+import { compileFilters, filterList } from "../../filter/filter.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
 import type { FoundBus } from "../options/backend.ts";
 import { defaultBus, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
-import { countInDirectory, countingErrors, countOnBus, type EventCount, EventCounts } from "../output/event_counts.ts";
+import { countingErrors, countOnBus, type EventCount, EventCounts } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
 import { printAnswer } from "../output/stdout.ts";
-import { LiveText, tableInColumns, tableWithTabs } from "../output/terminal.ts";
+import { LiveText, ProgressBar, tableInColumns, tableWithTabs } from "../output/terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 
 const options = {
@@ -86,13 +87,12 @@ export async function run(args: readonly string[]): Promise<number> {
 /** Shows the counts until the subscription fails. */
 async function watch(found: FoundBus, filters: readonly string[], onMissing: (error: BusError) => void): Promise<void> {
   const { path } = found;
-  const began = formatTime(systemClock());
-  // In a directory, the sizes of the stored events are known without reading their payloads. The subscription continues
-  // with the events dated since.
-  const counts = path === undefined ? new EventCounts() : await countInDirectory(path, filters, began);
   const bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
+  // The index of a directory has the counts of the stored events. The subscription continues with the later ones.
+  const counts = path === undefined ? new EventCounts() : await countInDirectory(path, filters);
+  const newest = counts.total?.last;
   await using events = bus.subscribe(filters, {
-    from: path === undefined ? "start" : { since: began },
+    from: newest === undefined ? "start" : { since: formatTime(momentOf(newest) + 1n) },
     ...countingErrors(counts, onMissing),
   });
   using table = new LiveText((lines) => newestTopics(counts.topics, lines));
@@ -101,6 +101,13 @@ async function watch(found: FoundBus, filters: readonly string[], onMissing: (er
     counts.add(event, event.payload.length);
     table.changed();
   }
+}
+
+async function countInDirectory(path: string, filters: readonly string[]): Promise<EventCounts> {
+  using bar = new ProgressBar();
+  await using bus = new DirectoryBus(path, { onProgress: bar.show.bind(bar) });
+  const matches = compileFilters(filters);
+  return new EventCounts((await bus.summary()).topics.filter(({ topic }) => matches(topic)));
 }
 
 function jsonLines({ topics }: EventCounts): string {

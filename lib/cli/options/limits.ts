@@ -4,7 +4,7 @@
  * @module
  */
 import { pathOfBus } from "../../backends/registry.ts";
-import type { PruneLimits } from "../../backends/directory/prune/candidates.ts";
+import type { PruneLimits } from "../../backends/directory/prune/prune.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 import { parseAge, parseBytes, parseCount } from "./quantity.ts";

@@ -6,25 +6,20 @@
 import type { Bus } from "../../bus/bus.ts";
 import { type BusError, OversizedEventError } from "../../bus/errors.ts";
 import type { EventHead } from "../../bus/event/event.ts";
-import { DirectoryCatalog } from "../../backends/directory/catalog.ts";
-import { EventFiles } from "../../backends/directory/event_files.ts";
-import { compileFilters } from "../../filter/filter.ts";
+import type { TopicCount } from "../../bus/catalog.ts";
 import { ProgressBar } from "./terminal.ts";
 
 /** Counts of the events of one topic, or of several together. */
-export interface EventCount {
-  /** Number of events. */
-  readonly events: number;
-  /** Size of all payloads together. */
-  readonly bytes: number;
-  /** The times of the first and the last event: ISO 8601, UTC. */
-  readonly first: string;
-  readonly last: string;
-}
+export type EventCount = Omit<TopicCount, "topic">;
 
 /** The counts of all topics. */
 export class EventCounts {
   readonly #topics = new Map<string, { events: number; bytes: number; first: string; last: string }>();
+
+  /** @param topics the counts so far */
+  constructor(topics: readonly TopicCount[] = []) {
+    for (const { topic, ...count } of topics) this.#topics.set(topic, count);
+  }
 
   /**
    * Adds an event.
@@ -62,33 +57,6 @@ export class EventCounts {
     }
     return total;
   }
-}
-
-/**
- * Counts the events in a directory.
- *
- * @param path the directory
- * @param filters which topics to count
- * @param before counts only events dated before this time; `undefined` counts all
- * @throws {BusError} If the directory cannot be read.
- */
-export async function countInDirectory(
-  path: string,
-  filters: readonly string[],
-  before?: string,
-): Promise<EventCounts> {
-  const counts = new EventCounts();
-  const matches = compileFilters(filters);
-  const catalog = new DirectoryCatalog(path, new EventFiles(path));
-  const isWanted = ({ topic, time }: Omit<EventHead, "id">) =>
-    matches(topic) && !(before !== undefined && time >= before);
-  using bar = new ProgressBar();
-  let done = 0;
-  for await (const events of catalog.events(isWanted)) {
-    for (const event of events) counts.add(event, event.bytes);
-    bar.show("counting", done += events.length, undefined);
-  }
-  return counts;
 }
 
 /**

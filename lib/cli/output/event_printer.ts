@@ -17,18 +17,18 @@ import { type EventWriter, eventWriter } from "./event_writer.ts";
 import { logLine, printError } from "./failure.ts";
 import { noteMissingBus, requireBus } from "../options/missing_bus.ts";
 import { Output } from "./stdout.ts";
+import { ProgressBar } from "./terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
-import { parseDuration, parseTimeout } from "../options/quantity.ts";
+import { parseTimeout } from "../options/quantity.ts";
 import { readerGone } from "./reader_gone.ts";
 import type { ReplayPace } from "./replay_pace.ts";
 
-/** The given options. `ollie events` lacks the last three. */
+/** The given options. `ollie events` lacks the last two. */
 export interface PrintOptions extends RangeOptions {
   readonly event: readonly string[];
   readonly timeout: string | undefined;
   readonly format: string | undefined;
   readonly null: boolean;
-  readonly window?: string;
   readonly "ready-fd"?: string;
   readonly verbose?: boolean;
 }
@@ -54,11 +54,9 @@ export async function printEvents(
 ): Promise<number> {
   const filters = filterList(values.event.length > 0 ? values.event : ">");
   warnOfLiteral(who, values.event);
-  if (values.window !== undefined && values.cursor === undefined) throw new UsageError("--window needs --cursor");
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
   const { from, until, count, isStored } = parseRange(values);
   const timeout = values.timeout === undefined ? undefined : parseTimeout(values.timeout, "--timeout");
-  const window = parseDuration(values.window ?? "5s", "--window");
   const stop = new AbortController();
   const output = new Output(() => stop.abort());
   // These may load modules or a library, for which the process still has the permissions here.
@@ -68,7 +66,10 @@ export async function printEvents(
   const found = await findBus(address, given);
   const { path } = found;
   const writer = await eventWriter(output, { format: values.format, nul: values.null, path });
-  const bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
+  const bar = new ProgressBar();
+  let isBeginning = true;
+  const onProgress: ProgressBar["show"] = (...progress) => void (isBeginning && bar.show(...progress));
+  const bus = found.path === undefined ? found.bus : new DirectoryBus(found.path, { onProgress });
   keepPermissions(...found.permissions, ...values.cursor === undefined ? [] : ["read", "write"] as const);
   if (path !== undefined && isStored) requireBus(path);
 
@@ -81,7 +82,7 @@ export async function printEvents(
   const subscription = bus.subscribe(filters, {
     from: from ?? (path === undefined ? "now" : "start"),
     until,
-    ...values.cursor === undefined ? {} : { cursor: values.cursor, windowMs: window, ack: "manual" },
+    ...values.cursor === undefined ? {} : { cursor: values.cursor, ack: "manual" },
     signal: stop.signal,
     onGap: onMissing,
     onUnreadable: (error) => {
@@ -89,7 +90,10 @@ export async function printEvents(
       onMissing(error);
     },
   });
-  await subscription.ready;
+  await subscription.ready.finally(() => {
+    isBeginning = false;
+    bar[Symbol.dispose]();
+  });
   if (path !== undefined) noteMissingBus(who, path);
   if (values.verbose) logLine(who, `subscribed to ${address}`);
   if (!stop.signal.aborted) reportReady();

@@ -30,6 +30,8 @@ export function permissionsFor({ directories = [], sockets = [], hosts = [] }: B
  * @param kept the kinds that the subcommand needs
  */
 export function keepPermissions(...kept: PermissionKind[]): void {
+  // The index of a directory needs `--allow-sys=statfs`. Deno cannot narrow a wider permission to that.
+  if (kept.includes("read") && Deno.permissions.querySync({ name: "sys" }).state !== "granted") kept.push("sys");
   for (const name of KINDS) {
     if (!kept.includes(name)) Deno.permissions.revokeSync({ name });
   }

@@ -243,7 +243,9 @@ function missingFor({ directories, sockets, hosts }: WorkerAccess): string {
 
 function startWorker(module: URL, { directories, sockets, hosts }: WorkerAccess): Worker {
   const paths = [...directories, ...sockets];
-  const rest = { import: originOf(module), env: false, ffi: false, run: false, sys: false };
+  const mayStatfs = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
+  const sys = mayStatfs && directories.length > 0 ? ["statfs"] : false;
+  const rest = { import: originOf(module), env: false, ffi: false, run: false, sys };
   const net = [...hosts, ...sockets.map(unixScope)];
   return new Worker(module, { type: "module", deno: { permissions: { read: paths, write: paths, net, ...rest } } });
 }

@@ -101,7 +101,7 @@ async function openServedBus(
   const bus = held.use(
     path === undefined
       ? await openBus(address, options)
-      : new (await import("../../backends/directory/directory_bus.ts")).DirectoryBus(path, { recordsArrivals: true }),
+      : new (await import("../../backends/directory/directory_bus.ts")).DirectoryBus(path),
   );
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.

@@ -8,13 +8,13 @@ import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { dueTime } from "../../bus/event/parse_time.ts";
 import { BusError, GapError, SlowConsumerError, UnreadableEventError } from "../../bus/errors.ts";
-import { BusEvent, type EventKey } from "../../bus/event/event.ts";
+import { BusEvent } from "../../bus/event/event.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { checkedPayload, withinLimit } from "../../bus/event/payload.ts";
 import { formatTime, increasing, systemClock } from "../../bus/event/time.ts";
-import { BEFORE_ALL, type Position, startPosition } from "../../bus/position/position.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { outageGap } from "../../bus/subscription/live_source.ts";
-import { checkWindow, RemoteSubscription } from "../../bus/subscription/remote.ts";
+import { RemoteSubscription } from "../../bus/subscription/remote.ts";
 import type { Arrival } from "../../bus/subscription/subscription.ts";
 import { checkTopic, RESERVED_PREFIX } from "../../bus/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
@@ -26,6 +26,7 @@ import { connectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
 import { HubGroups } from "./hub_groups.ts";
 import { workAtHub } from "./hub_worker.ts";
+import type { HubGap } from "./options.ts";
 import { eventPartsOf, type Received } from "./received.ts";
 import { type Transport, transportTo } from "./transport.ts";
 
@@ -148,14 +149,8 @@ export class HubBus extends AbstractBus {
     return await this.#connectedPublisher().identity();
   }
 
-  /**
-   * Subscribes.
-   *
-   * @throws {BusError} If `windowMs` is above 0 and the subscription begins now: a hub does not report which events
-   * there were before.
-   */
+  /** Subscribes, on a connection of its own. */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    checkWindow(this.#transport.name, options);
     const subscription = new HubSubscription(this.#transport, filters, options, () => {
       this.#subscriptions.delete(subscription);
     });
@@ -219,9 +214,6 @@ class HubSubscription extends RemoteSubscription {
    * queue is empty.
    */
   #isPaused = false;
-  /** Its start position, if that does not depend on the hub. */
-  readonly #position: Position | undefined;
-  readonly #wantsPosition: boolean;
 
   constructor(
     transport: Transport,
@@ -230,42 +222,34 @@ class HubSubscription extends RemoteSubscription {
     release: () => void,
   ) {
     super(options);
-    const { from = "now", until, windowMs } = options;
+    const { from, until } = options;
     this.#transport = transport;
     this.#release = release;
-    this.#position = from === "start" ? BEFORE_ALL : startPosition(from);
-    this.#wantsPosition = from === "now" && windowMs !== undefined;
     this.#client = new HubClient(transport, {
       event: (topic, received) => this.#receive(topic, received),
       opened: () => {
-        this.reconnected();
         if (filters.length === 0) this.#beganWithoutFilters(until);
       },
-      began: (place, settled) => {
-        if (this.#wantsPosition) return this.#began(positionAt(place, settled));
-        // No event has been received. Events that were removed before now are not a gap when the subscriber resumes.
-        this.#began(from === "start" && place ? { ...BEFORE_ALL, gone: place } : this.#position);
-      },
+      began: () => this.#began(),
+      moved: (position) => this.putPosition(position),
       finished: () => this.#finish(),
       ended: (ending) => this.#disconnected(ending),
       refused: (_filters, reason) => this.fail(new BusError(`${transport.name}: ${reason}`)),
       missed: (reason) => this.#missed(reason),
-      gap: (gap) => this.put(new GapError(transport.name, gap)),
-      settled: (settled) => this.putMoment({ settled }),
-      listed: (listed) => this.putMoment({ listed }),
+      gap: (gap) => this.put(gapErrorOf(transport.name, gap), gap.position),
       error: (reason) => this.put(new UnreadableEventError(`${transport.name}: ${reason}`)),
     }, { from, until, via: true, parse: parseExactly });
     for (const filter of filters) this.#client.add(filter);
   }
 
-  #began(position: Position | undefined): void {
+  #began(): void {
     this.#hasBegun = true;
-    this.begun(position);
+    this.begun();
   }
 
   /** There is nothing to ask the hub for. */
   #beganWithoutFilters(until: SubscribeOptions["until"]): void {
-    this.#began(this.#position);
+    this.#began();
     if (until !== undefined) this.#finish();
   }
 
@@ -286,13 +270,11 @@ class HubSubscription extends RemoteSubscription {
       return this.fail(error);
     }
     this.#isPaused = false;
-    // No event can be missed from here on, even if the replay is long and has not been read.
-    if (!this.#hasBegun && !this.#wantsPosition) this.#began(this.#position);
-    this.put(withinLimit(this.#transport.name, event));
+    this.put(withinLimit(this.#transport.name, event), received.position);
   }
 
-  protected override put(arrival: Arrival): void {
-    super.put(arrival);
+  protected override put(arrival: Arrival, position?: Position): void {
+    super.put(arrival, position);
     if (this.aheadBytes <= MAX_AHEAD_BYTES) return;
     // There is no other way to make a WebSocket wait.
     this.#isPaused = true;
@@ -349,10 +331,11 @@ function dated(received: Received): Received {
   return { ...received, at: `${time}-unmarked`, time };
 }
 
-/** Returns the position that a hub has reported. */
-function positionAt(place: EventKey | null | undefined, settled: string | undefined): Position | undefined {
-  if (place === undefined) return undefined;
-  return { after: place ?? undefined, seen: [], ...settled === undefined ? {} : { settled: { time: settled } } };
+function gapErrorOf(hub: string, gap: HubGap): GapError {
+  const error = new GapError(hub, gap);
+  // A gap that names no event may have another cause than removed events.
+  if (gap.until.id === "") error.message = `${hub}: ${gap.reason}`;
+  return error;
 }
 
 /**

@@ -19,6 +19,7 @@ import { bareFrameOf, lacks, readBareEvent } from "./bare_server.ts";
 import { revokedError } from "./connect_error.ts";
 import { ClientConnection, type Ending } from "./connection.ts";
 import { type ClientTiming, type HubClientHandlers, type HubClientOptions, TIMING } from "./options.ts";
+import { ClientPositions } from "./positions.ts";
 import { PublishQueue } from "./publish_queue.ts";
 import { type Answer, readAnswer, readReceived, type Received } from "./received.ts";
 import { ReplayRange } from "./replay_range.ts";
@@ -45,6 +46,8 @@ export class HubClient {
   readonly #handlers: HubClientHandlers;
   readonly #parse: (text: string) => unknown;
   readonly #timing: ClientTiming;
+  readonly #range: ReplayRange;
+  readonly #positions = new ClientPositions();
   readonly #subscriptions: ClientSubscriptions;
   readonly #queue: PublishQueue;
   readonly #identification = new Identification((envelope) => this.#connection?.send(envelope));
@@ -70,6 +73,7 @@ export class HubClient {
     this.#parse = options.parse ?? ((text) => JSON.parse(text));
     this.#timing = { ...TIMING, idleMs: transport.idleMs ?? TIMING.idleMs, ...options.timing };
     this.#queue = new PublishQueue(transport.name, options.maxQueueBytes ?? MAX_QUEUE_BYTES);
+    this.#range = new ReplayRange(options);
     this.#subscriptions = this.#subscriptionsOf(options);
     this.#connect();
   }
@@ -320,11 +324,12 @@ export class HubClient {
         },
         tell: (type, payload, ref) => this.tell(type, payload, ref),
         settled: () => this.#send(),
-        began: (position, settled) => this.#handlers.began?.(position, settled),
+        began: () => this.#handlers.began?.(),
         refused: (filters, reason) => this.#handlers.refused?.(filters, reason),
         missed: (reason) => this.#handlers.missed?.(reason),
       },
-      new ReplayRange(options),
+      this.#range,
+      this.#positions,
       options,
     );
   }
@@ -354,20 +359,19 @@ export class HubClient {
     this.#isHub = true;
     const answer = readAnswer(payload);
     if (type === "__subscribed") {
+      if (answer.position !== undefined) this.#handlers.moved?.(answer.position);
       this.#subscriptions.accepted(answer);
-      if (answer.settled !== undefined) this.#handlers.settled?.(answer.settled);
+    } else if (type === "__position") {
+      this.#moved(answer);
+    } else if (type === "__live") {
+      this.#positions.wentLive(answer.ref, answer.position);
+      if (answer.position !== undefined) this.#handlers.moved?.(answer.position);
     } else if (type === "__published") {
-      const { id = "", time = "" } = answer.position ?? {};
+      const { at: id = "", time = "" } = answer;
       this.#queue.answered(answer.ref, { id, time });
       this.#send();
     } else if (type === "__identity") {
       this.#identification.answered(answer.identity);
-    } else if (type === "__settled" && answer.time !== undefined) {
-      this.#subscriptions.settledBefore(answer.time);
-      this.#handlers.settled?.(answer.time);
-    } else if (type === "__listed" && answer.time !== undefined) {
-      this.#subscriptions.listedBefore(answer.time);
-      this.#handlers.listed?.(answer.time);
     } else if (type === "__ended") {
       this.#handlers.finished?.();
     } else if (type === "__gap") {
@@ -379,10 +383,19 @@ export class HubClient {
     }
   }
 
-  #gap({ after, position, reason }: Answer): void {
-    if (position && this.#closing === undefined && this.#subscriptions.isNewGap(position)) {
-      this.#handlers.gap?.({ after, until: position, reason });
-    }
+  #moved({ ref, position, time }: Answer): void {
+    this.#positions.move(ref, position);
+    if (position !== undefined) this.#handlers.moved?.(position);
+    // Only the first message of a replay has a time.
+    if (time === undefined) return;
+    this.#range.began(time);
+    this.#handlers.began?.();
+  }
+
+  #gap({ ref, position, after, at: id, time = "", topics, reason }: Answer): void {
+    if (id === undefined) return;
+    this.#positions.move(ref, position);
+    if (this.#closing === undefined) this.#handlers.gap?.({ after, until: { id, time }, topics, position, reason });
   }
 
   #error(answer: Answer): void {
@@ -403,12 +416,10 @@ export class HubClient {
       if (!(error instanceof TopicError)) throw error;
       return this.#connection?.fail(`it sent an envelope without a topic: ${error.message}`);
     }
-    const { at, time = "" } = received;
-    // An event comes again only after a reconnect. A client behind a relay does not reconnect. There, a known id
-    // belongs to a new event: the ids of a `mem:` bus begin again when its server is restarted.
-    const canRepeat = this.#transport.canReconnect && at !== undefined;
-    if (canRepeat && !this.#subscriptions.isNew(topic, { id: at, time }, text.length)) return;
-    if (this.#closing === undefined) this.#handlers.event(topic, received, text);
+    const { ref, position } = received;
+    this.#positions.move(ref, position);
+    if (this.#closing !== undefined) return;
+    if (this.#positions.isNew(received)) this.#handlers.event(topic, received, text);
   }
 }
 

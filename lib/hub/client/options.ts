@@ -6,6 +6,7 @@
 import { MAX_RETRY_MS, RETRY_MS } from "../../internal/async/timers.ts";
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import type { EventKey } from "../../bus/event/event.ts";
+import type { Position } from "../../bus/position/position.ts";
 import type { ConnectionTiming, Ending } from "./connection.ts";
 import type { Received } from "./received.ts";
 
@@ -15,14 +16,10 @@ export interface HubClientHandlers {
   event(topic: string, received: Received, text: string): void;
   /** A connection has opened. */
   opened?(): unknown;
-  /**
-   * The filters of the first `__subscribe` are in force.
-   *
-   * @param position where they begin
-   * @param settled a moment: every event that had arrived before it has been received. `undefined` if the hub reports
-   * none
-   */
-  began?(position: EventKey | null | undefined, settled: string | undefined): void;
+  /** Filters that the client has asked for cannot miss an event any more. Their stored events may follow. */
+  began?(): void;
+  /** The hub has reported a position without an event. It is that of all filters, if they were added together. */
+  moved?(position: Position): void;
   /**
    * A connection has closed or could not be made.
    *
@@ -36,10 +33,6 @@ export interface HubClientHandlers {
   missed?(reason: string): void;
   /** Events that the client should have received had been removed. */
   gap?(gap: HubGap): void;
-  /** Every event that had arrived on the bus before a moment has been received. */
-  settled?(time: string): void;
-  /** Stored events follow: those that the bus had at a moment, in order. */
-  listed?(time: string): void;
   /** The hub has sent the last event before {@linkcode HubClientOptions.until}. */
   finished?(): void;
   /**
@@ -60,6 +53,10 @@ export interface HubGap {
   readonly after: string | undefined;
   /** The last removed event. */
   readonly until: EventKey;
+  /** Topics of the removed events, if the hub reports them. */
+  readonly topics: readonly string[] | undefined;
+  /** The position after the gap, if the bus has positions. */
+  readonly position: Position | undefined;
   /** A sentence that describes the gap. */
   readonly reason: string;
 }

@@ -4,10 +4,11 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import type { EventKey, EventParts } from "../../bus/event/event.ts";
+import type { EventParts } from "../../bus/event/event.ts";
 import { isHeaders } from "../../bus/event/headers.ts";
 import { isIdentity, isVia } from "../../bus/identity.ts";
 import { millisecondsOf } from "../../bus/event/time.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { type Envelope, EnvelopeError, payloadOf } from "../protocol/envelope.ts";
 
 const utf8 = new TextEncoder();
@@ -21,6 +22,8 @@ export interface Received extends Envelope {
   readonly at?: string;
   /** Time of publication, if the hub sent it. */
   readonly time?: string;
+  /** The position after the event, if the hub sent it. */
+  readonly position?: Position;
   /** If the event is a copy with a new date: the time of the original. */
   readonly original_time?: string;
 }
@@ -39,12 +42,14 @@ export interface Answer {
   readonly identity: string | undefined;
   /** Id of the event before a gap. */
   readonly after: string | undefined;
-  /** A position; `null` for the start of the bus, `undefined` if the hub reports none. */
-  readonly position: EventKey | null | undefined;
-  /** A moment, whose meaning depends on the type of the envelope. */
+  /** Id of the event that was published, or of the last one in a gap. */
+  readonly at: string | undefined;
+  /** Topics of the events in a gap, if the hub reports them. */
+  readonly topics: readonly string[] | undefined;
+  /** A position, if the hub reports one. */
+  readonly position: Position | undefined;
+  /** A time, whose meaning depends on the type of the envelope. */
   readonly time: string | undefined;
-  /** A moment: the hub has sent every event that had arrived before it. `undefined` if the hub reports none. */
-  readonly settled: string | undefined;
 }
 
 /**
@@ -71,7 +76,9 @@ export function readReceived(text: string, parse: (text: string) => unknown): Re
  * @returns `undefined` if it is not an envelope
  */
 export function receivedIn(said: unknown): Received | undefined {
-  const { type, id = "", payload = null, payload_base64, via, headers, at, time, original_time, ref } = membersOf(said);
+  const members = membersOf(said);
+  const { type, id = "", payload = null, payload_base64, via, headers, at, time, position, original_time, ref } =
+    members;
   if (typeof type !== "string" || type === "" || typeof id !== "string") return undefined;
   if (payload_base64 !== undefined && typeof payload_base64 !== "string") return undefined;
   if (at !== undefined && typeof at !== "string") return undefined;
@@ -84,6 +91,7 @@ export function receivedIn(said: unknown): Received | undefined {
     at,
     time,
     ref,
+    ...typeof position === "string" ? { position } : {},
     ...typeof original_time === "string" ? { original_time } : {},
     ...isVia(via) ? { via } : {},
     ...isHeaders(headers) ? { headers } : {},
@@ -126,8 +134,7 @@ export function eventPartsOf(hub: string, topic: string, received: Received): Ev
  * @param payload a JSON value
  */
 export function readAnswer(payload: unknown): Answer {
-  const { topic, ref, reason, refused, identity, after, at, time, settled } = membersOf(payload);
-  const position = typeof at === "string" ? { id: at, time: typeof time === "string" ? time : "" } : undefined;
+  const { topic, ref, reason, refused, identity, after, at, topics, position, time } = membersOf(payload);
   return {
     topic,
     ref,
@@ -135,14 +142,15 @@ export function readAnswer(payload: unknown): Answer {
     refused: refused === true,
     identity: isIdentity(identity) ? identity : undefined,
     after: typeof after === "string" ? after : undefined,
-    position: at === null ? null : position,
-    time: momentIn(time),
-    settled: momentIn(settled),
+    at: typeof at === "string" ? at : undefined,
+    topics: Array.isArray(topics) && topics.every((topic) => typeof topic === "string") ? topics : undefined,
+    position: typeof position === "string" ? position : undefined,
+    time: timeIn(time),
   };
 }
 
-/** Returns a moment that the client can calculate with; `undefined` if the value is not one. */
-function momentIn(value: unknown): string | undefined {
+/** Returns a time that the client can calculate with; `undefined` if the value is not one. */
+function timeIn(value: unknown): string | undefined {
   if (typeof value !== "string") return undefined;
   const milliseconds = millisecondsOf(value);
   return milliseconds >= 0 && milliseconds < YEAR_10000 ? value : undefined;

@@ -5,37 +5,42 @@
  * @module
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
-import { SETTLING_MS } from "../../bus/position/position.ts";
-import type { ReplayFrom } from "../../bus/position/resume_point.ts";
 import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
+
+/** How far the clock of a publisher may be ahead of the hub's, in milliseconds, for `until: "now"` after a reconnect. */
+const CLOCK_SKEW_MS = 5000;
+
+/** The member of a `__subscribe` that selects the first event. */
+export type Beginning =
+  | { readonly replay: "all" | "latest" | number }
+  | { readonly since: string }
+  | { readonly after: string };
 
 /** The part of a bus that a client subscribes to. */
 export class ReplayRange {
-  /** Where the subscriptions begin. */
-  readonly from: NonNullable<SubscribeOptions["from"]>;
+  readonly #from: NonNullable<SubscribeOptions["from"]>;
   readonly #until: SubscribeOptions["until"];
-  /** When the hub listed the stored events, for `until: "now"`: by the clock of the bus and by that of this process. */
-  #listed: { readonly time: string; readonly at: number } | undefined;
+  /** When the first replay began, for `until: "now"`: by the clock of the hub and by that of this process. */
+  #began: { readonly time: string; readonly at: number } | undefined;
 
   /** @param options as {@linkcode SubscribeOptions} has them */
   constructor({ from = "now", until }: Pick<SubscribeOptions, "from" | "until">) {
-    this.from = from;
+    this.#from = from;
     this.#until = until;
   }
 
   /** Whether the subscriptions begin now and do not end. */
   get isLive(): boolean {
-    return this.from === "now" && this.#until === undefined;
+    return this.#from === "now" && this.#until === undefined;
   }
 
-  /** The stored events to begin with; `undefined` if there are none, or a position says which. */
-  get stored(): ReplayFrom | undefined {
-    const { from } = this;
+  /** Where a filter begins that has no position yet. */
+  get beginning(): Beginning {
+    const from = this.#from;
+    if (from === "now") return { replay: 0 };
     if (from === "start") return { replay: "all" };
     if (from === "latest") return { replay: "latest" };
-    if (typeof from === "string") return undefined;
-    if ("last" in from) return { replay: from.last };
-    return "since" in from ? { since: from.since } : undefined;
+    return "last" in from ? { replay: from.last } : from;
   }
 
   /**
@@ -46,15 +51,15 @@ export class ReplayRange {
    */
   until(now = performance.now()): string | undefined {
     if (typeof this.#until === "object") return this.#until.before;
-    const listed = this.#listed;
-    if (this.#until === undefined || listed === undefined || now - listed.at < SETTLING_MS) return this.#until;
+    const began = this.#began;
+    if (this.#until === undefined || began === undefined || now - began.at < CLOCK_SKEW_MS) return this.#until;
     // After a reconnect, "now" would be a later moment. A client that reads more slowly than events come would never
     // reach it.
-    return timeAt(millisecondsOf(listed.time) + SETTLING_MS);
+    return timeAt(millisecondsOf(began.time) + CLOCK_SKEW_MS);
   }
 
-  /** Records when the hub listed the stored events. */
-  listed(time: string): void {
-    this.#listed ??= { time, at: performance.now() };
+  /** Records when a replay began, by the clock of the hub. */
+  began(time: string): void {
+    this.#began ??= { time, at: performance.now() };
   }
 }

@@ -2,24 +2,23 @@
  * The subscriptions of a client, which outlive its connections.
  *
  * Filters that are added in one turn of the event loop share one `__subscribe`, and one `__subscribe` is in flight at a
- * time. After a reconnect the client asks for all filters in one list, from its resume point: no event is missed, and
- * none is received twice. If the hub cannot resume, the subscriptions begin again from now, and the client reports that
- * events may have been missed.
+ * time. After a reconnect the client resumes after each of its positions: no event is missed, and none is received
+ * twice. If the hub cannot resume, the subscriptions begin again from now, and the client reports that events may have
+ * been missed.
  *
  * A bare server takes one topic in a request, and does not answer. There a filter counts as in force once it is sent.
  *
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import type { EventKey } from "../../bus/event/event.ts";
-import { isAfter, startPosition } from "../../bus/position/position.ts";
-import { type ReplayFrom, ResumePoint } from "../../bus/position/resume_point.ts";
-import { FilterTree, isLiteral } from "../../filter/filter.ts";
+import type { Position } from "../../bus/position/position.ts";
+import { isLiteral } from "../../filter/filter.ts";
 import { joinedOf } from "../protocol/founding.ts";
 import { filterRefusal } from "./bare_server.ts";
 import type { HubClientOptions } from "./options.ts";
+import type { ClientPositions } from "./positions.ts";
 import type { Answer } from "./received.ts";
-import type { ReplayRange } from "./replay_range.ts";
+import type { Beginning, ReplayRange } from "./replay_range.ts";
 
 /** The client as its {@linkcode ClientSubscriptions} see it. */
 export interface SubscriptionsClient {
@@ -37,19 +36,11 @@ export interface SubscriptionsClient {
    */
   settled(): void;
   /** As {@linkcode HubClientHandlers.began}. */
-  began(position: EventKey | null | undefined, settled: string | undefined): void;
+  began(): void;
   /** As {@linkcode HubClientHandlers.refused}. */
   refused(filters: readonly string[], reason: string): void;
   /** As {@linkcode HubClientHandlers.missed}. */
   missed(reason: string): void;
-}
-
-/** A filter of the client. */
-interface Wanted {
-  /** Whether it has been in force on an earlier connection, so that it has to resume. */
-  had: boolean;
-  /** Where it began: events before this are not for it. */
-  since: EventKey | undefined;
 }
 
 /** A `__subscribe` in flight. */
@@ -59,12 +50,14 @@ interface Ask {
   /** The filters as a set. */
   readonly has: ReadonlySet<string>;
   /**
-   * `first`: from the client's start position; `again`: from its resume point; `anew`: from now, since the hub cannot
+   * `first`: from the client's start position; `again`: after a position; `anew`: from now, since the hub cannot
    * resume.
    */
   readonly kind: "first" | "again" | "anew";
-  /** Whether it replays nothing. */
-  readonly isFromNow: boolean;
+  /** Whether its filters are live at once, without a replay. */
+  readonly isLive: boolean;
+  /** The position, for `again`. */
+  readonly position?: Position;
   /** Why the hub cannot resume, for `anew`. */
   readonly reason: string;
 }
@@ -76,10 +69,8 @@ export class ClientSubscriptions {
   readonly #via: boolean;
   readonly #texts: readonly string[] | undefined;
   readonly #beginsAnew: boolean;
-  readonly #resumePoint = new ResumePoint();
-  readonly #wanted = new Map<string, Wanted>();
-  /** The same by topic, built when it is needed. */
-  #matching: FilterTree<Wanted> | undefined;
+  readonly #positions: ClientPositions;
+  readonly #wanted = new Set<string>();
   /** The filters in force on this connection. */
   readonly #held = new Set<string>();
   /** The filters that the hub has refused on this connection, with its reasons. */
@@ -95,12 +86,14 @@ export class ClientSubscriptions {
   /**
    * @param client the client
    * @param range where the first subscriptions begin, and where all end
+   * @param positions where the filters are
    * @param options whether the hub sends `via` with each event, whether the subscriptions begin again after a
    * reconnect, and the texts that an event must contain
    */
   constructor(
     client: SubscriptionsClient,
     range: ReplayRange,
+    positions: ClientPositions,
     { via = false, beginsAnew = false, texts }: Pick<HubClientOptions, "via" | "beginsAnew" | "texts">,
   ) {
     this.#client = client;
@@ -108,8 +101,7 @@ export class ClientSubscriptions {
     this.#via = via;
     this.#texts = texts;
     this.#beginsAnew = beginsAnew;
-    const position = startPosition(range.from);
-    if (position !== undefined) this.#resumePoint.beginAt(position);
+    this.#positions = positions;
   }
 
   /** Whether every filter has been asked for, so that events published from now on match them. */
@@ -132,22 +124,19 @@ export class ClientSubscriptions {
   /** Subscribes to a filter, unless it is subscribed to. */
   add(filter: string): void {
     if (this.#wanted.has(filter)) return;
-    this.#wanted.set(filter, { had: false, since: undefined });
-    this.#matching = undefined;
+    this.#wanted.add(filter);
     this.#syncSoon();
   }
 
   /** Unsubscribes from a filter. */
   remove(filter: string): void {
     this.#refused.delete(filter);
-    this.#matching = undefined;
     if (this.#wanted.delete(filter)) this.#syncSoon();
   }
 
   /** Unsubscribes from all filters. */
   clear(): void {
     this.#wanted.clear();
-    this.#matching = undefined;
     this.sync();
   }
 
@@ -157,7 +146,7 @@ export class ClientSubscriptions {
    * @param filters some of the filters; all, if not given
    * @throws {BusError} If the hub refuses one of them, or {@linkcode fail} is called.
    */
-  settled(filters: readonly string[] = [...this.#wanted.keys()]): Promise<void> {
+  settled(filters: readonly string[] = [...this.#wanted]): Promise<void> {
     for (const filter of filters) {
       const reason = this.#refused.get(filter);
       if (reason !== undefined) return Promise.reject(this.#refusal(reason));
@@ -173,15 +162,9 @@ export class ClientSubscriptions {
 
   /** The connection has closed. */
   disconnected(): void {
-    if (this.#beginsAnew) this.#resumePoint.clear();
-    // While the hub replays the events of one request, it sends live events for others. A hub on a directory may report
-    // no moment before it has answered.
-    this.#resumePoint.disconnected(this.#asked === 1 && !this.#ask);
+    this.#positions.disconnected();
+    if (this.#beginsAnew) this.#positions.keep(() => false);
     this.#asked = 0;
-    for (const filter of this.#held) {
-      const wanted = this.#wanted.get(filter);
-      if (wanted !== undefined) wanted.had = !this.#beginsAnew;
-    }
     this.#held.clear();
     this.#refused.clear();
     this.#ask = undefined;
@@ -209,6 +192,8 @@ export class ClientSubscriptions {
 
   /** Brings the subscriptions at the hub up to date. Called when a connection opens and after each change. */
   sync(): void {
+    // The hub sends events for a request in flight, whose filters may be added again before it answers.
+    this.#positions.keep((filter) => this.#wanted.has(filter) || this.#ask?.has.has(filter) === true);
     if (!this.#client.isOpen) return;
     const dropped = [...this.#held].filter((filter) => !this.#wanted.has(filter));
     if (this.#client.isBare) {
@@ -217,31 +202,29 @@ export class ClientSubscriptions {
       this.#client.tell("__unsubscribe", { topic: dropped });
     }
     for (const filter of dropped) this.#held.delete(filter);
-    const missing = [...this.#wanted].filter(([filter]) => !this.#held.has(filter) && !this.#refused.has(filter));
+    const missing = [...this.#wanted].filter((filter) => !this.#held.has(filter) && !this.#refused.has(filter));
     const { isBare } = this.#client;
     if (isBare) this.#subscribeAtBareServer(missing);
     else if (this.#ask === undefined && missing.length > 0) this.#askFor(missing);
-    this.#hasMoreToAsk = !isBare && missing.some(([filter]) => !this.#ask?.has.has(filter));
+    this.#hasMoreToAsk = !isBare && missing.some((filter) => !this.#ask?.has.has(filter));
     this.#waiters.resolve((filter) => this.#held.has(filter) || !this.#wanted.has(filter));
     this.#client.settled();
   }
 
   // Subscribing.
 
-  #askFor(missing: readonly (readonly [filter: string, Wanted])[]): void {
-    const had = missing.filter(([, { had }]) => had).map(([filter]) => filter);
-    if (had.length === 0) {
-      return this.#subscribe({ filters: missing.map(([filter]) => filter), kind: "first" }, this.#beginning());
-    }
-    // All of them share one resume point.
-    const beginning = this.#resumePoint.resume() ?? this.#range.stored;
-    if (beginning === undefined) this.#askAnew(had, "the hub reports no positions");
-    else this.#subscribe({ filters: had, kind: "again" }, beginning);
+  #askFor(missing: readonly string[]): void {
+    const { interrupted } = this.#positions;
+    if (interrupted === undefined) return this.#subscribe({ filters: missing, kind: "first" }, this.#range.beginning);
+    const { position } = interrupted;
+    const filters = [...interrupted.filters];
+    if (position === undefined) this.#askAnew(filters, "the hub reports no positions, since its bus keeps no events");
+    else this.#subscribe({ filters, kind: "again", position }, { after: position });
   }
 
-  #subscribeAtBareServer(missing: readonly (readonly [filter: string, Wanted])[]): void {
-    const sent: Wanted[] = [];
-    for (const [filter, wanted] of missing) {
+  #subscribeAtBareServer(missing: readonly string[]): void {
+    const sent: string[] = [];
+    for (const filter of missing) {
       // The callback for a refusal may have removed filters.
       if (!this.#wanted.has(filter)) continue;
       const reason = filterRefusal(filter, this.#range);
@@ -250,56 +233,43 @@ export class ClientSubscriptions {
       } else {
         this.#client.tell("__subscribe", { topic: joinedOf(filter) });
         this.#held.add(filter);
-        sent.push(wanted);
+        sent.push(filter);
       }
     }
-    if (sent.some(({ had }) => had)) this.#client.missed("the server keeps no events");
-    if (sent.some(({ had }) => !had)) this.#client.began(undefined, undefined);
-  }
-
-  #beginning(): ReplayFrom {
-    // An earlier connection may have delivered some of the replay.
-    const resumed = this.#range.from === "now" ? undefined : this.#resumePoint.resume();
-    return resumed ?? this.#range.stored ?? { replay: 0 };
+    if (sent.length === 0) return;
+    const wasInterrupted = this.#positions.interrupted !== undefined;
+    this.#positions.live(sent, undefined);
+    if (wasInterrupted) this.#client.missed("the server keeps no events");
+    this.#client.began();
   }
 
   /** Subscribes from now, since the hub cannot resume. */
   #askAnew(filters: readonly string[], reason: string): void {
-    this.#resumePoint.clear();
     this.#subscribe({ filters, kind: "anew", reason }, { replay: 0 });
   }
 
-  #subscribe(ask: Pick<Ask, "filters" | "kind"> & { readonly reason?: string }, beginning: ReplayFrom): void {
+  #subscribe(
+    ask: Pick<Ask, "filters" | "kind" | "position"> & { readonly reason?: string },
+    beginning: Beginning,
+  ): void {
     const ref = `subscribe ${++this.#asked}`;
-    this.#ask = {
-      reason: "",
-      ...ask,
-      has: new Set(ask.filters),
-      ref,
-      isFromNow: "replay" in beginning && beginning.replay === 0,
-    };
-    const via = this.#via ? { via: true } : {};
     const until = this.#range.until();
-    const text = this.#texts;
-    this.#client.tell("__subscribe", { topic: ask.filters, settled: true, ...beginning, ...via, until, text }, ref);
+    const isLive = "replay" in beginning && beginning.replay === 0 && until === undefined;
+    this.#ask = { reason: "", ...ask, has: new Set(ask.filters), ref, isLive };
+    if (!isLive) this.#positions.replay(ref, ask.filters, ask.position);
+    const via = this.#via ? { via: true } : {};
+    this.#client.tell("__subscribe", { topic: ask.filters, ...beginning, ...via, until, text: this.#texts }, ref);
   }
 
   /** The hub has sent `__subscribed`. */
-  accepted({ position, settled }: Answer): void {
+  accepted({ position }: Answer): void {
     const ask = this.#ask;
     if (ask === undefined) return;
     this.#ask = undefined;
-    // Has no effect if an event has been received: that is the resume point.
-    if (position !== undefined) this.#resumePoint.begin(position);
-    if (settled !== undefined) this.#resumePoint.settled(settled, position ?? undefined);
-    for (const filter of ask.filters) {
-      this.#held.add(filter);
-      const wanted = this.#wanted.get(filter);
-      // If the request has a replay, events before this position are for the filter, too.
-      if (wanted !== undefined && ask.isFromNow) wanted.since = position?.time ? position : undefined;
-    }
+    if (ask.isLive) this.#positions.live(ask.filters, position);
+    for (const filter of ask.filters) this.#held.add(filter);
     if (ask.kind === "anew") this.#client.missed(ask.reason);
-    if (ask.kind === "first") this.#client.began(position, settled);
+    this.#client.began();
     this.sync();
   }
 
@@ -312,6 +282,7 @@ export class ClientSubscriptions {
     const ask = this.#ask;
     if (ask === undefined || !isAbout(ask, answer)) return false;
     this.#ask = undefined;
+    this.#positions.refused(ask.ref);
     const [culprit] = ask.filters.length > 1 ? ask.filters.filter((filter) => filter === answer.topic) : [];
     if (culprit !== undefined) {
       this.#refuse([culprit], answer.reason);
@@ -333,59 +304,13 @@ export class ClientSubscriptions {
 
   #refuse(filters: readonly string[], reason: string): void {
     for (const filter of filters) this.#refused.set(filter, reason);
+    this.#positions.keep((filter) => !this.#refused.has(filter));
     this.#waiters.reject(new Set(filters), this.#refusal(reason));
     this.#client.refused(filters, reason);
   }
 
   #refusal(reason: string): BusError {
     return new BusError(`${this.#client.hub}: ${reason}`);
-  }
-
-  // Received messages.
-
-  /**
-   * Records an event.
-   *
-   * @param topic topic of the event
-   * @param key id and time of the event
-   * @param bytes length of its envelope
-   * @returns whether to deliver it: it has not been received before, and a filter that matches it had begun
-   */
-  isNew(topic: string, key: EventKey, bytes: number): boolean {
-    if (this.#range.from === "start") this.#resumePoint.begin(null);
-    if (!this.#resumePoint.note(key, bytes)) return false;
-    // If the hub also sends late events, the time of an event does not show whether it arrived before the filter was
-    // added.
-    return this.#ask?.kind !== "again" || this.#resumePoint.isExact || !this.#isTooOld(topic, key);
-  }
-
-  /** Records that every event that had arrived before a moment has been received. */
-  settledBefore(time: string): void {
-    this.#resumePoint.settled(time);
-  }
-
-  /** Records that stored events follow: those that the bus had at a moment, in order. */
-  listedBefore(time: string): void {
-    this.#resumePoint.listed(time);
-    this.#range.listed(time);
-  }
-
-  /** Records a gap. Returns whether it is new. */
-  isNewGap(until: EventKey): boolean {
-    return this.#resumePoint.noteGap(until);
-  }
-
-  /** Whether each filter that matches was added after the event. All filters resume where the oldest of them does. */
-  #isTooOld(topic: string, key: EventKey): boolean {
-    if (this.#resumePoint.isBackdated(key)) return false;
-    if (this.#matching === undefined) {
-      this.#matching = new FilterTree();
-      for (const [filter, wanted] of this.#wanted) this.#matching.add(filter, wanted);
-    }
-    for (const { since } of this.#matching.match(topic)) {
-      if (since === undefined || isAfter(key, since)) return false;
-    }
-    return true;
   }
 }
 

@@ -6,18 +6,17 @@
  *
  * @module
  */
-import type { Access } from "../../auth/access.ts";
 import type { Published, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import type { BusEvent } from "../../bus/event/event.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import type { Timer } from "../../bus/event/time.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import { isTurnOver, LONG_BYTES } from "../../internal/async/event_loop.ts";
 import type { HubContext } from "../context.ts";
 import { guarded } from "../guarded.ts";
 import type { ClientSession } from "../session/session.ts";
 import { DeliveryGroup } from "./frames.ts";
-import { ReadablePositions, type ResumePosition } from "./readable_positions.ts";
 import { SubscriptionIndex } from "./subscription_index.ts";
 
 /**
@@ -47,12 +46,11 @@ export class FanOut {
   #lookTimer: Timer | undefined;
   readonly #shared: HubContext;
   #index = new SubscriptionIndex<ClientSession>();
-  readonly #positions: ReadablePositions;
   #subscription: Subscription | undefined;
   /** The same, if the hub reads only what its clients want. */
   #selection: Selection | undefined;
-  #position: ResumePosition;
-  #settled: string | undefined;
+  /** That of the subscription is ahead of this one while an event is on its way from there. */
+  #position: Position | undefined;
   /** Events that have yet to be delivered, and to whom. */
   #group: DeliveryGroup | undefined;
   #receivers: readonly ClientSession[] = [];
@@ -68,7 +66,6 @@ export class FanOut {
   /** @param shared parts of the hub */
   constructor(shared: HubContext) {
     this.#shared = shared;
-    this.#positions = new ReadablePositions(shared.bus, () => this.catchUp());
   }
 
   /** Whether the hub has received every event that the bus holds: {@linkcode Subscription.caughtUp}. */
@@ -80,7 +77,7 @@ export class FanOut {
    * Waits until the hub has received every event that the bus holds. While clients publish without a pause, that is so
    * only for an instant now and then.
    */
-  async catchUp(): Promise<void> {
+  async #catchUp(): Promise<void> {
     if (this.caughtUp !== false) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     const look = () => {
@@ -120,19 +117,9 @@ export class FanOut {
     }, LOOK_MS);
   }
 
-  /** A moment: the hub has received every event that had arrived before it. `undefined` while it is unknown. */
-  get settled(): string | undefined {
-    return this.#settled;
-  }
-
-  /** The newest event; `null` if the bus held none yet; `undefined` if the bus cannot report it. */
-  get position(): ResumePosition {
+  /** The position after all events that the hub has received; `undefined` if the bus keeps no events. */
+  get position(): Position | undefined {
     return this.#position;
-  }
-
-  /** Returns the newest event that a client may read; a promise if the hub has to look it up. */
-  positionFor(access: Access | undefined): ResumePosition | Promise<ResumePosition> {
-    return access === undefined ? this.#position : this.#positions.of(access);
   }
 
   /**
@@ -172,10 +159,9 @@ export class FanOut {
     // A closed session may cancel the filters of the last selection only later. That must not affect the new selection.
     this.#index = new SubscriptionIndex();
     this.#selection = bus.select?.(options);
-    const subscription = this.#subscription = this.#selection ?? bus.subscribe(">", { ...options, windowMs: 0 });
-    const position = await subscription.ready;
-    this.#settled = subscription.settled;
-    this.#position ??= position === undefined ? undefined : position.after ?? null;
+    const subscription = this.#subscription = this.#selection ?? bus.subscribe(">", { ...options, resumable: true });
+    await subscription.ready;
+    this.#position = subscription.position;
     return subscription;
   }
 
@@ -192,8 +178,8 @@ export class FanOut {
       if (done) throw new Error("the bus has closed");
       // The hub may have parsed the same large event in this turn.
       if (value.payload.length > LONG_BYTES && isTurnOver()) await this.#shared.scheduler.turn();
+      this.#position = subscription.position;
       const bytes = this.#gather(value);
-      this.#settled = subscription.settled;
       const pause = this.#shared.scheduler.pause(bytes);
       if (pause !== undefined) await pause;
     }
@@ -201,7 +187,7 @@ export class FanOut {
 
   /** Adds an event to those that are to be delivered. Returns its length in bytes; 0 if no client wants it. */
   #gather(event: BusEvent): number {
-    const receivers = this.#receiversOf(event);
+    const receivers = this.#index.match(event.topic);
     if (receivers.length === 0) return 0;
     const encoded = guarded(this.#shared.options, () => this.#shared.frames.event(event));
     if (encoded === undefined) return 0;
@@ -210,15 +196,9 @@ export class FanOut {
       this.#group = new DeliveryGroup(event.topic);
       this.#receivers = receivers;
     }
-    this.#group.events.push(encoded);
+    this.#group.events.push({ encoded, position: this.#position });
     this.#shared.scheduler.gather();
     return encoded.plain.bytes;
-  }
-
-  #receiversOf(event: EventHead): readonly ClientSession[] {
-    this.#position = event;
-    this.#positions.note(event);
-    return this.#index.match(event.topic);
   }
 
   /** Delivers the gathered events. */
@@ -230,18 +210,28 @@ export class FanOut {
     // Sessions that close must not stay in memory until the next event.
     this.#receivers = [];
     for (const session of receivers) {
-      guarded(this.#shared.options, () => session.deliver(group, this.#settled));
+      guarded(this.#shared.options, () => session.deliver(group));
     }
   }
 
   /**
-   * Passes by an event that cannot be read.
+   * Passes by events that the subscription is reporting as removed or unreadable.
    *
-   * @returns the sessions that would have received it
+   * @param topics of these events
+   * @returns the sessions that would have received some, each with the topics that its filters match
    */
-  skip(event: EventHead): readonly ClientSession[] {
+  skip(topics: readonly string[]): ReadonlyMap<ClientSession, readonly string[]> {
     this.distribute();
-    return this.#receiversOf(event);
+    this.#position = this.#subscription?.position;
+    const receivers = new Map<ClientSession, string[]>();
+    for (const topic of topics) {
+      for (const session of this.#index.match(topic)) {
+        const matched = receivers.get(session);
+        if (matched === undefined) receivers.set(session, [topic]);
+        else matched.push(topic);
+      }
+    }
+    return receivers;
   }
 
   /** Cancels the subscription. */
@@ -302,7 +292,9 @@ export class FanOut {
       // Wake the publishers only once there is room for many events.
       if (this.#untakenBytes <= MAX_UNTAKEN_BYTES / 2) this.#wakePublishers();
       // All other publishers may wait for the hub, which can catch up without a further event.
-      if (this.#untakenBytes === 0 && this.#aheadBytes >= MAX_AHEAD_BYTES) this.catchUp().then(() => this.letPublish());
+      if (this.#untakenBytes === 0 && this.#aheadBytes >= MAX_AHEAD_BYTES) {
+        this.#catchUp().then(() => this.letPublish());
+      }
     }
   }
 

@@ -4,8 +4,9 @@
  * @module
  */
 import type { BusEvent } from "../../bus/event/event.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { writeJson } from "../../internal/text/json.ts";
-import { envelopeOf, withOrigin, withPosition } from "../protocol/envelope.ts";
+import { envelopeOf, withMembers } from "../protocol/envelope.ts";
 
 /**
  * A text with its length.
@@ -75,8 +76,8 @@ export function frameListOf(list: readonly Frame[]): FrameList {
 }
 
 /**
- * The members that a client receives besides the event itself: none; its id and time; or also the buses that it has
- * been on.
+ * The members that a client receives besides the event itself: none; its id, time and position; or also the buses
+ * that it has been on.
  */
 export type Details = "none" | "position" | "via";
 
@@ -88,8 +89,8 @@ class EncodedEvent {
   readonly plain: Frame;
   /** When it was published, to measure how late it is sent. `undefined` for a copy, since its link has delayed it. */
   readonly #time: string | undefined;
-  #positioned: Frame | undefined;
-  #linked: Frame | undefined;
+  /** The last frame with details. Clients that resume together ask for the same one. */
+  #detailed: { readonly members: string; readonly frame: Frame } | undefined;
 
   /** @param event any */
   constructor(event: BusEvent) {
@@ -98,33 +99,35 @@ class EncodedEvent {
     this.plain = frameOf(envelopeOf(event), this.#time);
   }
 
-  /** Returns the frame with some details. */
-  frame(details: Details): Frame {
+  /**
+   * Returns the frame with some details.
+   *
+   * @param details which members to add
+   * @param position the position after the event, which depends on the subscription that has returned it
+   * @param ref `ref` of the request, if a replay has returned the event
+   */
+  frame(details: Details, position?: Position, ref?: unknown): Frame {
     if (details === "none") return this.plain;
-    const positioned = this.#positioned ??= frameOf(withPosition(this.plain.text, this.event), this.#time);
-    const { via, originalTime } = this.event;
-    if (details === "position" || (via === undefined && originalTime === undefined)) return positioned;
-    return this.#linked ??= frameOf(withOrigin(positioned.text, this.event), this.#time);
+    const { id: at, time, via, originalTime: original_time } = this.event;
+    const members = writeJson({ at, time, position, ref, ...details === "via" ? { via, original_time } : {} });
+    if (this.#detailed?.members !== members) {
+      const text = withMembers(this.plain.text, members);
+      // One comma replaces two braces.
+      const bytes = this.plain.bytes + bytesOf(members) - 1;
+      this.#detailed = { members, frame: { text, bytes, time: this.#time, queues: 0 } };
+    }
+    return this.#detailed.frame;
   }
 }
 
 /** Frames of one hub. */
 export class FrameCache {
   #event: EncodedEvent | undefined;
-  #settled: { readonly time: string; readonly frame: Frame } | undefined;
 
   /** Returns an event with its frames. */
   event(event: BusEvent): EncodedEvent {
     if (this.#event?.event !== event) this.#event = new EncodedEvent(event);
     return this.#event;
-  }
-
-  /** Returns the `__settled` message for a moment. */
-  settled(time: string): Frame {
-    if (this.#settled?.time !== time) {
-      this.#settled = { time, frame: controlFrame("__settled", { time }) };
-    }
-    return this.#settled.frame;
   }
 }
 
@@ -166,8 +169,8 @@ export class BatchCache {
 export class DeliveryGroup {
   /** Their topic. */
   readonly topic: string;
-  /** The events, the oldest first. */
-  readonly events: EncodedEvent[] = [];
+  /** The events, the oldest first, each with the position after it. */
+  readonly events: { readonly encoded: EncodedEvent; readonly position: Position | undefined }[] = [];
   readonly #frames: { [Key in Details]?: FrameList } = {};
 
   /** @param topic of all events */
@@ -177,6 +180,8 @@ export class DeliveryGroup {
 
   /** Returns the frames of its events. Add no event after the first call. */
   frames(details: Details): FrameList {
-    return this.#frames[details] ??= frameListOf(this.events.map((encoded) => encoded.frame(details)));
+    return this.#frames[details] ??= frameListOf(
+      this.events.map(({ encoded, position }) => encoded.frame(details, position)),
+    );
   }
 }

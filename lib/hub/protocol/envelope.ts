@@ -13,9 +13,9 @@
  * @module
  */
 import type { PublishOptions } from "../../bus/bus.ts";
-import type { BusEvent, EventHeaders, EventKey } from "../../bus/event/event.ts";
+import type { BusEvent, EventHeaders } from "../../bus/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
-import { headersMember, originalTimeMember, payloadMembers, viaMember } from "../../bus/event/json.ts";
+import { headersMember, payloadMembers } from "../../bus/event/json.ts";
 import { parseDue } from "../../bus/event/parse_time.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
 import { payloadOfJson } from "../../bus/event/readable_payload.ts";
@@ -191,24 +191,13 @@ export function envelopeOf({ topic, payload, headers }: Pick<BusEvent, "topic" |
 }
 
 /**
- * Adds the event's id and time to an envelope, for a client that can resume after the event.
+ * Adds members to an envelope.
  *
  * @param envelope a result of {@linkcode envelopeOf}
- * @param key id and time of the event
+ * @param members a JSON object
  */
-export function withPosition(envelope: string, { id, time }: EventKey): string {
-  return `${envelope.slice(0, -1)},"at":${JSON.stringify(id)},"time":${JSON.stringify(time)}}`;
-}
-
-/**
- * Adds where an event comes from: the buses that it has been on, and the time of the original of a copy.
- *
- * @param envelope a result of {@linkcode withPosition}
- * @param event the event
- */
-export function withOrigin(envelope: string, { via, originalTime }: Pick<BusEvent, "via" | "originalTime">): string {
-  const members = `${via === undefined ? "" : `,${viaMember(via)}`}${originalTimeMember(originalTime)}`;
-  return `${envelope.slice(0, -1)}${members}}`;
+export function withMembers(envelope: string, members: string): string {
+  return members === "{}" ? envelope : `${envelope.slice(0, -1)},${members.slice(1)}`;
 }
 
 /**
@@ -221,8 +210,7 @@ export function withOptions(
   envelope: string,
   { via, time, deduplicationId: deduplication_id, due }: Omit<PublishOptions, "sync" | "headers">,
 ): string {
-  const members = JSON.stringify({ via, time, deduplication_id, due });
-  return members === "{}" ? envelope : `${envelope.slice(0, -1)},${members.slice(1)}`;
+  return withMembers(envelope, JSON.stringify({ via, time, deduplication_id, due }));
 }
 
 /** Whether {@linkcode payloadOf} returns a JSON payload unchanged. */

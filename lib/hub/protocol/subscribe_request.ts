@@ -5,14 +5,13 @@
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import { topicOf, topicOfJoined } from "../../bus/event/type_and_id.ts";
-import { resumeAfter } from "../../bus/position/position.ts";
 import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
 import { checkFilter, FilterError, isLiteral } from "../../filter/filter.ts";
 import type { Work } from "../../internal/async/event_loop.ts";
 import { type Envelope, EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS } from "./envelope.ts";
 
 /**
- * Maximum characters of an id or a time, as JSON. The hub keeps them until the replay is done, and a client may send
+ * Maximum characters of an `after`, as JSON. The hub keeps it until the replay is done, and a client may send
  * 10,000 requests meanwhile.
  */
 const MAX_KEPT_CHARACTERS = 1000;
@@ -33,13 +32,11 @@ export interface SubscribeRequest {
   readonly texts?: readonly string[];
   /** Whether to send the buses that an event has been on. */
   readonly via: boolean;
-  /** Whether to send `__settled`. */
-  readonly settled: boolean;
 }
 
 /**
  * Reads the payload of a `__subscribe`:
- * `{ "topic": FILTER or [FILTER...], "after"?: ID or null, "settled"?: TIME or true, "listed"?: TIME, "replay"?: "all", "latest" or N, "since"?: TIME, "until"?: "now" or TIME, "text"?: TEXT or [TEXT...], "via"?: true }`.
+ * `{ "topic": FILTER or [FILTER...], "after"?: POSITION, ID or null, "replay"?: "all", "latest" or N, "since"?: TIME, "until"?: "now" or TIME, "text"?: TEXT or [TEXT...], "via"?: true }`.
  *
  * @param payload a JSON value
  * @param ref the `ref` of the envelope
@@ -48,16 +45,8 @@ export interface SubscribeRequest {
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): Work<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isFounding);
-  const { topic, after, settled = false, listed, replay, since, until, text, via = false } = membersOf(payload);
-  for (const [name, value] of Object.entries({ after, settled, listed })) {
-    if (value === undefined || JSON.stringify(value).length <= MAX_KEPT_CHARACTERS) continue;
-    throw new EnvelopeError(`"${name}" has more than ${MAX_KEPT_CHARACTERS} characters`);
-  }
+  const { topic, after, replay, since, until, text, via = false } = membersOf(payload);
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
-  if (typeof settled !== "boolean" && typeof settled !== "string") {
-    throw new EnvelopeError('"settled" takes a time, or true or false');
-  }
-  if (listed !== undefined && typeof listed !== "string") throw new EnvelopeError('"listed" takes a time');
   // A list may name a filter a hundred thousand times.
   const named = typeof topic === "string" ? topic : filters;
   const asked = {
@@ -65,7 +54,6 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = fal
     ref,
     filters,
     via,
-    settled: settled !== false || listed !== undefined,
     until: until === undefined ? undefined : untilIn(until),
     texts: text === undefined ? undefined : textsIn(text),
   };
@@ -76,13 +64,16 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = fal
       `"after" and "${replay === undefined ? "since" : "replay"}" both say where to begin; use one of them`,
     );
   }
-  if (after !== null && typeof after !== "string") {
-    throw new EnvelopeError('"after" takes the id of an event as a string, or null');
+  return { ...asked, from: afterIn(after) };
+}
+
+function afterIn(after: unknown): SubscribeOptions["from"] {
+  if (after === null) return "start";
+  if (typeof after !== "string") {
+    throw new EnvelopeError('"after" takes a position or the id of an event as a string, or null');
   }
-  return {
-    ...asked,
-    from: resumeAfter(after ?? undefined, { settled: typeof settled === "string" ? settled : undefined, listed }),
-  };
+  if (JSON.stringify(after).length <= MAX_KEPT_CHARACTERS) return { after };
+  throw new EnvelopeError(`"after" has more than ${MAX_KEPT_CHARACTERS} characters`);
 }
 
 /** Whether a `__subscribe` or an `__unsubscribe` has exactly the form of the founding protocol. */

@@ -9,10 +9,9 @@
 import { checkMaySubscribe } from "../../auth/client_access.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
-import type { BusEvent, EventKey } from "../../bus/event/event.ts";
+import { type BusEvent, type EventKey, isAfter } from "../../bus/event/event.ts";
 import { millisecondsOf } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
-import { isAfter } from "../../bus/position/position.ts";
 import { REJECT } from "../../bus/subscription/subscription.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { sizedResponse } from "../../serving/http_app.ts";

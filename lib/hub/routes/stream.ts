@@ -8,7 +8,7 @@ import { type AccessListener, checkMaySubscribe } from "../../auth/client_access
 import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { formatTime, systemClock } from "../../bus/event/time.ts";
-import type { StartPosition } from "../../bus/position/position.ts";
+import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
 import { filterList } from "../../filter/filter.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
@@ -17,7 +17,6 @@ import { waitAtMost } from "../../internal/async/timers.ts";
 import type { ActiveResponses } from "../../serving/active_responses.ts";
 import { EventStream, type StreamFormat, type StreamSelection } from "../../serving/event_stream.ts";
 import { decodeHeader, withPlus } from "../../serving/http_event.ts";
-import { formatStreamId, parseStreamId } from "../../serving/stream_id.ts";
 import type { Hub } from "../hub.ts";
 import { CLOUD_EVENT_TYPE, cloudEventSource } from "../protocol/cloud_event.ts";
 import { JsonLines, SERVER_SENT_EVENTS } from "./stream_format.ts";
@@ -59,18 +58,14 @@ export interface RequestContext {
 export async function streamResponse(
   request: Request,
   filter: string | undefined,
-  { address, bus, hub, access: before, accessNow, responses }: RequestContext,
+  { address, bus, access: before, accessNow, responses }: RequestContext,
 ): Promise<Response> {
   const asked = parseStreamRequest(request, filter);
   await checkMaySubscribeAll(before, asked.filters);
-  const newest = await hub.positionFor(before);
   const format = await formatNamed(asked.format, bus);
   // The permissions may have changed meanwhile.
   const access = await accessNow();
   if (access !== before) await checkMaySubscribeAll(access, asked.filters);
-  const position = newest === undefined
-    ? undefined
-    : formatStreamId(newest?.id, newest === null ? {} : { settled: hub.settled });
 
   const mayRead = (changed: Access) => asked.filters.every((filter) => changed.maySubscribe(filter));
   const open = async (from: typeof asked.from, warning?: string) => {
@@ -85,21 +80,20 @@ export async function streamResponse(
           format,
           mayReceive: (topic) => access?.mayReceive(topic) ?? true,
           isPrivate: access !== undefined,
-          position: from === "now" ? position : undefined,
           warning,
           counters: responses.counters[kind],
           onEnd: () => responses.delete(stream),
         }),
     );
-    if (from !== "now") return responseOf(stream, format, undefined);
     // A client that has the head of the response must not miss an event.
-    await waitAtMost(READY_MS, stream.ready);
+    let position: Position | undefined;
+    await waitAtMost(READY_MS, stream.ready.then((first) => position = first));
     return responseOf(stream, format, position);
   };
 
   const lastId = request.headers.get("last-event-id") || undefined;
   try {
-    return await open(lastId === undefined ? asked.from : parseStreamId(decodeHeader(lastId)));
+    return await open(lastId === undefined ? asked.from : { after: decodeHeader(lastId) });
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
     if (lastId === undefined) throw new HttpError(400, error.message);
@@ -127,7 +121,7 @@ async function formatNamed(name: StreamFormatName, bus: Bus): Promise<StreamForm
   return new JsonLines(name === "ndjson" ? undefined : await cloudEventSource(bus));
 }
 
-function responseOf(stream: EventStream, { contentType }: StreamFormat, position: string | undefined): Response {
+function responseOf(stream: EventStream, { contentType }: StreamFormat, position: Position | undefined): Response {
   return new Response(stream.body, {
     headers: {
       "content-type": contentType,
@@ -236,8 +230,7 @@ function startPositionOf(parameters: URLSearchParams): StartPosition | undefined
     throw new HttpError(400, `${first}= and ${second}= both say where to begin; use one of them`);
   }
   const after = parameters.get("after");
-  // A position has one space, before its settled or listed moment. Keep it. The ids that Ollie makes have no space.
-  if (after !== null) return parseStreamId(withPlus(after).replace(/\+(settled|listed)=/, " $1="));
+  if (after !== null) return { after: withPlus(after) };
   return readParameter(parameters, "replay", parseReplay, "all, latest or a number of events") ??
     readParameter(parameters, "since", parseSince, "a length of time such as 10m, or a time");
 }

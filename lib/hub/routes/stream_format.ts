@@ -7,11 +7,12 @@
 import type { GapError } from "../../bus/errors.ts";
 import type { BusEvent, EventKey } from "../../bus/event/event.ts";
 import { jsonOf, safeJson } from "../../bus/event/json.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import type { StreamFormat } from "../../serving/event_stream.ts";
-import { gapWithoutIds } from "../../serving/private_texts.ts";
+import { gapReport } from "../../serving/private_texts.ts";
 import { cloudEventOf } from "../protocol/cloud_event.ts";
-import { envelopeOf, withPosition } from "../protocol/envelope.ts";
+import { envelopeOf, withMembers } from "../protocol/envelope.ts";
 
 /**
  * Returns a function that remembers its last result. Thousands of streams can send the same event one after another,
@@ -27,7 +28,9 @@ function once<Text, Options extends readonly unknown[]>(
   };
 }
 
-const envelopeOnce = once(envelopeOf);
+const envelopeOnce = once((event) =>
+  withMembers(envelopeOf(event), JSON.stringify({ at: event.id, time: event.time }))
+);
 const jsonOnce = once(jsonOf);
 /** Ignores the source, since all events of a bus have the same. */
 const cloudEventOnce = once(cloudEventOf);
@@ -46,33 +49,26 @@ export const SERVER_SENT_EVENTS: StreamFormat = {
   heartbeat: (position) => utf8.encode(position === undefined ? ":\n\n" : `${idField(position)}\n`),
   // An EventSource remembers an id without data, too.
   begin: (position) => utf8.encode(`retry: ${RETRY_MS}\n${idField(position)}\n`),
-  event(event, position) {
-    const envelope = envelopeOnce(event);
-    // The client needs the event's id to recognise a late event that it gets again.
-    const data = position === undefined ? withPosition(envelope, event) : envelope;
-    return utf8.encode(`${idField(position)}data: ${data}\n\n`);
-  },
-  gap({ message, after, until: { id, time } }, position, isPrivate) {
-    if (isPrivate) return controlBlock("__gap", gapWithoutIds(time));
-    return controlBlock("__gap", { reason: message, after: after ?? null, at: id, time }, position);
-  },
+  event: (event, position) => utf8.encode(`${idField(position)}data: ${envelopeOnce(event)}\n\n`),
+  gap: (gap, position, isPrivate) => controlBlock("__gap", gapReport(gap, isPrivate), position),
   error: (reason, _event, position) => controlBlock("__error", { reason }, position),
 };
 
-function controlBlock(type: string, data: unknown, position?: string): Uint8Array {
+function controlBlock(type: string, data: unknown, position?: Position): Uint8Array {
   return utf8.encode(`${idField(position)}event: ${type}\ndata: ${JSON.stringify(data)}\n\n`);
 }
 
 /** Formats an id. Without one, the client resumes after the previous id. */
 function idField(id: string | undefined): string {
-  return id === undefined ? "" : `id: ${id}\n`;
+  // On a bus without positions it is the id of an event, which may be any text.
+  return id === undefined || /[\r\n\0]/.test(id) ? "" : `id: ${id}\n`;
 }
 
 const NEWLINE = utf8.encode("\n");
 
 /**
  * A JSON object on each line. One with a `gap` or an `error` is not an event, and has no `payload`. The position is its
- * last member: an id alone does not tell which late events the client has received.
+ * last member.
  */
 export class JsonLines implements StreamFormat {
   readonly contentType = "application/x-ndjson";
@@ -94,20 +90,19 @@ export class JsonLines implements StreamFormat {
   }
 
   /** Formats an event as `ollie sub -f json` does, or as a CloudEvent. */
-  event(event: BusEvent, position: string | undefined): Uint8Array {
+  event(event: BusEvent, position: Position | undefined): Uint8Array {
     if (this.#source === undefined) return this.#line(jsonOnce(event), "position", position);
     return this.#line(cloudEventOnce(event, this.#source), "ollieposition", position);
   }
 
   /** Formats a gap with the id and the time of the last event in it. */
-  gap({ message, until }: GapError, position: string | undefined, isPrivate: boolean): Uint8Array {
-    const { id, time } = until;
-    if (isPrivate) return this.#line(safeJson(JSON.stringify({ time, gap: gapWithoutIds(time).reason })));
-    return this.#line(safeJson(JSON.stringify({ id, time, gap: message })), "position", position);
+  gap(gap: GapError, position: Position | undefined, isPrivate: boolean): Uint8Array {
+    const { at, time, reason } = gapReport(gap, isPrivate);
+    return this.#line(safeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), "position", position);
   }
 
   /** Formats an error with the id and the time of the event, if it is about one. */
-  error(reason: string, event?: EventKey, position?: string): Uint8Array {
+  error(reason: string, event?: EventKey, position?: Position): Uint8Array {
     return this.#line(
       safeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason })),
       "position",
@@ -116,7 +111,7 @@ export class JsonLines implements StreamFormat {
   }
 
   /** Ends a JSON object with its position, and the line. */
-  #line(json: Uint8Array, name = "", position?: string): Uint8Array {
+  #line(json: Uint8Array, name = "", position?: Position): Uint8Array {
     if (position === undefined) return concatenated([json, NEWLINE]);
     return concatenated([json.subarray(0, -1), safeJson(`,"${name}":${JSON.stringify(position)}}\n`)]);
   }

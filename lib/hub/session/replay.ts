@@ -10,7 +10,8 @@
  */
 import type { Bus, Subscription } from "../../bus/bus.ts";
 import { BusError, type GapError, type UnreadableEventError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead, EventKey } from "../../bus/event/event.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { compileFilters, FilterTree } from "../../filter/filter.ts";
 import type { Work } from "../../internal/async/event_loop.ts";
 import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
@@ -29,14 +30,8 @@ export class Replay {
   ownsLive = false;
   /** Whether the request has been answered: the client has received all stored events. */
   isAnswered = false;
-  /** Whether the client has learned when the bus listed the stored events. */
-  isListed = false;
   /** The number of the last event that the client had received when it began: {@linkcode ActiveReplays}. */
   beganAfter = 0;
-  /** The last event that the client has received from it. */
-  last: EventKey | undefined;
-  /** Resolves when the answer has been sent, if that takes a while. */
-  answer: Promise<void> | undefined;
   /** For how many of its filters the hub delivers the live events. */
   routed: "none" | "some" | "all" = "none";
   readonly #subscription: Subscription;
@@ -51,7 +46,6 @@ export class Replay {
   readonly #owed = new Set<string>();
   /** Whether there were too many of them. */
   #owesAll = false;
-  #isHolding = false;
   #ended = false;
 
   /**
@@ -75,6 +69,7 @@ export class Replay {
     this.#subscription = bus.subscribe(request.filters, {
       from: request.from,
       until: request.until,
+      resumable: true,
       onGap: (gap) => {
         if (!this.#ended) onGap(gap);
       },
@@ -86,7 +81,7 @@ export class Replay {
   }
 
   /** Resolves once the subscription cannot miss an event. Rejects if it could not begin. */
-  get ready(): Promise<unknown> {
+  get ready(): Promise<void> {
     return this.#subscription.ready;
   }
 
@@ -95,24 +90,9 @@ export class Replay {
     return this.#subscription.caughtUp;
   }
 
-  /**
-   * As {@linkcode Subscription.settled}; `undefined` while the client has yet to be sent an event that the replay has
-   * returned.
-   */
-  get settled(): string | undefined {
-    return this.#isHolding ? undefined : this.#subscription.settled;
-  }
-
-  /** Waits while it holds an event that has yet to be sent to the client. */
-  async holding(wait: Promise<void>): Promise<void> {
-    this.#isHolding = true;
-    await wait;
-    this.#isHolding = false;
-  }
-
-  /** As {@linkcode Subscription.listed}. */
-  get listed(): string | undefined {
-    return this.#subscription.listed;
+  /** The position after all that it has returned: {@linkcode Subscription.position}. */
+  get position(): Position | undefined {
+    return this.#subscription.position;
   }
 
   /** Whether it never ends: its bus cannot report that it has caught up. */
@@ -143,12 +123,12 @@ export class Replay {
   /**
    * Returns the next event, which the client may not want: {@linkcode isFor}.
    *
-   * @returns `undefined` if it is bounded and has returned the last event
+   * @returns `undefined` if it has ended, or is bounded and has returned the last event
    * @throws {BusError} If the subscription broke.
    */
   async next(): Promise<BusEvent | undefined> {
     const { value, done } = await this.#subscription.next();
-    if (done && !this.isBounded) throw new BusError("the bus has closed");
+    if (done && !this.isBounded && !this.#ended) throw new BusError("the bus has closed");
     return value;
   }
 
@@ -169,13 +149,18 @@ export class Replay {
     return this.#wanted.match(topic).size > 0;
   }
 
+  /** Whether the live events of a topic are left to it. */
+  owns(topic: string): boolean {
+    return this.ownsLive && this.#returns(topic);
+  }
+
   /**
    * Leaves a live event to the replay, if it returns such events.
    *
    * @returns whether it does
    */
   takes({ id, topic }: EventHead): boolean {
-    if (!this.ownsLive || !this.#returns(topic)) return false;
+    if (!this.owns(topic)) return false;
     if (this.#owed.size < MAX_OWED) this.#owed.add(id);
     else this.#owesAll = true;
     return true;
@@ -238,6 +223,11 @@ export class ActiveReplays extends Set<Replay> {
     return [...this].filter(({ isBounded, hasEnded }) => isBounded && !hasEnded);
   }
 
+  /** Whether the live events of a topic are left to one of them. */
+  ownsLive(topic: string): boolean {
+    return [...this].some((replay) => replay.owns(topic));
+  }
+
   /** Whether to send a live event now. If not, the client has it or a replay will return it. */
   takesLive(event: EventHead): boolean {
     for (const replay of this) {
@@ -275,21 +265,6 @@ export class ActiveReplays extends Set<Replay> {
     }
     return false;
   }
-
-  /**
-   * A moment: the client has received every event that had arrived before it.
-   *
-   * @param live the same for live events
-   * @returns `undefined` while it is unknown for one of the replays
-   */
-  settled(live: string | undefined): string | undefined {
-    let earliest = live;
-    for (const { settled } of this) {
-      if (settled === undefined || earliest === undefined) return undefined;
-      if (settled < earliest) earliest = settled;
-    }
-    return earliest;
-  }
 }
 
 /** A request with the filters that have not been cancelled. */
@@ -307,12 +282,7 @@ export class PendingReplays {
   readonly #byFilter = new Map<string, Set<Pending>>();
   #filters = 0;
 
-  /** Number of requests. */
-  get size(): number {
-    return this.#pending.size;
-  }
-
-  /** Number of their filters together. A filter of several requests counts for each. */
+  /** Number of the filters of all requests. A filter of several requests counts for each. */
   get filters(): number {
     return this.#filters;
   }

@@ -8,8 +8,8 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import type { BusEvent, EventKey } from "../../bus/event/event.ts";
-import { isAfter } from "../../bus/position/position.ts";
+import type { BusEvent } from "../../bus/event/event.ts";
+import { timeAt } from "../../bus/event/time.ts";
 import {
   isTurnOver,
   LONG_BYTES,
@@ -23,7 +23,6 @@ import { messageOf } from "../../internal/errors.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { FrameCache } from "../delivery/frames.ts";
-import type { ResumePosition } from "../delivery/readable_positions.ts";
 import { guarded } from "../guarded.ts";
 import { MAX_TEXT_CHARACTERS, searchedText } from "../protocol/envelope.ts";
 import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
@@ -89,23 +88,6 @@ export class SessionReplays {
     if (replay?.cancel(filter)) this.#forget(replay);
   }
 
-  /**
-   * Answers a request, with the newest event that the client may read.
-   *
-   * @param request the request
-   * @param replayed the last event that its replay has returned: the hub may have yet to receive it
-   */
-  answer(request: SubscribeRequest, replayed?: EventKey): Promise<void> | undefined {
-    const answer = (position: ResumePosition) => {
-      const isBehind = replayed !== undefined && position !== undefined &&
-        (position === null || isAfter(replayed, position));
-      this.#session.tellSubscribed(request, isBehind ? replayed : position, this.#fanOut.settled);
-    };
-    const position = this.#fanOut.positionFor(this.#session.access);
-    if (position instanceof Promise) return position.then(answer);
-    answer(position);
-  }
-
   /** Reports a subscription to the caller of the hub. */
   reportSubscribed(filter: string): void {
     const { options } = this.#shared;
@@ -149,7 +131,7 @@ export class SessionReplays {
     const replay: Replay = new Replay(
       this.#shared.bus,
       request,
-      (gap) => session.tellGap(gap, request.topic, request.ref),
+      (gap) => session.deliverGapStored(gap, replay),
       (error) => session.deliverUnreadableStored(error, replay),
     );
     session.replays.add(replay);
@@ -166,7 +148,6 @@ export class SessionReplays {
     }
     this.#fanOut.whenCaughtUp(this.#onCaughtUp);
     this.#fanOut.look(this.#look);
-    this.#awaitEmpty(replay);
     this.#run(replay);
   }
 
@@ -176,6 +157,12 @@ export class SessionReplays {
     const report = (time: string) => this.#session.tell("__searched", { topic, ref, time });
     const search = texts && new ReplaySearch(texts, this.#shared.frames, report);
     try {
+      await replay.ready;
+      if (replay.hasEnded) return;
+      this.#session.tell("__position", { ref, position: replay.position, time: timeAt(Date.now()) });
+      // If the bus cannot report that it has returned all stored events, the answer only means that no later event can
+      // be missed.
+      if (replay.caughtUp === undefined) this.#settle(replay);
       for (let events = 1; !replay.hasEnded; events++) {
         await this.#sendNext(replay, search);
         // Events that are not for the client never fill its queue.
@@ -196,53 +183,20 @@ export class SessionReplays {
     if (replay.caughtUp) this.#settle(replay);
     const event = await next;
     if (replay.hasEnded) return;
-    if (event === undefined) return await this.#finish(replay);
-    if (!replay.isListed && replay.listed !== undefined) {
-      replay.isListed = true;
-      this.#reportListed(replay, replay.listed);
-    }
+    if (event === undefined) return this.#finish(replay);
     const isWanted = replay.isFor(event) &&
       (search === undefined || (this.#session.mayReceive(event) && await search.finds(event)));
     // A client can have a hundred replays, and all of them may have found room for their next event.
     const bytes = isWanted ? event.payload.length : 0;
-    for (let wait; (wait = this.#session.room() ?? turnToEncode(bytes)) !== undefined;) await replay.holding(wait);
-    // The answer to the request has the id of `last`, and an id may name a topic. So `last` must be an event that
-    // the client may receive.
-    if (!replay.hasEnded && isWanted && this.#session.mayReceive(event)) {
-      this.#session.deliverStored(event, replay, this.#fanOut.settled);
-      replay.last = { id: event.id, time: event.time };
-    }
-  }
-
-  /**
-   * Answers the request at once if no events are stored. Without this, the answer would come only with the first live
-   * event. If the bus cannot report that it has returned all stored events, the answer only means that no later event
-   * can be missed.
-   */
-  async #awaitEmpty(replay: Replay): Promise<void> {
-    try {
-      await replay.ready;
-      if (replay.caughtUp !== false && !replay.hasEnded) this.#settle(replay);
-    } catch {
-      // `replay.next()` rejects as well.
-    }
-  }
-
-  #reportListed(replay: Replay, time: string): void {
-    const { reportsSettled, replays } = this.#session;
-    // Other filters may be further behind, or ahead.
-    const isAll = [...replays].every((other) => other === replay || other.hasEnded) &&
-      this.filters === replay.filters.size;
-    if (reportsSettled && isAll) this.#session.tell("__listed", { time });
+    for (let wait; (wait = this.#session.room() ?? turnToEncode(bytes)) !== undefined;) await wait;
+    if (!replay.hasEnded && isWanted && this.#session.mayReceive(event)) this.#session.deliverStored(event, replay);
   }
 
   /** The replay has returned all stored events, as far as the bus can report it. */
   #settle(replay: Replay): void {
     if (!replay.isAnswered) {
       replay.isAnswered = true;
-      // The newest event that the hub has received may be ahead of an endless replay.
-      if (replay.isEndless) this.#session.tellSubscribed(replay.request, undefined, this.#fanOut.settled);
-      else replay.answer = this.answer(replay.request, replay.last);
+      this.#session.tellSubscribed(replay.request);
       this.#replayNext();
     }
     if (!replay.hasEnded) this.#goLive(replay);
@@ -260,9 +214,13 @@ export class SessionReplays {
 
   /** A replay may have caught up without a further event. */
   readonly #look = () => {
-    const open = [...this.#session.replays].filter(({ isFirst }) => isFirst);
-    if (open.length === 0) this.#fanOut.forget(this.#look);
-    for (const replay of open) if (replay.caughtUp) this.#settle(replay);
+    let isAnyOpen = false;
+    for (const replay of this.#session.replays) {
+      if (!replay.isFirst) continue;
+      isAnyOpen = true;
+      if (replay.caughtUp) this.#settle(replay);
+    }
+    if (!isAnyOpen) this.#fanOut.forget(this.#look);
   };
 
   /** Makes the filters of a replay live and ends it, if it and the hub have received the same events. */
@@ -288,6 +246,7 @@ export class SessionReplays {
     if (replay.hasEnded) return;
     for (const filter of replay.filters) subscriptions.set(filter, undefined);
     replay.end();
+    this.#session.tell("__live", { ref: replay.request.ref, position: this.#fanOut.position });
     this.#forget(replay);
   }
 
@@ -300,12 +259,9 @@ export class SessionReplays {
   }
 
   /** A bounded replay has returned its last event. */
-  async #finish(replay: Replay): Promise<void> {
+  #finish(replay: Replay): void {
     const { topic, ref } = replay.request;
-    if (!replay.isAnswered) this.#session.tellSubscribed(replay.request, undefined, undefined);
-    await replay.answer;
-    // The client may have cancelled it meanwhile.
-    if (replay.hasEnded) return;
+    if (!replay.isAnswered) this.#session.tellSubscribed(replay.request);
     replay.end();
     this.#session.tell("__ended", { topic, ref });
     // If the hub is behind, it is yet to receive events that this replay has returned. The session recognises them

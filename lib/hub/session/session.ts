@@ -5,11 +5,12 @@
  */
 import type { Access } from "../../auth/access.ts";
 import type { GapError, UnreadableEventError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead, EventKey } from "../../bus/event/event.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import { timeAt } from "../../bus/event/time.ts";
 import type { Job } from "../../bus/job.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { ageOf } from "../../serving/connection_status.ts";
-import { gapWithoutIds, UNREADABLE } from "../../serving/private_texts.ts";
+import { gapReport, UNREADABLE } from "../../serving/private_texts.ts";
 import type { HubContext } from "../context.ts";
 import {
   type BatchCache,
@@ -50,6 +51,9 @@ export interface ClientSessionOptions {
 const MAX_REFUSALS = 100;
 const REFUSALS_MS = 60_000;
 
+/** Maximum number of topics that a `__gap` lists. If there are more, it lists none. */
+const MAX_GAP_TOPICS = 1000;
+
 /** A client of a hub. */
 export class ClientSession implements HubConnection {
   readonly id: number;
@@ -75,14 +79,10 @@ export class ClientSession implements HubConnection {
   details: Details = "none";
   /** Whether the handshake has selected one of Ollie's subprotocols. */
   readonly hasSubprotocol: boolean;
-  /** Whether the client asked for `__settled`. */
-  reportsSettled = false;
   readonly #shared: HubContext;
   readonly #adapter: SocketAdapter;
   readonly #queue: SendQueue;
   readonly #onClose: () => void;
-  /** The last moment that was reported to the client. The client has every event that had arrived before it. */
-  #settled: string | undefined;
   /** When requests were refused, in milliseconds, the oldest first. */
   readonly #refusals: number[] = [];
   #isOpen = true;
@@ -123,7 +123,7 @@ export class ClientSession implements HubConnection {
   /**
    * Whether the client depends on the hub's own subscription. A replay reads the bus by itself, and has its own gaps.
    */
-  get hasLiveFilter(): boolean {
+  get #hasLiveFilter(): boolean {
     for (const replay of this.subscriptions.values()) if (replay === undefined) return true;
     return false;
   }
@@ -144,56 +144,67 @@ export class ClientSession implements HubConnection {
 
   // Events.
 
-  /**
-   * Sends live events, except those that the client has had or that a replay returns.
-   *
-   * @param group the events
-   * @param settled a moment: the hub has received every event that had arrived before it; `undefined` while it is
-   * unknown
-   */
-  deliver(group: DeliveryGroup, settled: string | undefined): void {
-    if (!this.#isOpen) return;
+  /** Sends live events, except those that the client has had or that a replay returns. */
+  deliver(group: DeliveryGroup): void {
+    if (!this.#isOpen || !this.mayReceive(group)) return;
+    const frames = group.frames(this.details);
     if (this.replays.size > 0) {
-      for (const { event } of group.events) {
-        if (this.#isOpen && this.mayReceive(event) && this.replays.takesLive(event)) this.#send(this.#frameOf(event));
+      for (const [index, { encoded, position }] of group.events.entries()) {
+        if (this.replays.takesLive(encoded.event)) this.#send(this.#counted(frames.list[index]));
+        else this.tellPosition(position);
       }
-    } else {
-      if (!this.mayReceive(group)) return;
-      const frames = group.frames(this.details);
-      this.#count(frames.list.length, frames.bytes);
-      if (this.#queue.bytes + frames.bytes > this.#shared.limits.maxQueueBytes) {
-        for (const frame of frames.list) this.#send(frame);
-      } else {
-        this.#queue.pushAll(frames);
-        this.#shared.scheduler.add(this.#queue);
-      }
+      return;
     }
-    if (this.reportsSettled) this.#tellSettled(settled);
+    this.#count(frames.list.length, frames.bytes);
+    if (this.#queue.bytes + frames.bytes > this.#shared.limits.maxQueueBytes) {
+      for (const frame of frames.list) this.#send(frame);
+    } else {
+      this.#queue.pushAll(frames);
+      this.#shared.scheduler.add(this.#queue);
+    }
   }
 
-  /**
-   * Sends an event that a replay has returned and that the client may receive.
-   *
-   * @param settled as for {@linkcode deliver}
-   */
-  deliverStored(event: BusEvent, replay: Replay, settled: string | undefined): void {
+  /** Sends the event that a replay has just returned, and that the client may receive. */
+  deliverStored(event: BusEvent, replay: Replay): void {
     // Live events that have yet to be distributed come first, so that the client has them if it resumes after this one.
     this.#shared.scheduler.distribute();
-    if (!this.replays.isNew(event.id, replay) || !this.#isOpen) return;
+    if (!this.#isOpen) return;
+    const { position, request: { ref } } = replay;
+    if (!this.replays.isNew(event.id, replay)) return this.tellPosition(position, ref);
     // The replay returns events only while there is room, so they need no other limit.
-    this.#push(this.#frameOf(event));
-    if (this.reportsSettled) this.#tellSettled(settled);
+    this.#push(this.#counted(this.#shared.frames.event(event).frame(this.details, position, ref)));
   }
 
   /** Reports a live event that cannot be read, in its place, if the client would have received it. */
-  deliverUnreadable(error: UnreadableEventError): void {
+  deliverUnreadable(error: UnreadableEventError, position: Position | undefined): void {
     const { event } = error;
-    if (event === undefined ? this.hasLiveFilter : this.replays.takesLive(event)) this.#tellUnreadable(error);
+    if (event === undefined ? this.#hasLiveFilter : this.replays.takesLive(event)) {
+      this.#tellUnreadable(error, position);
+    }
   }
 
   /** Reports a stored event that cannot be read, in the place where a replay would have returned it. */
   deliverUnreadableStored(error: UnreadableEventError, replay: Replay): void {
-    if (error.event === undefined || this.replays.isNew(error.event.id, replay)) this.#tellUnreadable(error);
+    if (error.event !== undefined && !this.replays.isNew(error.event.id, replay)) return;
+    this.#tellUnreadable(error, replay.position, replay.request.ref);
+  }
+
+  /**
+   * Reports live events that were removed before the hub read them, unless a replay reports them.
+   *
+   * @param gap of the hub's own subscription
+   * @param topics those of the gap that the client's live filters match; `undefined` if they are unknown
+   * @param position the position after the gap
+   */
+  deliverGap(gap: GapError, topics: readonly string[] | undefined, position: Position | undefined): void {
+    if (topics === undefined && !this.#hasLiveFilter) return;
+    this.#tellGap(gap, topics?.filter((topic) => !this.replays.ownsLive(topic)), { position });
+  }
+
+  /** Reports removed events in the place where a replay would have returned them. */
+  deliverGapStored(gap: GapError, replay: Replay): void {
+    const { position, request: { topic, ref } } = replay;
+    this.#tellGap(gap, gap.topics, { position, topic, ref });
   }
 
   /**
@@ -218,8 +229,7 @@ export class ClientSession implements HubConnection {
     return this.isChecked ? this.access.mayReceive(topic) : this.access.mayRead(topic);
   }
 
-  #frameOf(event: BusEvent): Frame {
-    const frame = this.#shared.frames.event(event).frame(this.details);
+  #counted(frame: Frame): Frame {
     this.#count(1, frame.bytes);
     return frame;
   }
@@ -321,54 +331,37 @@ export class ClientSession implements HubConnection {
     this.#refusals.shift();
   }
 
-  #tellUnreadable({ message, event }: UnreadableEventError): void {
-    if (!this.#isOpen) return;
-    if (event === undefined) this.tellError(this.access === undefined ? message : UNREADABLE);
-    else if (this.mayReceive(event)) this.tellError(message);
+  #tellUnreadable({ message, event }: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
+    if (!this.#isOpen || (event !== undefined && !this.mayReceive(event))) return;
+    this.tellError(event === undefined && this.access !== undefined ? UNREADABLE : message);
+    this.tellPosition(position, ref);
   }
 
-  /** Reports removed events, and which request they were for, if that is known. */
-  tellGap({ message, after, until: { id, time } }: GapError, topic?: unknown, ref?: unknown): void {
-    if (this.access !== undefined) return this.tell("__gap", { ...gapWithoutIds(time), topic, ref });
-    this.tell("__gap", { reason: message, after: after ?? null, at: id, time, topic, ref });
+  /** Reports a gap, unless the client may receive none of its topics. */
+  #tellGap(gap: GapError, matched: readonly string[] | undefined, members: object): void {
+    const topics = matched?.filter((topic) => this.mayReceive({ topic }));
+    if (topics?.length === 0) return;
+    const listed = topics !== undefined && topics.length <= MAX_GAP_TOPICS ? topics : undefined;
+    this.tell("__gap", { ...gapReport(gap, this.access !== undefined), topics: listed, ...members });
+  }
+
+  /**
+   * Reports a position that no event carries, if the client gets positions.
+   *
+   * @param position `undefined` if the bus has none
+   * @param ref `ref` of the request, if it is the position of a replay
+   */
+  tellPosition(position: Position | undefined, ref?: unknown): void {
+    if (position !== undefined && this.details !== "none") this.tell("__position", { ref, position });
   }
 
   /**
    * Answers a `__subscribe`.
    *
    * @param request what the answer repeats
-   * @param position the newest event that the client may read; `null` if the bus had none, `undefined` if it is unknown
-   * @param settled as for {@linkcode deliver}
+   * @param position that of the live events, if the request begins now
    */
-  tellSubscribed(
-    { topic, ref, until }: Pick<SubscribeRequest, "topic" | "ref" | "until">,
-    position: EventKey | null | undefined,
-    settled: string | undefined,
-  ): void {
-    // Earlier events that have yet to be distributed come before the answer.
-    this.#shared.scheduler.distribute();
-    const reported = this.reportsSettled ? this.#settledOf(settled) : undefined;
-    this.#settled = reported ?? this.#settled;
-    const at = position === null ? null : position?.id;
-    this.tell("__subscribed", {
-      topic,
-      ref,
-      at,
-      time: position?.time,
-      settled: reported,
-      until: typeof until === "object" ? until.before : until,
-    });
-  }
-
-  #settledOf(live: string | undefined): string | undefined {
-    return this.pendingReplays.size > 0 ? undefined : this.replays.settled(live);
-  }
-
-  /** Reports a moment, if it is a later one: the client has every event that had arrived before it. */
-  #tellSettled(live: string | undefined): void {
-    const settled = this.#settledOf(live);
-    if (!this.#isOpen || settled === undefined || settled === this.#settled) return;
-    this.#settled = settled;
-    this.#push(this.#shared.frames.settled(settled));
+  tellSubscribed({ topic, ref, until }: SubscribeRequest, position?: Position): void {
+    this.tell("__subscribed", { topic, ref, position, until: typeof until === "object" ? until.before : until });
   }
 }

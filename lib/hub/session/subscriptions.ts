@@ -71,7 +71,6 @@ export class SessionSubscriptions {
     this.#shared.filters.add(added.length);
     if (!session.isOpen) return;
     if (request.via) session.details = "via";
-    if (request.settled) session.reportsSettled = true;
     if (request.from !== undefined && request.from !== "now") {
       return yield* this.#replays.add(request);
     }
@@ -119,7 +118,7 @@ export class SessionSubscriptions {
 
   /** Answers a request for live events, if it asked for that. */
   #answer(request: SubscribeRequest): void {
-    if (request.from !== undefined) this.#replays.answer(request);
+    if (request.from !== undefined) this.#session.tellSubscribed(request, this.#fanOut.position);
   }
 
   /** Finds a filter that the client has and may not subscribe to. */

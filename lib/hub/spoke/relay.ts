@@ -79,9 +79,11 @@ export class SpokeRelay {
       event: (topic, _received, text) => this.#subscribers.match(topic).forEach((port) => port.postMessage(text)),
       ended: ({ reason }) =>
         this.#tellAll("__error", { reason: `the connection to ${transport.name} ended: ${reason}` }),
-      // A client reports each gap once, and knows it by its id and time. This one has no id, so it needs a new time.
       missed: (reason) => this.#tellAll("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
-      gap: ({ after, until: { id, time }, reason }) => this.#tellAll("__gap", { after, at: id, time, reason }),
+      gap: ({ after, until: { id, time }, topics, reason }) => {
+        const ports = topics?.flatMap((topic) => [...this.#subscribers.match(topic)]) ?? this.#ports.keys();
+        for (const port of new Set(ports)) tell(port, "__gap", { after, at: id, time, topics, reason });
+      },
       error: (reason) => this.#tellAll("__error", { reason }),
       refused: (filters, reason) => {
         // Only filters that had been accepted before. For a new one, the client gets the refusal as the answer to its

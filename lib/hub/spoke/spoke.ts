@@ -196,7 +196,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
         for (const topic of filters) this.#announce("__error", { reason, topic });
       },
       missed: (reason) => this.#gap("__missed", reason),
-      gap: ({ reason }) => this.#gap("__missed", reason),
+      gap: ({ reason, topics }) => this.#gap("__missed", reason, topics),
       // A hub reports an event that it cannot read. A relay also reports each reconnect, after which it resumes.
       error: (reason) =>
         this.#transport.canReconnect ? this.#gap("__error", reason) : this.#announce("__error", { reason }),
@@ -547,9 +547,10 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     }
   }
 
-  /** The hub does not report which filters a gap concerns, so each subscription of the connection has it. */
-  #gap(type: SpokeStatusType, reason: string): void {
-    for (const events of this.#sharing()) events.gap(reason);
+  /** Reports a gap to the subscriptions that match one of its topics, or to all if the topics are unknown. */
+  #gap(type: SpokeStatusType, reason: string, topics?: readonly string[]): void {
+    const receivers = topics?.flatMap((topic) => [...this.#filters.match(topic)]) ?? this.#sharing();
+    for (const receiver of new Set(receivers)) if (typeof receiver !== "string") receiver.gap(reason);
     this.#announce(type, { reason });
   }
 

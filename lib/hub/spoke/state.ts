@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isAfter } from "../../bus/position/position.ts";
+import { isAfter } from "../../bus/event/event.ts";
 import { filterOfName } from "../../bus/event/typed_events.ts";
 import { parseHubAddress } from "../client/address.ts";
 import type { HubClient } from "../client/hub_client.ts";
@@ -59,8 +59,6 @@ export class SpokeState<Detail = unknown> extends EventTarget
   implements Iterable<[topic: string, last: SpokeEvent<Detail>]>, AsyncDisposable {
   readonly #events = new Map<string, SpokeEvent<Detail>>();
   readonly #client: HubClient;
-  /** Whether the bus orders events by their times. Such a bus reports moments, others have the order of arrival. */
-  #isByTime = false;
   readonly #signal: AbortSignal | undefined;
   readonly #abort = () => void this.close();
 
@@ -80,8 +78,6 @@ export class SpokeState<Detail = unknown> extends EventTarget
     const transport = typeof hub === "object" && "connect" in hub ? hub : transportTo(parseHubAddress(hub, token));
     this.#client = connect(transport, {
       event: (topic, received) => this.#receive(topic, received),
-      settled: () => this.#isByTime = true,
-      listed: () => this.#isByTime = true,
       refused: (_filters, reason) => this.#reportError({ reason, topic: filter }),
       ended: ({ reason, code }, retryMs) => {
         if (retryMs === undefined) this.#reportError({ reason, code });
@@ -178,9 +174,14 @@ export class SpokeState<Detail = unknown> extends EventTarget
     // After a reconnect, the hub sends the last events again.
     if (id === last?.id) return;
     // A slow publisher's event can arrive after a later one.
-    if (this.#isByTime && last !== undefined && !isAfter({ id, time }, last)) return;
+    if (isOrderedByTime(id, time) && last !== undefined && !isAfter({ id, time }, last)) return;
     const event = new SpokeEvent<Detail>("change", { detail: payload as Detail, topic, id, time, headers });
     this.#events.set(topic, event);
     this.dispatchEvent(event);
   }
+}
+
+/** Whether the last event of a topic is the last by date. That is so on a directory, whose ids begin with the time. */
+function isOrderedByTime(id: string, time: string): boolean {
+  return id.startsWith(time.slice(0, "2026-05-08T12:34:56".length));
 }

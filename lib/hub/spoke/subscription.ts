@@ -19,7 +19,7 @@ export interface SpokeSubscribeOptions {
   /**
    * The stored events to begin with: `"start"` for all, `"latest"` for the last of each topic, `{ last: 50 }`,
    * `{ since: time }` or `{ after: id }`. Live events follow, and none is missed or repeated in between. The bus must
-   * keep its events. If the hub restarts, events from the five seconds before the subscription may follow, too.
+   * keep its events.
    *
    * @default {"now"}
    */
@@ -186,7 +186,7 @@ export class QueuedEvents implements SpokeSubscription {
 
 /**
  * Opens a connection for a subscription that begins with stored events. On a shared connection, the client could not
- * tell which of two overlapping subscriptions an event is replayed for, and all would have one resume point.
+ * tell which of two overlapping subscriptions an event is replayed for.
  *
  * @param transport one that can reconnect
  * @param filter a valid filter

@@ -191,22 +191,6 @@ async function resumeSome(): Promise<void> {
   end = performance.now() + TURN_MS;
 }
 
-/** Number of steps between two looks at the clock. A step takes up to 1 ms. */
-const SLOW_STEPS = 10;
-
-/**
- * Does a number of steps.
- *
- * @param count number of steps
- * @param step does one step, which takes a millisecond at most; it is called with 0, 1 and so on
- */
-export async function inSlices(count: number, step: (index: number) => void): Promise<void> {
-  for (let index = 0; index < count;) {
-    if (isTurnOver()) await yieldToEventLoop();
-    for (const end = Math.min(count, index + SLOW_STEPS); index < end; index++) step(index);
-  }
-}
-
 /** Work that yields after each step of some microseconds. */
 export type Work<Result = void> = Generator<undefined, Result>;
 

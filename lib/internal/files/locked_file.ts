@@ -37,20 +37,6 @@ export async function openLocked(path: string): Promise<Deno.FsFile | undefined>
   }
 }
 
-/**
- * Locks a directory. Use it when a file is missing and only one process may create it.
- *
- * @param path the directory
- * @returns the directory, which closing unlocks
- * @throws {Deno.errors.Busy} If another process has locked it.
- */
-export async function lockDirectory(path: string): Promise<Deno.FsFile> {
-  const directory = Deno.openSync(path);
-  if (await lockSoon(directory)) return directory;
-  directory.close();
-  throw inUse();
-}
-
 /** Reads a file that this process has locked. */
 export function readLocked(file: Deno.FsFile): string {
   const { size } = file.statSync();

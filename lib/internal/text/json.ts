@@ -90,25 +90,6 @@ export function writeJson(value: unknown): string {
   return value instanceof JsonText ? value.text : JSON.stringify(value);
 }
 
-/**
- * Maximum characters outside of strings in a file of Ollie's. A hundred thousand names in a list need as many commas.
- */
-const MAX_MARKS = 200_000;
-
-/**
- * Parses a file that another user may have written. A text of 32 MB with little but brackets or commas takes seconds.
- * This refuses it within a millisecond. Long strings cost little.
- *
- * @param text the text
- * @throws {SyntaxError} If it is not JSON, or is too complex.
- */
-export function parseShortJson(text: string): unknown {
-  if (isTooComplex(text, MAX_DEPTH, MAX_MARKS)) {
-    throw new SyntaxError(`it has over ${MAX_DEPTH} levels, or over ${MAX_MARKS} characters outside of its strings`);
-  }
-  return JSON.parse(text);
-}
-
 /** A parsed JSON text, whose parts can be written again with their numbers as they were. */
 export class ExactJson {
   /** The value, with numbers of JavaScript. */

@@ -7,11 +7,10 @@
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { dueTime } from "../../bus/event/parse_time.ts";
-import { BusError, GapError, RefusedEventError, UnreadableEventError } from "../../bus/errors.ts";
+import { BusError, RefusedEventError, UnreadableEventError } from "../../bus/errors.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
-import { checkWindow } from "../../bus/subscription/remote.ts";
 import { isIdentity } from "../../bus/identity.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { parseNinepAddress } from "../address.ts";
@@ -129,12 +128,10 @@ export class NinepBus extends AbstractBus {
   /**
    * Subscribes.
    *
-   * @throws {BusError} If the server would take one of the filters for something else, or `from` is `"now"` and
-   * `windowMs` is not 0.
+   * @throws {BusError} If the server would take one of the filters for something else.
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    checkWindow(this.#address, options);
-    const { from = "now", windowMs, signal } = options;
+    const { from = "now", signal } = options;
     const odd = filters.find((filter) => /\s/.test(filter) || isOption(filter));
     if (odd !== undefined) {
       throw new BusError(
@@ -145,7 +142,6 @@ export class NinepBus extends AbstractBus {
     const subscription = new NinepSubscription({
       filters,
       from,
-      wantsPosition: windowMs !== undefined,
       options,
       reads: this.#subscriptions.size < MANY_SUBSCRIPTIONS ? READS : FEW_READS,
       address: this.#address,
@@ -261,8 +257,8 @@ export class NinepBus extends AbstractBus {
 
   #asBusError(error: unknown): unknown {
     if (!(error instanceof NinepError)) return error;
-    const gap = parseGap(error.message);
-    if (gap !== undefined) return new GapError(this.#address, gap);
+    const gap = parseGap(error.message, this.#address)?.gap;
+    if (gap !== undefined) return gap;
     if (error.message.startsWith(REFUSED)) {
       return new RefusedEventError(`${this.#address}: ${error.message.slice(REFUSED.length)}`, { cause: error });
     }

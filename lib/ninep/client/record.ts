@@ -7,7 +7,7 @@ import { BusError } from "../../bus/errors.ts";
 import { BusEvent } from "../../bus/event/event.ts";
 import { isHeaders } from "../../bus/event/headers.ts";
 import { isVia } from "../../bus/identity.ts";
-import type { Moment } from "../../bus/subscription/remote.ts";
+import type { Position } from "../../bus/position/position.ts";
 
 /** The members that each event has. */
 const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
@@ -17,8 +17,7 @@ interface OtherMembers {
   readonly via?: unknown;
   readonly headers?: unknown;
   readonly original_time?: unknown;
-  readonly settled?: unknown;
-  readonly listed?: unknown;
+  readonly position?: unknown;
   readonly attempt?: unknown;
 }
 
@@ -49,10 +48,10 @@ export function recordOf<Key extends string>(
   return record as Record<Key, string>;
 }
 
-/** An event, and the moment that the server may have reported with it. */
+/** An event, and the position after it, if the bus keeps events. */
 export interface SentEvent {
   readonly event: BusEvent;
-  readonly moment: Moment | undefined;
+  readonly position: Position | undefined;
 }
 
 /**
@@ -64,7 +63,21 @@ export interface SentEvent {
  */
 export function eventIn(line: Uint8Array, address: string): SentEvent {
   const record = recordOf(line, EVENT_KEYS, address);
-  return { event: eventOf(record, address), moment: momentOf(record) };
+  return { event: eventOf(record, address), position: positionOf(record) };
+}
+
+/**
+ * Parses the first line of `event.json` that was requested with `tell=position`.
+ *
+ * @param line JSON
+ * @param address the server, for errors
+ * @returns `undefined` if the subscription has no position
+ * @throws {BusError} If it is not a JSON object.
+ */
+export function positionIn(line: Uint8Array, address: string): Position | undefined {
+  const record: OtherMembers | null = recordOf(line, [], address);
+  if (typeof record === "object" && record !== null) return positionOf(record);
+  throw new BusError(`${address} sent a line that is not a position: it is not a bus of Ollie`);
 }
 
 /**
@@ -105,7 +118,6 @@ function payloadOf(text: string, address: string): Uint8Array {
   }
 }
 
-function momentOf({ settled, listed }: { readonly settled?: unknown; readonly listed?: unknown }): Moment | undefined {
-  if (typeof settled === "string") return { settled };
-  return typeof listed === "string" ? { listed } : undefined;
+function positionOf({ position }: OtherMembers): Position | undefined {
+  return typeof position === "string" ? position : undefined;
 }

@@ -6,22 +6,21 @@
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
 import { withinLimit } from "../../bus/event/payload.ts";
-import { BEFORE_ALL, type Position } from "../../bus/position/position.ts";
+import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { RemoteSubscription } from "../../bus/subscription/remote.ts";
-import type { ReaderOptions } from "../../bus/subscription/subscription.ts";
+import type { Arrival, ReaderOptions } from "../../bus/subscription/subscription.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import type { RemoteFile } from "./client.ts";
-import { NinepError, SERVER_ENDING } from "../protocol/error.ts";
-import { parsePosition } from "../protocol/position.ts";
+import { NinepError } from "../protocol/error.ts";
+import { parseGap } from "../protocol/bus_error.ts";
 import type { Connections, NinepConnection } from "./connections.ts";
-import { eventIn } from "./record.ts";
-import { NinepResumePoint } from "./resume_point.ts";
+import { eventIn, positionIn } from "./record.ts";
 
 /** Maximum bytes of a line from a server. */
 const MAX_LINE_BYTES = 256 * 1024 * 1024;
 /** Maximum bytes of events that wait for the subscriber. While there are more, the subscription does not read. */
 const MAX_AHEAD_BYTES = 1024 * 1024;
-/** Maximum number of reads for the line with the position where the events begin. An id has some hundred bytes. */
+/** Maximum number of reads for the line with the position where the events begin. */
 const MAX_PIECES = 16;
 const NEWLINE = 10;
 
@@ -32,9 +31,7 @@ export interface NinepSubscriptionOptions {
   /** The filters, which have been checked. */
   readonly filters: readonly string[];
   /** Where the subscription begins. */
-  readonly from: NonNullable<SubscribeOptions["from"]>;
-  /** Whether `ready` resolves to a position from which another subscription can resume. */
-  readonly wantsPosition: boolean;
+  readonly from: StartPosition;
   /** Options of all subscriptions. */
   readonly options: ReaderOptions;
   /** Number of reads that wait at the server. */
@@ -61,7 +58,8 @@ interface Stream {
 /** The events that a server sends for one request. */
 export class NinepSubscription extends RemoteSubscription {
   readonly #options: NinepSubscriptionOptions;
-  readonly #resumePoint: NinepResumePoint;
+  /** The position after all that the server has sent. */
+  #received: Position | undefined;
   /** The option of the request that says where the events end; empty if they do not. */
   readonly #until: readonly string[];
   #hasRoom = Promise.withResolvers<void>();
@@ -77,7 +75,6 @@ export class NinepSubscription extends RemoteSubscription {
     super(options.options);
     this.#options = options;
     this.#until = wordsUntil(options.options.until);
-    this.#resumePoint = new NinepResumePoint(options.from);
   }
 
   /** Reads events, on one connection after another, until the subscription ends. */
@@ -104,7 +101,7 @@ export class NinepSubscription extends RemoteSubscription {
       await Promise.race([Promise.all(reading), this.#ended.promise]);
     } catch (error) {
       const isLost = connections.isLost(error, connection);
-      if (isLost && (!this.#hasBegun || this.#resumePoint.resume() !== undefined)) return true;
+      if (isLost && (!this.#hasBegun || this.#canResume)) return true;
       // Report it before closing the file, which may take the server a while.
       this.fail(this.#failure(error, isLost || stream?.hasBegun !== true));
     }
@@ -112,14 +109,17 @@ export class NinepSubscription extends RemoteSubscription {
     return false;
   }
 
+  /** A subscription without a position repeats its request. From now on, that would miss events. */
+  get #canResume(): boolean {
+    return this.#received !== undefined || this.#options.from !== "now";
+  }
+
   /** Returns the error to report for a failure that ends the subscription. */
   #failure(error: unknown, isBetweenConnections: boolean): unknown {
     const { address, asBusError } = this.#options;
     const failure = asBusError(error);
     if (!this.#hasBegun || !isBetweenConnections || !(failure instanceof BusError)) return failure;
-    const reason = this.#resumePoint.resume() === undefined
-      ? `${failure.message}, and ${this.#resumePoint.unknown}`
-      : failure.message;
+    const reason = this.#canResume ? failure.message : `${failure.message}, and its bus keeps no events`;
     return new BusError(`cannot resume at ${address}: ${reason}; events may have been missed`, { cause: error });
   }
 
@@ -127,68 +127,17 @@ export class NinepSubscription extends RemoteSubscription {
   async #begin(file: RemoteFile): Promise<void> {
     this.#begun = [];
     this.#begunBytes = 0;
-    this.reconnected();
-    const where = this.#hasBegun ? this.#resumePoint.resume() ?? [] : this.#resumePoint.beginning;
-    // An older server takes an unknown option for a filter, unless another option comes before it.
-    const request = [...this.#options.filters, "payload=base64", ...where, ...this.#until].join(" ");
-    const position = where.length === 0 ? await this.#beginNow(file, request) : await this.#positionBefore(file);
-    if (where.length > 0) await this.#beginThere(file, request);
+    const { filters, from, address } = this.#options;
+    const start = wordsFrom(this.#received === undefined ? from : { after: this.#received });
+    await ask(file, [...filters, "payload=base64", ...start, ...this.#until, "tell=position"].join(" "));
+    // The server sends the position once no later event can be missed.
+    const position = positionIn(await lineOf(file), address);
+    if (position !== undefined) {
+      this.#received = position;
+      this.putPosition(position);
+    }
     this.#hasBegun = true;
-    this.begun(position);
-  }
-
-  /**
-   * Returns the position before the stored events. Events that have been removed are no gap for a subscriber that
-   * resumes there. So the position also names the last of them, up to which gaps are not reported.
-   */
-  async #positionBefore(file: RemoteFile): Promise<Position | undefined> {
-    const { wantsPosition, from } = this.#options;
-    const { position } = this.#resumePoint;
-    if (this.#hasBegun || !wantsPosition || from !== "start") return position;
-    const newest = await this.#askPosition(file, ">");
-    return newest === undefined || newest === "none" ? position : { ...BEFORE_ALL, gone: newest.gone };
-  }
-
-  async #beginThere(file: RemoteFile, request: string): Promise<void> {
-    try {
-      await ask(file, request);
-    } catch (error) {
-      if (error instanceof NinepError && error.message !== SERVER_ENDING && this.#resumePoint.refused(request)) {
-        return await this.#begin(file);
-      }
-      const recent = / (?:since=|until=|replay=latest).*/.exec(request);
-      if (!(error instanceof NinepError) || error.message === SERVER_ENDING || recent === null) throw error;
-      throw new BusError(
-        `cannot subscribe at ${this.#options.address} with${recent[0]}: ${error.message}; ` +
-          "a server of an older version does not know since=, until= and replay=latest",
-        { cause: error },
-      );
-    }
-    // The server answers an empty read once no later event can be missed.
-    await file.read({ count: 0 });
-  }
-
-  /** Begins now. Returns that position, if the caller wants it and the server knows it. */
-  async #beginNow(file: RemoteFile, request: string): Promise<Position | undefined> {
-    const position = await this.#askPosition(file, request);
-    if (position === undefined) return void await this.#beginThere(file, request);
-    this.#resumePoint.begin(position);
-    return this.#options.wantsPosition && position !== "none" ? position : undefined;
-  }
-
-  /**
-   * Begins now, and returns that position; `undefined` if the server is too old to report it. Then nothing has begun.
-   */
-  async #askPosition(file: RemoteFile, request: string): Promise<Position | "none" | undefined> {
-    try {
-      await ask(file, `${request} tell=position`);
-    } catch (error) {
-      if (!(error instanceof NinepError) || error.message === SERVER_ENDING) throw error;
-      return undefined;
-    }
-    const position = parsePosition(await lineOf(file));
-    if (position !== undefined) return position;
-    throw new BusError(`${this.#options.address} sent a line that is not a position: it is not a bus of Ollie`);
+    this.begun();
   }
 
   async #readAll(stream: Stream): Promise<void> {
@@ -201,13 +150,14 @@ export class NinepSubscription extends RemoteSubscription {
         const data = await stream.file.read();
         if (!this.#isOver && !stream.isOver) this.#receive(stream, data);
       } catch (error) {
-        const failure = this.#options.asBusError(error);
-        if (failure instanceof GapError && !this.#resumePoint.isNewGap(failure.until)) continue;
+        const { address, asBusError } = this.#options;
+        const reported = error instanceof NinepError ? parseGap(error.message, address) : undefined;
+        const failure = asBusError(error);
         if (failure instanceof UnreadableEventError || failure instanceof GapError) {
           // The server may have dropped the rest of a long event.
           this.#begun = [];
           this.#begunBytes = 0;
-          if (!stream.isOver) this.put(failure);
+          if (!stream.isOver) this.#put(failure, reported?.position);
           continue;
         }
         // Set it at once: other reads may still return later events, and those before them would be missing.
@@ -233,11 +183,13 @@ export class NinepSubscription extends RemoteSubscription {
     const line = concatenated(this.#begun);
     this.#begun = [];
     this.#begunBytes = 0;
-    const { event, moment } = eventIn(line, address);
-    const isNew = this.#resumePoint.isNew(event, event.payload.length, moment);
-    if (moment?.listed !== undefined) this.putMoment(moment);
-    if (isNew) this.put(withinLimit(address, event));
-    if (moment?.settled !== undefined) this.putMoment(moment);
+    const { event, position } = eventIn(line, address);
+    this.#put(withinLimit(address, event), position);
+  }
+
+  #put(arrival: Arrival, position: Position | undefined): void {
+    this.#received = position ?? this.#received;
+    this.put(arrival, position);
   }
 
   protected override taken(): void {
@@ -253,6 +205,16 @@ export class NinepSubscription extends RemoteSubscription {
     super.release();
     this.#options.release();
   }
+}
+
+/** Returns the option of a request that says where the events begin. */
+function wordsFrom(from: StartPosition): string[] {
+  if (from === "now") return [];
+  if (from === "start") return ["replay=all"];
+  if (from === "latest") return ["replay=latest"];
+  if ("since" in from) return [`since=${from.since}`];
+  if ("last" in from) return [`replay=${from.last}`];
+  return [`after=${/[\s"]/.test(from.after) ? JSON.stringify(from.after) : from.after}`];
 }
 
 /** Returns the option of a request that says where the events end. */

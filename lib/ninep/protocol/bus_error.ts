@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { EventKey } from "../../bus/event/event.ts";
 import { BusError, GapError, RefusedEventError, SlowConsumerError, UnreadableEventError } from "../../bus/errors.ts";
 import { TopicError } from "../../bus/event/topic.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { FilterError } from "../../filter/filter.ts";
 import { isOutOfFiles } from "../../internal/errors.ts";
 import { Errno, NinepError } from "./error.ts";
@@ -20,7 +20,7 @@ export const REFUSED = "refused event: ";
 export const LOST_JOB = "lost job: ";
 
 /** Prefix of the error for a gap. JSON follows it. */
-const GAP = "events are gone: ";
+export const GAP = "events are gone: ";
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
@@ -56,32 +56,48 @@ export function toNinepError(error: unknown): unknown {
   if (error instanceof RefusedEventError) {
     return new NinepError(`${REFUSED}${error.message}`, Errno.EIO, { cause: error });
   }
-  if (error instanceof GapError) return new NinepError(gapText(error), Errno.EPIPE, { cause: error });
+  if (error instanceof GapError) return gapToNinepError(error);
   if (error instanceof BusError) {
     return new NinepError(error.message, isOutOfFiles(error) ? Errno.EMFILE : Errno.EIO, { cause: error });
   }
   return error;
 }
 
-/** Formats a gap. */
-function gapText({ after, until: { id, time } }: GapError): string {
-  return `${GAP}${JSON.stringify({ after, until: id, time })}`;
+/**
+ * Maps a gap to an error of 9P.
+ *
+ * @param gap the gap
+ * @param position the position after it, if the client has asked for positions
+ */
+export function gapToNinepError(gap: GapError, position?: Position): NinepError {
+  const { after, until: { id, time } } = gap;
+  // A client can make the usual message from the other members.
+  const message = gap.message.endsWith(new GapError("", gap).message) ? undefined : gap.message;
+  const json = JSON.stringify({ after, until: id, time, position, message });
+  return new NinepError(`${GAP}${json}`, Errno.EPIPE, { cause: gap });
 }
 
 /**
  * Parses the error for a gap.
  *
- * @param message the text of an Rerror
- * @returns the gap; `undefined` if the error is another
+ * @param text the text of an Rerror
+ * @param address the server, with which the message of the gap begins
+ * @returns the gap and the position after it; `undefined` if the error is another
  */
 export function parseGap(
-  message: string,
-): { readonly after: string | undefined; readonly until: EventKey } | undefined {
-  if (!message.startsWith(GAP)) return undefined;
+  text: string,
+  address: string,
+): { readonly gap: GapError; readonly position: Position | undefined } | undefined {
+  if (!text.startsWith(GAP)) return undefined;
   try {
-    const { after, until, time } = JSON.parse(message.slice(GAP.length));
+    const { after, until, time, position, message } = JSON.parse(text.slice(GAP.length));
     if (![until, time].every((word) => typeof word === "string")) return undefined;
-    return { after: typeof after === "string" ? after : undefined, until: { id: until, time } };
+    const gap = new GapError(address, {
+      after: typeof after === "string" ? after : undefined,
+      until: { id: until, time },
+    });
+    if (typeof message === "string") gap.message = `${address}: ${message}`;
+    return { gap, position: typeof position === "string" ? position : undefined };
   } catch {
     return undefined;
   }

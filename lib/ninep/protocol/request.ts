@@ -5,7 +5,7 @@
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
-import { BEFORE_ALL, resumeAfter, type StartPosition } from "../../bus/position/position.ts";
+import type { StartPosition } from "../../bus/position/position.ts";
 import { filterList } from "../../filter/filter.ts";
 import { Errno, NinepError } from "./error.ts";
 
@@ -19,7 +19,7 @@ export interface EventRequest {
   readonly until: SubscribeOptions["until"];
   /** Whether to write every payload in base64. */
   readonly base64: boolean;
-  /** Whether the first record is the position where the events begin. */
+  /** Whether the first record is the position where the events begin, and each event and gap has its position. */
   readonly tellsPosition: boolean;
 }
 
@@ -39,7 +39,7 @@ const MAX_CHARACTERS = 64 * 1024;
 const WORDS = /after="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
 
 /** An option. A filter of this form is an error. */
-const OPTION = /^(replay|since|after|settled|listed|until|payload|tell)=(.*)$/s;
+const OPTION = /^(replay|since|after|until|payload|tell)=(.*)$/s;
 
 /** Whether a word of a request is an option, so that it cannot be a filter. */
 export function isOption(word: string): boolean {
@@ -51,9 +51,9 @@ type Options = Partial<EventRequest>;
 
 /**
  * Parses a request:
- * `FILTER... [replay=all | replay=latest | replay=N | since=TIME | after=ID [settled=TIME | listed=TIME]] [until=now | until=TIME] [payload=base64] [tell=position]`.
+ * `FILTER... [replay=all | replay=latest | replay=N | since=TIME | after=ID | after=POSITION] [until=now | until=TIME] [payload=base64] [tell=position]`.
  * Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's events are names
- * of files, which may have white space. An empty id is the position before the first event ever.
+ * of files, which may have white space.
  *
  * @param text words separated by white space
  * @throws {FilterError} If one of the filters is invalid.
@@ -74,9 +74,6 @@ export function parseRequest(text: string): EventRequest {
       throw invalid(`${JSON.stringify(word)} stands after an option: write filters before options`);
     }
     options = { ...options, ...optionIn(name, value, options) };
-  }
-  if (options.tellsPosition && options.from !== undefined) {
-    throw invalid("tell=position is for events from now on: leave out replay=, since= and after=");
   }
   return { ...EVERY_EVENT, ...options, filters: filterList(filters.length > 0 ? filters : ">") };
 }
@@ -107,13 +104,6 @@ function optionIn(name: string, value: string, before: Options): Options {
       if (until === undefined) throw invalid(`until= takes now, ${TIMES}, not ${text}`);
       return { until };
     }
-    case "settled":
-    case "listed": {
-      const { from } = before;
-      if (typeof from !== "object" || !("after" in from)) throw invalid(`${name}= needs after= before it`);
-      if (Number.isNaN(Date.parse(value))) throw invalid(`${name}= takes a time, not ${text}`);
-      return { from: resumeAfter(typeof from.after === "object" ? from.after.id : from.after, { [name]: value }) };
-    }
   }
   if (before.from !== undefined) throw invalid("a request has one start: write one replay=, since= or after=");
   if (name === "after") return { from: parseAfter(value) };
@@ -129,11 +119,10 @@ function optionIn(name: string, value: string, before: Options): Options {
 const TIMES = "a time such as 2026-12-01T08:00Z, or 10m for ten minutes ago";
 
 function parseAfter(value: string): StartPosition {
-  if (value === "") throw invalid("after= takes the id of an event");
+  if (value === "" || value === '""') throw invalid("after= takes the id of an event, or a position");
   if (!value.startsWith('"')) return { after: value };
   try {
-    const id = JSON.parse(value);
-    return id === "" ? BEFORE_ALL : { after: id };
+    return { after: JSON.parse(value) };
   } catch {
     throw invalid(`after= takes an id, or a JSON string, not ${value}`);
   }

@@ -12,6 +12,7 @@ import { waitAtMost } from "../../internal/async/timers.ts";
 import { stackOf } from "../../internal/errors.ts";
 import type { MemoryBudget, MemoryOwner, Quota } from "../../internal/memory.ts";
 import type { ByteStream } from "../../internal/network/input.ts";
+import { GAP } from "../protocol/bus_error.ts";
 import { decodeMessage } from "../protocol/codec.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import { FrameReader, FrameWriter } from "../protocol/frames.ts";
@@ -258,7 +259,9 @@ export class Session implements Answers, MemoryOwner {
 
   #rerror(tag: number, { message, errno }: NinepError): Message {
     const room = Math.floor((this.#iounit + IOHDRSZ - RERROR_BYTES) / 3);
-    return { type: "Rerror", tag, ename: message.slice(0, Math.min(room, MAX_ERROR_CHARACTERS)), errno };
+    // A client parses the JSON of a gap, so it needs all of it.
+    const length = message.startsWith(GAP) ? room : Math.min(room, MAX_ERROR_CHARACTERS);
+    return { type: "Rerror", tag, ename: message.slice(0, length), errno };
   }
 
   #receive(message: Message): void {

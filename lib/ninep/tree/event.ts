@@ -7,17 +7,14 @@
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import type { Bus, Subscription } from "../../bus/bus.ts";
 import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
-import { BEFORE_ALL, resumeAfter, startPosition } from "../../bus/position/position.ts";
-import type { Moment } from "../../bus/subscription/remote.ts";
+import type { Position } from "../../bus/position/position.ts";
 import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import type { EventCatalog } from "../../bus/catalog.ts";
 import { awaitFiles } from "../../internal/files/await_files.ts";
 import { Errno, NinepError } from "../protocol/error.ts";
 import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
 import type { Counters } from "./counters.ts";
-import type { CurrentPosition } from "./current_position.ts";
-import { formatPosition } from "../protocol/position.ts";
-import { textIn, toNinepError } from "../protocol/bus_error.ts";
+import { gapToNinepError, textIn, toNinepError } from "../protocol/bus_error.ts";
 import { REJECT } from "../../bus/subscription/subscription.ts";
 import { RecordReads } from "./records.ts";
 import { type EventRequest, EVERY_EVENT, parseRequest } from "../protocol/request.ts";
@@ -36,8 +33,8 @@ const waiting = new Map<BusEvent, number>();
 
 /** The format of the events in a file. */
 export interface EventFormat {
-  /** Formats an event, with a newline at the end. `moment` is the moment to report with it. */
-  record(event: BusEvent, request: EventRequest, moment: Moment | undefined): Uint8Array;
+  /** Formats an event, with a newline at the end. `position` is given if the client has asked for it. */
+  record(event: BusEvent, request: EventRequest, position: Position | undefined): Uint8Array;
   /** Throws if the format has no answer to a request. */
   check(request: EventRequest): void;
 }
@@ -47,8 +44,6 @@ export interface EventSource {
   readonly bus: Bus;
   /** Counts the events. */
   readonly counters: Counters;
-  /** Looks up the current position of the bus. */
-  readonly currentPosition: CurrentPosition;
 }
 
 /** The events that one fid reads. */
@@ -56,7 +51,6 @@ export class EventStream implements OpenFile {
   readonly #bus: Bus;
   readonly #format: EventFormat;
   readonly #counters: Counters;
-  readonly #currentPosition: CurrentPosition;
   readonly #reads: RecordReads;
   #request = EVERY_EVENT;
   /** Whether the next record must be the position where the events begin. */
@@ -65,13 +59,12 @@ export class EventStream implements OpenFile {
   /** Whether the subscription has returned the last event of a request with `until=`. */
   #isOver = false;
   #subscription: Subscription | undefined;
-  /** The moment that was reported last, and which kind it is. */
-  #moment: string | undefined;
+  /** Where the next subscription resumes, after one has failed. */
+  #resumeAt: Position | undefined;
 
-  private constructor({ bus, counters, currentPosition }: EventSource, format: EventFormat, how: OpenMode) {
+  private constructor({ bus, counters }: EventSource, format: EventFormat, how: OpenMode) {
     this.#bus = bus;
     this.#counters = counters;
-    this.#currentPosition = currentPosition;
     this.#format = format;
     this.#reads = new RecordReads(how, () => this.#next());
   }
@@ -107,6 +100,7 @@ export class EventStream implements OpenFile {
       const asked = parseRequest(textIn(request.data, "the request"));
       this.#format.check(asked);
       this.#request = asked;
+      this.#resumeAt = undefined;
       this.#owesPosition = asked.tellsPosition;
     } catch (error) {
       return request.fail(toNinepError(error));
@@ -146,9 +140,10 @@ export class EventStream implements OpenFile {
 
   #subscribe(): Subscription {
     if (this.#subscription !== undefined) return this.#subscription;
-    const { filters, from, until } = this.#request;
+    const { filters, until } = this.#request;
+    const from = this.#resumeAt === undefined ? this.#request.from : { after: this.#resumeAt };
     try {
-      this.#subscription = this.#bus.subscribe(filters, { from, until, ...REJECT });
+      this.#subscription = this.#bus.subscribe(filters, { from, until, resumable: true, ...REJECT });
     } catch (error) {
       // The bus cannot fulfil this request.
       if (error instanceof BusError) throw new NinepError(error.message, Errno.EINVAL, { cause: error });
@@ -168,7 +163,7 @@ export class EventStream implements OpenFile {
   #unsubscribe(): void {
     const subscription = this.#subscription;
     if (subscription === undefined) return;
-    this.#subscription = this.#moment = undefined;
+    this.#subscription = undefined;
     this.#counters.subscriptions--;
     subscription.return();
   }
@@ -182,21 +177,30 @@ export class EventStream implements OpenFile {
     } catch (error) {
       return Promise.reject(error);
     }
-    const record = (event: BusEvent | undefined) =>
-      subscription === this.#subscription ? this.#recordOf(event) : undefined;
-    const fail = (error: unknown) => {
-      if (subscription !== this.#subscription) return undefined;
+    const isWanted = () => subscription === this.#subscription;
+    const record = (event: BusEvent | undefined) => isWanted() ? this.#recordOf(event) : undefined;
+    const fail = (error: unknown, resumeAt: Position | undefined) => {
+      if (!isWanted()) return undefined;
       // A gap and an unreadable event are skipped. After any other error, the next read subscribes again.
-      if (error instanceof GapError) {
-        this.#skipGap(error);
-      } else if (!(error instanceof UnreadableEventError)) this.#unsubscribe();
+      if (error instanceof GapError) throw gapToNinepError(error, this.#toldPosition);
+      if (!(error instanceof UnreadableEventError)) {
+        this.#resumeAt = resumeAt ?? this.#resumeAt;
+        this.#unsubscribe();
+      }
       throw toNinepError(error);
     };
+    // If a long event cannot be read again, the next subscription must resume before it.
+    const before = subscription.position;
     return subscription.next().then(({ value }) => {
       const isLong = value !== undefined && value.payload.length > LONG_BYTES;
       if (!isLong || !isTurnOver()) return record(value);
-      return inLongTurn(value, this.#bus, () => subscription === this.#subscription).then(record, fail);
-    }, fail);
+      return inLongTurn(value, this.#bus, isWanted).then(record, (error) => fail(error, before));
+    }, (error) => fail(error, subscription.position));
+  }
+
+  /** The position of the subscription, if the client has asked for it. */
+  get #toldPosition(): Position | undefined {
+    return this.#request.tellsPosition ? this.#subscription?.position : undefined;
   }
 
   /**
@@ -205,14 +209,10 @@ export class EventStream implements OpenFile {
   async #position(): Promise<Uint8Array | undefined> {
     const request = this.#request;
     try {
-      // Ask before subscribing. An event that is published in between then comes after this position, so a client that
-      // resumes there receives it.
-      const position = await this.#currentPosition.get();
-      if (request !== this.#request || this.#isClosed) return undefined;
       await this.#begin();
       if (request !== this.#request) return undefined;
       this.#owesPosition = false;
-      return formatPosition(position);
+      return new TextEncoder().encode(`${JSON.stringify({ position: this.#toldPosition })}\n`);
     } catch (error) {
       if (request !== this.#request) return undefined;
       throw toNinepError(error);
@@ -222,38 +222,14 @@ export class EventStream implements OpenFile {
   /** Returns the record of an event; an empty one after the last event. */
   #recordOf(event: BusEvent | undefined): Uint8Array {
     if (event === undefined) {
+      this.#resumeAt = this.#subscription?.position;
       this.#unsubscribe();
       this.#isOver = this.#request.until !== undefined;
       if (this.#isOver) return new Uint8Array(0);
       throw new NinepError("the bus has closed", Errno.EPIPE);
     }
     this.#counters.delivered++;
-    const { settled, listed } = this.#subscription ?? {};
-    this.#goOnFrom(resumeAfter(event.id, { settled, listed }));
-    // With the last stored event, the moment of the listing becomes a settled one.
-    const moment = settled === undefined ? listed && `listed ${listed}` : `settled ${settled}`;
-    const isNews = moment !== undefined && moment !== this.#moment;
-    this.#moment = moment;
-    return this.#format.record(
-      event,
-      this.#request,
-      isNews ? settled === undefined ? { listed } : { settled } : undefined,
-    );
-  }
-
-  /**
-   * Records that a gap has been reported. If the request is for a period, and no event of it has come yet, the next
-   * subscription asks for the same period.
-   */
-  #skipGap({ until }: GapError): void {
-    const { from } = this.#request;
-    const position = from === "start" ? BEFORE_ALL : startPosition(from);
-    if (position !== undefined) this.#goOnFrom({ ...position, gone: until });
-  }
-
-  /** Sets where the next subscription resumes, should this one fail. */
-  #goOnFrom(from: EventRequest["from"]): void {
-    if (this.#request.from !== "now") this.#request = { ...this.#request, from };
+    return this.#format.record(event, this.#request, this.#toldPosition);
   }
 }
 

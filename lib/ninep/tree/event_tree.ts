@@ -21,7 +21,7 @@ import type { BusEvent } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
 import type { EventLine } from "../../bus/event/line.ts";
 import { textOf } from "../../bus/event/text.ts";
-import type { Moment } from "../../bus/subscription/remote.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import { MemoryBudget } from "../../internal/memory.ts";
 import { textIn, toNinepError } from "../protocol/bus_error.ts";
@@ -29,7 +29,6 @@ import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { FixedContent } from "./content.ts";
 import type { Counters } from "./counters.ts";
-import { CurrentPosition } from "./current_position.ts";
 import { type EventFormat, type EventSource, EventStream } from "./event.ts";
 import type { Directory, File, FixedEntries, OpenFile, OpenMode } from "./file.ts";
 import { FILE_NAMES, type FileName } from "./file_names.ts";
@@ -73,7 +72,7 @@ const toJson = once(jsonOf);
 const toBase64Json = once(base64JsonOf);
 
 const JSON_LINES: EventFormat = {
-  record: (event, { base64 }, moment) => base64 ? withMoment(toBase64Json(event), moment) : toJson(event),
+  record: (event, { base64 }, position) => withPosition(base64 ? toBase64Json(event) : toJson(event), position),
   check() {},
 };
 
@@ -90,10 +89,17 @@ function once(record: (event: BusEvent) => Uint8Array): (event: BusEvent) => Uin
   };
 }
 
-/** Adds a moment to a line of JSON. Most lines have none, and stay shared. */
-function withMoment(line: Uint8Array, moment: Moment | undefined): Uint8Array {
-  if (moment === undefined) return line;
-  return concatenated([line.subarray(0, -2), utf8.encode(`,${JSON.stringify(moment).slice(1)}\n`)]);
+/** The last result of {@linkcode withPosition} for each line. Fids that read the same live event share it. */
+const positioned = new WeakMap<Uint8Array, { readonly position: Position; readonly line: Uint8Array }>();
+
+/** Adds a position to a line of JSON. */
+function withPosition(plain: Uint8Array, position: Position | undefined): Uint8Array {
+  if (position === undefined) return plain;
+  const last = positioned.get(plain);
+  if (last?.position === position) return last.line;
+  const line = concatenated([plain.subarray(0, -2), utf8.encode(`,"position":${JSON.stringify(position)}}\n`)]);
+  positioned.set(plain, { position, line });
+  return line;
 }
 
 function terminated(record: Uint8Array): Uint8Array {
@@ -118,10 +124,10 @@ export class EventTree {
   constructor(bus: Bus, options: EventTreeOptions = {}) {
     this.#bus = bus;
     this.counters = this.#counters;
-    this.#source = { bus, counters: this.#counters, currentPosition: new CurrentPosition(bus) };
+    this.#source = { bus, counters: this.#counters };
     const more = options.stats ?? (() => ({}));
     const begun = new MemoryBudget(MAX_BEGUN_BYTES);
-    const stored = new SubscribedCatalog(bus, this.#source.currentPosition);
+    const stored = new SubscribedCatalog(bus);
     const catalog = bus.catalog ?? stored;
     this.#latest = new LatestEvents(bus, stored);
     const publisher = { publish: this.#publish.bind(this) };

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { hashesOf } from "../../bus/position/id_digest.ts";
+import { hashesOf } from "../../internal/text/hash.ts";
 import { millisecondsOf } from "../../bus/event/time.ts";
 import { DMDIR, QTDIR, QTFILE, type Stat } from "../protocol/message.ts";
 

@@ -10,7 +10,6 @@ import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
 import { canonicalTime } from "../../bus/event/parse_time.ts";
 import { formatTime, systemClock } from "../../bus/event/time.ts";
 import { encodeTopic } from "../../bus/event/topic.ts";
-import type { CurrentPosition } from "./current_position.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const DAY_LENGTH = "2026-12-07".length;
@@ -19,15 +18,10 @@ const SECOND_LENGTH = "2026-12-07T12:34:56".length;
 /** Lists and finds events by subscribing. A bus that keeps no events has an empty catalog. */
 export class SubscribedCatalog implements EventCatalog {
   readonly #bus: Bus;
-  readonly #currentPosition: CurrentPosition;
 
-  /**
-   * @param bus any bus
-   * @param currentPosition shows whether it keeps events
-   */
-  constructor(bus: Bus, currentPosition: CurrentPosition) {
+  /** @param bus any bus */
+  constructor(bus: Bus) {
     this.#bus = bus;
-    this.#currentPosition = currentPosition;
   }
 
   async days(): Promise<readonly string[]> {
@@ -75,7 +69,18 @@ export class SubscribedCatalog implements EventCatalog {
     try {
       yield* this.#bus.subscribe(filter, { ...options, onGap() {}, onUnreadable() {} });
     } catch (error) {
-      if (!(error instanceof BusError) || await this.#currentPosition.get() !== undefined) throw error;
+      if (!(error instanceof BusError) || await this.#keepsEvents()) throw error;
+    }
+  }
+
+  async #keepsEvents(): Promise<boolean> {
+    // Node 22, in which this may be loaded, does not read `await using`.
+    const subscription = this.#bus.subscribe(">", { resumable: true });
+    try {
+      await subscription.ready;
+      return subscription.position !== undefined;
+    } finally {
+      await subscription.return();
     }
   }
 }

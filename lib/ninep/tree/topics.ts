@@ -5,10 +5,9 @@
  */
 import type { Bus, Subscription } from "../../bus/bus.ts";
 import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import { type BusEvent, type EventHead, isAfter } from "../../bus/event/event.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { encodeTopic } from "../../bus/event/topic.ts";
-import { isAfter } from "../../bus/position/position.ts";
 import { toNinepError } from "../protocol/bus_error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { eventFile, eventStat } from "./event_file.ts";

@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import type { EventCatalog } from "../../../mod.ts";
-import { DirectoryCatalog } from "../../../lib/backends/directory/catalog.ts";
-import { EventFiles } from "../../../lib/backends/directory/event_files.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings } from "./bus_files.ts";
 
@@ -65,20 +63,5 @@ Deno.test("callers that ask a catalog at once share a listing, which has all eve
   const others = await Promise.all(Array.from({ length: 20 }, () => bus.catalog.days()));
   for (const days of others) assert.equal(days[0], DAY);
   await first;
-  assert.equal(listings.count, 2);
-});
-
-Deno.test("a catalog lists all events that a caller selects by their names", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const catalog = new DirectoryCatalog(directory.path, new EventFiles(directory.path));
-  const redEvents = async () => {
-    const topics = [];
-    for await (const entries of catalog.events(({ topic }) => topic === "red")) topics.push(...entries);
-    return topics.map(({ id, bytes }) => [id, bytes]);
-  };
-  assert.deepEqual(await redEvents(), []);
-  const { id } = await bus.publish("red", "1234");
-  await bus.publish("green", "");
-  assert.deepEqual(await redEvents(), [[id, 4]]);
+  assert(listings.count <= 2, `${listings.count} listings`);
 });

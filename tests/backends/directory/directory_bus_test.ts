@@ -4,6 +4,7 @@ import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
 import { measuredBy } from "../../support/garbage.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { blockListings } from "./scripted_watch.ts";
 import assert from "node:assert/strict";
 
 /** Returns the names of the files in a directory, in order. */
@@ -86,31 +87,13 @@ Deno.test("a subscription delivers stored events in order, then live ones, from 
     bus.subscribe(">", REJECT),
     bus.subscribe(["n", "n.*"], { ...REJECT, from: { after: ids[1] } }),
   ];
-  const positions = await Promise.all([start.ready, now.ready, after.ready]);
-  assert.deepEqual(positions.map((position) => position?.after?.id), [undefined, undefined, ids[1]]);
-  const { settled, ...beginning } = positions[0]!;
-  assert.deepEqual([beginning, positions[1]], [{ after: undefined, seen: [] }, undefined]);
-  assert(settled !== undefined && settled.time <= new Date().toISOString());
+  await Promise.all([start.ready, now.ready, after.ready]);
   await bus.publish("n", "4");
   assert.deepEqual(await textsOf(start, 4), ["1", "2", "3", "4"]);
   assert.deepEqual(await textsOf(now, 1), ["4"]);
   assert.deepEqual(await textsOf(after, 2), ["3", "4"]);
   const late = bus.subscribe(">", { ...REJECT, from: "start" });
   assert.deepEqual(await textsOf(late, 4), ["1", "2", "3", "4"]);
-});
-
-Deno.test("a subscription from now with a window begins at a position that names the events in the window", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const old = ["2001-01-01T00:00:00,000000000+00:00_n", "2001-01-01T00:00:01,000000000+00:00_n"];
-  const ahead = "2999-01-01T00:00:00,000000000+00:00_n";
-  for (const name of [old[1], ahead, old[0]]) moveIn(directory.path, name);
-  const recent = (await bus.publish("n", "")).id;
-  await using events = bus.subscribe(">", { ...REJECT, windowMs: 60_000 });
-  const position = await events.ready;
-  assert.equal(position?.after?.id, old[1]);
-  assert.equal(position?.after?.time, "2001-01-01T00:00:01.000000000Z");
-  assert.deepEqual(position?.seen.map(({ id }) => id).sort(), [recent, ahead].sort());
 });
 
 Deno.test("a subscription receives what another bus object publishes", async () => {
@@ -282,17 +265,11 @@ Deno.test("a subscription watches a directory that replaces another of the same 
   Deno.mkdirSync(`${directory.path}/events`);
   await writer.publish("n", "first");
   assert.deepEqual(await textsOf(events, 1), ["first"]);
-  // Suppress the look at the directory that comes once a second, so that only a watch can find the next events.
-  const setTimeout = globalThis.setTimeout;
-  globalThis.setTimeout =
-    ((run: () => void, wait = 0) => setTimeout(wait === 1000 ? () => {} : run, wait)) as typeof setTimeout;
-  try {
-    for (let i = 0; i < 20; i++) {
-      await writer.publish("n", `${i}`);
-      assert.deepEqual(await textsOf(events, 1), [`${i}`]);
-    }
-  } finally {
-    globalThis.setTimeout = setTimeout;
+  // Only a watch can find the next events.
+  using _listing = blockListings();
+  for (let i = 0; i < 20; i++) {
+    await writer.publish("n", `${i}`);
+    assert.deepEqual(await textsOf(events, 1), [`${i}`]);
   }
 });
 
@@ -426,4 +403,13 @@ Deno.test("a subscription receives an event that was added as a hard link", asyn
   const [name] = filesIn(`${directory.path}/events`);
   Deno.linkSync(`${directory.path}/events/${name}`, `${directory.path}/events/${name}2`);
   assert.equal((await within(events.next(), "the link")).value?.id, `${name}2`);
+});
+
+Deno.test("a subscription receives an event that its own bus publishes before it is ready", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using colors = bus.subscribe("color");
+  await bus.publish("color", "green");
+  assert.equal((await colors.next()).value?.text(), "green");
 });

@@ -4,7 +4,7 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt } from "./bus_files.ts";
-import { replace } from "./follow/scripted_watch.ts";
+import { replace } from "./scripted_watch.ts";
 
 Deno.test("a subscriber and a worker wait for an event while their process has too many open files", async () => {
   using directory = temporaryDirectory();

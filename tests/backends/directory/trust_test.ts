@@ -1,10 +1,9 @@
 /** Files of other users in a bus's directory: links are not followed, and pipes do not block. */
-import { DirectoryBus, prune, type PruneProgress } from "../../../lib/backends/directory/mod.ts";
-import { unlessMissing } from "../../../lib/internal/files/paths.ts";
-import { BusError, UnreadableEventError } from "../../../mod.ts";
-import { until, within } from "../../support/deadline.ts";
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { UnreadableEventError } from "../../../mod.ts";
+import { within } from "../../support/deadline.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt, namesIn, useCursor } from "./bus_files.ts";
 import assert from "node:assert/strict";
 
@@ -44,54 +43,14 @@ function swapAfterLook(path: string, swap: () => void): Disposable {
   return { [Symbol.dispose]: () => void (Deno.lstatSync = lstatSync) };
 }
 
-Deno.test("prune and cursors do not write to a link that has the name of their new file", async () => {
+Deno.test("a cursor does not write to a link that has the name of its new file", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   const secret = makeSecret(path);
-  make(path, names);
-  Deno.chmodSync(`${path}/events`, 0o777);
-  Deno.mkdirSync(`${path}/tmp`);
-  Deno.symlinkSync(secret, `${path}/tmp/pruned.${Deno.pid}`);
   Deno.symlinkSync(secret, `${path}/cursor.${Deno.pid}`);
-  await prune(path, { keep: 2 });
-  assert.deepEqual(namesIn(path), names.slice(-2));
   await useCursor(`${path}/cursor`);
   await useCursor(`${path}/cursor`);
   assert(isUntouched(secret));
-});
-
-Deno.test("prune refuses a link in the place of its file, and says how to continue", async () => {
-  using directory = temporaryDirectory();
-  const path = `${directory.path}/bus`;
-  make(path, names);
-  const secret = makeSecret(directory.path);
-  Deno.symlinkSync(secret, `${path}/pruned`);
-  const message = `cannot read the removed events from ${path}/pruned: it is a symbolic link, not a file; ` +
-    "remove it to continue, and subscribers get no gap for earlier removals";
-  await assert.rejects(prune(path, { keep: 2 }), new BusError(`cannot prune ${path}: ${message}`));
-  await using bus = new DirectoryBus(path);
-  await using events = bus.subscribe(">", { ...REJECT, from: { after: names[0] } });
-  await assert.rejects(events.next(), new BusError(message));
-  assert(isUntouched(secret));
-  Deno.removeSync(`${path}/pruned`);
-  assert.equal((await prune(path, { keep: 2 })).events, 3);
-});
-
-Deno.test("a damaged file of tombstones can be replaced as its message says", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  make(path, names);
-  await prune(path, { keep: 4 });
-  Deno.writeTextFileSync(`${path}/pruned`, "garbage");
-  const heal = /\/pruned: it does not begin with "ollie pruned 1"; remove it to continue, and subscribers/;
-  await assert.rejects(prune(path, { keep: 3 }), heal);
-  await using bus = new DirectoryBus(path);
-  await using refused = bus.subscribe("n", { ...REJECT, from: { after: names[1] } });
-  await assert.rejects(refused.next(), heal);
-  Deno.removeSync(`${path}/pruned`);
-  await using events = bus.subscribe("n", { ...REJECT, from: { after: names[1] } });
-  assert.deepEqual(await textsOf(events, 3), names.slice(2));
-  assert.equal((await prune(path, { keep: 3 })).events, 1);
 });
 
 for (const part of ["tmp", "events", "via", "headers"] as const) {
@@ -249,19 +208,13 @@ Deno.test("a cursor follows a link, but not in a directory where other users may
   await assert.rejects(useCursor(`${own}/cursor`), /a symbolic link that another user may have created/);
 });
 
-Deno.test("no file gets wider permissions: a cursor keeps its own, and `pruned` has those of events/", async () => {
+Deno.test("a cursor keeps its permissions", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   await useCursor(`${path}/cursor`);
   Deno.chmodSync(`${path}/cursor`, 0o600);
   await useCursor(`${path}/cursor`);
   assert.equal(modeOf(`${path}/cursor`), 0o600);
-  for (const [events, pruned] of [[0o700, 0o600], [0o755, 0o644], [0o2775, 0o664], [0o1777, 0o664], [0o711, 0o600]]) {
-    make(path, names);
-    Deno.chmodSync(`${path}/events`, events);
-    await prune(path, { keep: 1 });
-    assert.equal(modeOf(`${path}/pruned`), pruned, events.toString(8));
-  }
 });
 
 Deno.test("only users who may write to a bus can open the files that processes lock", async () => {
@@ -283,12 +236,9 @@ Deno.test("only users who may write to a bus can open the files that processes l
     for (const { name } of Deno.readDirSync(`${path}/keys`)) {
       if (name.length === 32) modes.add(modeOf(`${path}/keys/${name}`));
     }
-    const onProgress = ({ doing }: PruneProgress) => {
-      if (doing === "removing") modes.add(modeOf(`${path}/pruning`));
-    };
-    assert.equal((await prune(path, { keep: 1, force: true, onProgress })).events, 2);
+    modes.add(modeOf(`${path}/index/lock`));
+    modes.add(modeOf(`${path}/index/events.db`));
     assert.deepEqual([...modes], [fileMode], directoryMode.toString(8));
-    assert(!exists(`${path}/pruning`));
     await useCursor(`${directory.path}/cursor`);
     assert.equal(modeOf(`${directory.path}/cursor`), 0o600);
   }
@@ -312,77 +262,13 @@ Deno.test("files in a directory of a group get the group's permissions with any 
   }
 });
 
-/** Counts the open files of this process in a directory. Other tests run in this process, too. */
-function openFilesIn(path: string): number {
-  return Deno.readDirSync("/proc/self/fd").filter(({ name }) => {
-    return unlessMissing(() => Deno.readLinkSync(`/proc/self/fd/${name}`))?.startsWith(`${path}/`);
-  }).toArray().length;
-}
-
-Deno.test("a server does not read a `pruned` or `id` of 2 GB, and the messages say how to continue", async () => {
+Deno.test("a server does not read an `id` of 2 GB, and the message says how to continue", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  make(path, names);
-  for (const name of ["pruned", "id"]) {
-    using file = Deno.createSync(`${path}/${name}`);
-    file.truncateSync(2_000_000_000);
-  }
-  await assert.rejects(prune(path, { keep: 2 }), /\/pruned: it has 2000000000 bytes; remove it to continue/);
-  await using bus = new DirectoryBus(path);
-  await using events = bus.subscribe(">", { from: { after: names[0] } });
-  await assert.rejects(events.next(), /\/pruned: it has 2000000000 bytes; remove it to continue/);
+  using file = Deno.createSync(`${path}/id`);
+  file.truncateSync(2_000_000_000);
   await assert.rejects(
     new DirectoryBus(path).identity(),
     /\/id: it does not have 32 hexadecimal digits; remove it to get/,
   );
-});
-
-Deno.test("a subscriber opens at most 32 files of recent names", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  await using bus = new DirectoryBus(path);
-  await bus.publish("n", "old");
-  for (let i = 0; i < 1000; i++) {
-    const minute = new Date(1_000_000_000_000 + i * 60_000).toISOString().slice(0, 16);
-    Deno.writeTextFileSync(`${path}/recent/${minute}`, "");
-  }
-  const before = openFilesIn(path);
-  await using events = bus.subscribe("n");
-  await events.ready;
-  await bus.publish("n", "new");
-  assert.deepEqual(await textsOf(events, 1), ["new"]);
-  assert(openFilesIn(path) - before < 50, `${openFilesIn(path) - before} files have been opened`);
-});
-
-Deno.test("a subscriber works beside thousands of files of another user", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  await using bus = new DirectoryBus(path);
-  await bus.publish("n", "old");
-  for (let i = 0; i < 20_000; i++) Deno.writeTextFileSync(`${path}/recent/${i}`, "");
-  await using events = bus.subscribe("n", { from: "start" });
-  await bus.publish("n", "new");
-  assert.deepEqual(await textsOf(events, 2), ["old", "new"]);
-});
-
-Deno.test("prune waits for a lock once, however often another process has it", async () => {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  make(path, names);
-  const holder = new Deno.Command("flock", {
-    args: [`${path}/pruning`, "sh", "-c", "echo locked; read line"],
-    stdin: "piped",
-    stdout: "piped",
-  }).spawn();
-  const output = holder.stdout.getReader();
-  await output.read();
-  const refused = () => assert.rejects(prune(path, { keep: 2 }), /another process is using it/);
-  await refused();
-  const before = openFilesIn(path);
-  for (let i = 0; i < 5; i++) await refused();
-  assert.equal(openFilesIn(path), before);
-  await output.cancel();
-  await holder.stdin.close();
-  await holder.status;
-  await until("the lock", () => prune(path, { keep: 2 }).then(({ events }) => events === 3, () => false));
 });

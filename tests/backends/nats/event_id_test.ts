@@ -1,6 +1,12 @@
 import assert from "node:assert/strict";
 import { BusError } from "../../../lib/bus/errors.ts";
-import { eventsIn, formatEventId, parseEventId, streamIdOf } from "../../../lib/backends/nats/event_id.ts";
+import {
+  formatEventId,
+  parseEventId,
+  parsePosition,
+  positionOfEvent,
+  streamIdOf,
+} from "../../../lib/backends/nats/event_id.ts";
 
 Deno.test("an event id holds the sequence and the stream", () => {
   const parts = { sequence: 42, streamId: streamIdOf("2026-05-08T12:34:56.123456789Z") };
@@ -24,9 +30,9 @@ Deno.test("text that is not an event id is refused", () => {
   }
 });
 
-Deno.test("the events in a position are its last one, those seen after it, and the last removed one", () => {
-  const [a, b, c, d] = ["a", "b", "c", "d"].map((id) => ({ id, time: "" }));
-  assert.deepEqual(eventsIn({ after: a, seen: [b, c], gone: d }), [a, b, c, d]);
-  assert.deepEqual(eventsIn({ after: undefined, seen: [b] }), [b]);
-  assert.deepEqual(eventsIn(undefined), []);
+Deno.test("a position holds the id of an event, and its time if the event was received", () => {
+  const time = "2026-05-08T12:34:56.123456789Z";
+  assert.deepEqual(parsePosition(positionOfEvent({ id: "42-a", time })), { sequence: 42, streamId: "a", time });
+  assert.deepEqual(parsePosition("0-a"), { sequence: 0, streamId: "a", time: undefined });
+  assert.throws(() => parsePosition("42-a@noon"), /"42-a@noon" is not the id of an event/);
 });

@@ -32,10 +32,7 @@ for (const [where, open] of Object.entries(openings)) {
       await using stack = new AsyncDisposableStack();
       const path = `${directory.path}/bus`;
       make(path, Array.from({ length: 10 }, (_, i) => nameAt(1000 * i)));
-      const served = stack.use(new DirectoryBus(path, { recordsArrivals: true }));
-      // Another subscriber is there all the time, so the server finds the file.
-      const other = stack.use(served.subscribe("other"));
-      await other.ready;
+      const served = stack.use(new DirectoryBus(path));
       const bus = await open(served, stack);
       const gaps: string[] = [];
       const subscribe = () => {
@@ -52,16 +49,15 @@ for (const [where, open] of Object.entries(openings)) {
       }
       const copied = nameAt(500);
       make(path, [copied, nameAt(600, "other")]);
-      await take(other, 1);
       // This also removes events that the subscriber has handled.
       if (isRemoved) await prune(path, { keep: 5 });
-      const last = nameAt(9000);
       await using subscription = subscribe();
-      const received: string[] = [];
-      while (received.at(-1) !== last) received.push((await take(subscription, 1))[0].id);
-      // A server may still have the removed event in memory.
-      if (isRemoved) received.unshift(...gaps);
-      assert.deepEqual(received, [copied, nameAt(8000), last]);
+      const received = (await take(subscription, isRemoved ? 2 : 3)).map(({ id }) => id);
+      assert.deepEqual(received, [nameAt(8000), nameAt(9000), ...isRemoved ? [] : [copied]]);
+      // The gap may come before these events or after them.
+      make(path, [nameAt(10_000)]);
+      assert.equal((await take(subscription, 1))[0].id, nameAt(10_000));
+      assert.deepEqual(gaps, isRemoved ? [copied] : []);
     });
   }
 }

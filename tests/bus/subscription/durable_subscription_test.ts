@@ -1,7 +1,6 @@
 /** Subscriptions with a cursor, and events that a subscription cannot return. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { CursorState } from "../../../lib/bus/position/cursor.ts";
 import { DurableSubscription } from "../../../lib/bus/subscription/durable.ts";
 import { PulledSubscription } from "../../../lib/bus/subscription/subscription.ts";
 import {
@@ -11,6 +10,7 @@ import {
   MemoryBus,
   type SubscribeOptions,
   type Subscription,
+  UnreadableEventError,
 } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
@@ -89,6 +89,9 @@ Deno.test("a cursor that is in use or cannot be read fails the subscription", as
   store.text = "{";
   await using third = bus.subscribe("n", { cursor: store });
   await assert.rejects(third.next(), /^BusError: cannot read the cursor from its store: /);
+  store.text = '[{"after":null,"time":""}]';
+  await using fourth = bus.subscribe("n", { cursor: store });
+  await assert.rejects(fourth.next(), /another version of Ollie wrote it; empty the store to start again$/);
 });
 
 Deno.test("a subscription refuses a new cursor that begins with the last events, and names the remedy", async () => {
@@ -158,21 +161,48 @@ Deno.test("several calls of next() with a cursor return the events in order and 
   assert.deepEqual(await textsOf(next, 2), ["2", "3"]);
 });
 
-/**
- * A subscription that returns some events, and then fails if an error is given. It never reports that it has caught up.
- */
+/** A subscription to a list of events, whose ids are rising numbers. A position is such an id. */
 class ListSubscription extends PulledSubscription {
-  readonly #events: BusEvent[];
+  readonly #rest: BusEvent[];
+  #position: string;
 
-  constructor(events: readonly BusEvent[], error?: Error) {
-    super({});
-    this.#events = [...events];
-    this.begun({ after: undefined, seen: [] });
-    if (error !== undefined) this.fail(error);
+  constructor(events: readonly BusEvent[], options: SubscribeOptions) {
+    super(options);
+    const { from } = options;
+    this.#position = typeof from === "object" && "after" in from ? from.after : "0";
+    this.#rest = events.filter(({ id }) => Number(id) > Number(this.#position)).reverse();
+    this.begun();
   }
 
-  protected override take = () => this.#events.shift();
+  override get position(): string {
+    return this.#position;
+  }
+
+  protected override take(): BusEvent | undefined {
+    const event = this.#rest.pop();
+    this.#position = event?.id ?? this.#position;
+    if (event?.topic === "unreadable") throw new UnreadableEventError(event.id, { event });
+    return event;
+  }
+
   protected override release() {}
+}
+
+/** Returns an event for a {@linkcode ListSubscription}. */
+function numbered(number: number, topic = "n"): BusEvent {
+  return new BusEvent({ id: `${number}`, time: "2026-05-08T12:34:56.000000000Z", topic, payload: new Uint8Array() });
+}
+
+/** Reads a list with a cursor, and acknowledges the events except some. Returns their ids, and the reported errors. */
+async function readList(cursor: string | CursorStore, events: readonly BusEvent[], left: readonly string[] = []) {
+  const found: string[] = [];
+  const onUnreadable = ({ message }: Error) => found.push(`unreadable ${message}`);
+  const options = { cursor, ack: "manual", until: "now", onUnreadable } as const;
+  for await (const event of new DurableSubscription(options, (from) => new ListSubscription(events, from))) {
+    found.push(event.id);
+    if (!left.includes(event.id)) await event.ack();
+  }
+  return found;
 }
 
 Deno.test("a cursor can be opened again after a signal or an error has ended a loop", async () => {
@@ -180,18 +210,22 @@ Deno.test("a cursor can be opened again after a signal or an error has ended a l
   const { bus, cursors: { file } } = scene_;
   const stop = new AbortController();
   for await (const _ of bus.subscribe("n", { cursor: file, signal: stop.signal })) stop.abort();
-  const events = await take(bus.subscribe("n", { from: "start" }), 2);
-  const broken = new DurableSubscription({ cursor: file }, () => new ListSubscription(events, new BusError("broken")));
+  const broken = new DurableSubscription({ cursor: file }, (options) => {
+    const subscription = new AwaySubscription(options);
+    subscription.begin();
+    subscription.fail(new BusError("broken"));
+    return subscription;
+  });
   await assert.rejects(async () => {
     for await (const _ of broken);
   }, new BusError("broken"));
-  await bus.publish("n", "3");
   await using last = bus.subscribe("n", { cursor: file });
-  assert.deepEqual(await textsOf(last, 1), ["3"]);
+  assert.deepEqual(await textsOf(last, 1), ["2"]);
 });
 
-/** A subscription to a bus that cannot be reached: it does not begin. */
+/** A subscription to a bus that cannot be reached: it does not begin by itself. */
 class AwaySubscription extends PulledSubscription {
+  begin = () => this.begun();
   protected override take = () => undefined;
   protected override release() {}
 }
@@ -252,25 +286,38 @@ Deno.test("a cancelled subscription has saved its cursor", async () => {
   await acknowledged;
 });
 
-Deno.test("an unacknowledged late event comes again on a bus that never reports that it has caught up", async () => {
-  const store = new TextStore();
-  const at = (second: number) => ({ id: `${second}`, time: `2026-05-08T12:34:${second}.000000000Z` });
-  const events = [at(20), at(18), at(19), at(30)].map((key) => {
-    return new BusEvent({ ...key, topic: "n", payload: new Uint8Array() });
-  });
-  const positions: unknown[] = [];
-  const subscribe = ({ from }: SubscribeOptions) => {
-    positions.push(from);
-    return new ListSubscription(events);
-  };
-  const first = new DurableSubscription({ cursor: store, ack: "manual" }, subscribe);
-  const [, , third, fourth] = await take(first, 4);
-  await third.ack();
-  await fourth.ack();
-  await first.return();
-  await using second = new DurableSubscription({ cursor: store }, subscribe);
-  await second.ready;
-  assert.deepEqual(positions[1], { after: undefined, seen: [at(19), at(30)], unhandled: at(18).time });
+Deno.test("a cursor forgets acknowledged events that were removed before they came again", async () => {
+  const cursor = new TextStore();
+  assert.deepEqual(await readList(cursor, [1, 2, 3].map((id) => numbered(id)), ["1"]), ["1", "2", "3"]);
+  assert.deepEqual(await readList(cursor, [4, 5, 6].map((id) => numbered(id))), ["4", "5", "6"]);
+  assert.deepEqual(JSON.parse(cursor.text ?? ""), [{ position: "6", number: 3 }]);
+});
+
+Deno.test("a cursor skips an acknowledged event in each run until the events before it are acknowledged", async () => {
+  const cursor = new TextStore();
+  const events = [1, 2, 3, 4, 5].map((id) => numbered(id));
+  await readList(cursor, events, ["1", "2", "4"]);
+  assert.deepEqual(await readList(cursor, events.slice(1), ["4"]), ["2", "4"]);
+  assert.deepEqual(await readList(cursor, events), ["4"]);
+  assert.deepEqual(await readList(cursor, events), []);
+});
+
+Deno.test("a cursor tries an unreadable event again in the next run", async () => {
+  using directory = temporaryDirectory();
+  const cursor = `${directory.path}/cursor`;
+  assert.deepEqual(await readList(cursor, [numbered(1, "unreadable"), numbered(2)]), ["unreadable 1", "2"]);
+  assert.deepEqual(await readList(cursor, [numbered(1), numbered(2)]), ["1"]);
+  assert.deepEqual(await readList(cursor, [numbered(1), numbered(2)]), []);
+});
+
+Deno.test("a cursor passes an unreadable event after 10,000 later ones", async () => {
+  using directory = temporaryDirectory();
+  const cursor = `${directory.path}/cursor`;
+  const events = Array.from({ length: 10_001 }, (_, i) => numbered(i + 1, i === 0 ? "unreadable" : "n"));
+  await readList(cursor, events.slice(0, -1));
+  assert.deepEqual(await readList(cursor, events), ["unreadable 1", "10001"]);
+  assert.deepEqual(await readList(cursor, events), []);
+  assert(Deno.statSync(cursor).size < 100);
 });
 
 Deno.test("a bus that closes cancels a subscription that is opening its cursor", async () => {
@@ -312,16 +359,5 @@ Deno.test("a cursor stays short while its subscriber reads thousands of stored e
     counts.push(count);
   }
   assert.deepEqual(counts, [2500, 0]);
-  assert(longest < 150_000, `it has had ${longest} characters`);
-});
-
-Deno.test("a cursor of an older version, which did not count unacknowledged events, passes none of them", () => {
-  const at = (second: number) => ({ id: `${second}`, time: `2026-05-08T12:34:0${second}.000000000Z` });
-  const state = new CursorState(5000);
-  state.restore({ seen: "4", time: at(4).time, left: at(1).time });
-  const positions = [1, 2, 3, 5].map((second) => {
-    state.record(at(second), { isNext: true });
-    return state.position.after;
-  });
-  assert.deepEqual(positions, [undefined, undefined, undefined, at(5)]);
+  assert(longest < 200, `it has had ${longest} characters`);
 });

@@ -14,13 +14,13 @@ function healthyBus(): TemporaryDirectory {
   return directory;
 }
 
-Deno.test("doctor finds no problem in a new bus, and changes nothing", async () => {
+Deno.test("doctor finds no problem in a new bus, and changes nothing but the index", async () => {
   using directory = healthyBus();
   const { code, stdout, stderr } = await ollie(["doctor", "--json", directory.path]);
   const findings: Finding[] = stdout.trimEnd().split("\n").map((line) => JSON.parse(line));
   assert.deepEqual(findings.filter(({ level, check }) => level === "problem" && check !== "space"), []);
   assert.deepEqual([stderr, code], ["", findings.some(({ level }) => level === "problem") ? 1 : 0]);
-  assert.deepEqual(Array.from(Deno.readDirSync(directory.path), ({ name }) => name).sort(), ["events", "tmp"]);
+  assert.deepEqual(Array.from(Deno.readDirSync(directory.path), ({ name }) => name).sort(), ["events", "index", "tmp"]);
 });
 
 Deno.test("doctor reports a missing bus, and does not create it", async () => {

@@ -118,18 +118,24 @@ Deno.test("the hub continues when its directory is removed and created again", a
   await using hub = await HubProcess.start(path);
   using peer = await RawWebSocket.connect(hub.port);
   await peer.subscribe("n");
-  const heard: number[] = [];
+  const heard: unknown[] = [];
+  const hear = async (count: number) => {
+    for (const { type, payload } of await peer.take(count)) {
+      if (type === "n") heard.push(payload);
+      else if (/does not know the subscriber's position/.test(JSON.stringify(payload))) heard.push("gap");
+    }
+  };
   for (let round = 0; round < 3; round++) {
     await shell(`ollie pub -d ${round} ${path} n`);
-    heard.push((await peer.hear()).payload);
+    await hear(round === 0 ? 1 : 2);
     Deno.removeSync(path, { recursive: true });
   }
   // The hub creates the directory again when it publishes.
   await peer.say({ type: "n", payload: 3, ref: 1 });
-  heard.push(...(await peer.take(2)).filter(({ type }) => type === "n").map(({ payload }) => payload));
+  await hear(3);
   await shell(`ollie pub -d 4 ${path} n`);
-  heard.push((await peer.hear()).payload);
-  assert.deepEqual(heard, [0, 1, 2, 3, 4]);
+  await hear(1);
+  assert.deepEqual(heard, [0, "gap", 1, "gap", 2, "gap", 3, 4]);
   assert.deepEqual(await peer.settled(), []);
 });
 

@@ -2,7 +2,7 @@
 import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, startListening } from "../../support/ollie.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
 const names = Array.from({ length: 10 }, (_, i) => nameAt(i));
@@ -18,7 +18,7 @@ Deno.test("ollie prune prints one line with what it has removed, or would remove
   };
   const ahead = "; 1 event dated in the future stays";
   assert.equal(await run("--keep", "7", "--dry-run"), `would remove 3 events (15 bytes)${ahead}\n`);
-  assert(!exists(`${path}/pruned`));
+  assert.equal(namesIn(path).length, 11);
   assert.equal(await run("--keep", "7"), `removed 3 events (15 bytes)${ahead}\n`);
   assert.equal(await run("--max-bytes", "30"), `removed 1 event (5 bytes)${ahead}\n`);
   Deno.mkdirSync(`${path}/tmp`, { recursive: true });
@@ -95,11 +95,11 @@ Deno.test("ollie prune --dry-run works in a directory that it may only read, and
   assert.deepEqual([dry.code, dry.stdout], [0, `would remove 6 events (${6 * names[0].length} bytes)\n`]);
   const wet = await ollie(["prune", "--keep", "4", path], { under: AS_OTHERS });
   assert.deepEqual([wet.code, wet.stderr], [1, `ollie prune: cannot prune ${path}: permission denied\n`]);
-  // A tombstone is withdrawn when its event cannot be removed.
+  // An event that cannot be removed is not recorded as removed.
   Deno.chmodSync(path, 0o755);
   const half = await ollie(["prune", "--keep", "4", path], { under: AS_OTHERS });
   assert.deepEqual([half.code, half.stderr], [1, `ollie prune: cannot prune ${path}: permission denied\n`]);
-  assert.deepEqual(JSON.parse(Deno.readTextFileSync(`${path}/pruned`)).going, []);
+  assert.deepEqual(JSON.parse((await ollie(["stat", "--json", path])).stdout).pruned, undefined);
   assert.deepEqual(namesIn(path), names);
   Deno.chmodSync(`${path}/events`, 0o755);
 });
@@ -118,7 +118,7 @@ Deno.test("ollie sub with a cursor reports a gap once, continues, and exits with
   await ollie(["prune", "--keep", "7", `${path}/bus`]);
   assert.deepEqual(await sub("-c", "1"), [0, "x", ""], "it had read the removed events");
   await ollie(["prune", "--keep", "3", `${path}/bus`]);
-  const gap = `ollie sub: bus: events after "${names[3]}" and up to "${names[6]}" were removed before they were read\n`;
+  const gap = `ollie sub: bus: events up to "${names[6]}" were removed before they were read\n`;
   assert.deepEqual(await sub("-c", "1"), [1, "x", gap]);
   assert.deepEqual(await sub("-c", "1"), [0, "x", ""], "the gap is reported once");
   // A gap is also reported only once if the process is killed before it receives another event.
@@ -126,13 +126,13 @@ Deno.test("ollie sub with a cursor reports a gap once, continues, and exits with
   make(`${path}/bus`, [nameAt(20), nameAt(21)], "x");
   await ollie(["prune", "--keep", "1", `${path}/bus`]);
   Deno.removeSync(`${path}/bus/events/${nameAt(21)}`);
-  const last = `ollie sub: bus: events after "${names[9]}" and up to "${
-    nameAt(20)
-  }" were removed before they were read\n`;
+  const last = `ollie sub: bus: events up to "${nameAt(21)}" were removed before they were read\n`;
+  const position = () => Deno.readTextFileSync(`${path}/cursor`).match(/"position":"[^"]*"/g)?.at(-1);
+  const before = position();
   {
     await using waiting = new Running([...OLLIE, "sub", "--cursor", `${path}/cursor`, `${path}/bus`]);
     assert.equal(`${await waiting.stderr.next()}\n`.replaceAll(`${path}/`, ""), last);
-    await until("the gap record", () => Deno.readTextFileSync(`${path}/cursor`).includes(`"gone":"${nameAt(20)}"`));
+    await until("the position after the gap", () => position() !== before);
   }
   assert.deepEqual(await sub("-W", "300ms"), [124, "", ""]);
 });

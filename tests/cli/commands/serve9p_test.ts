@@ -149,10 +149,10 @@ Deno.test("ollie pub and ollie sub accept a 9P server as their BUS", async () =>
   assert.equal((await ollie(["sub", "-c", "3", "--cursor", cursor, address])).stdout, "oldred\n1");
   assert.equal((await ollie(["sub", "--after", id.trim(), "-c", "1", "--cursor", `${cursor}2`, address])).stdout, "1");
   assert.equal((await ollie(["sub", "-c", "1", "--cursor", `${cursor}2`, address])).stdout, "2");
-  assert.match(
-    (await ollie(["sub", "-n", "--cursor", `${cursor}3`, address])).stderr,
-    /the server does not report the events before now; begin at the start/,
-  );
+  const fromNow = ["-n", "--cursor", `${cursor}3`, address];
+  await (await Running.sub(...fromNow))[Symbol.asyncDispose]();
+  await shell(`ollie pub -d new ${bus} color`);
+  assert.equal((await ollie(["sub", ...fromNow])).stdout, "new");
   assert.equal((await ollie(["sub", "-c", "2", "--cursor", cursor, address])).stdout, "23");
 });
 

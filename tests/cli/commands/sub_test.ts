@@ -230,7 +230,7 @@ Deno.test("a cursor finds late events across a restart, however late they are", 
   };
   Deno.mkdirSync(`${bus}/events`);
   for (const second of ["10", "20", "30"]) moveIn(at(second));
-  const args = ["sub", "--cursor", `${bus}/cursor`, "--window", "15s", bus];
+  const args = ["sub", "--cursor", `${bus}/cursor`, bus];
   assert.equal(
     (await ollie([...args, "-c", "3"])).stdout,
     ["10", "20", "30"].map((second) => `${at(second)}\n`).join(""),
@@ -255,7 +255,7 @@ Deno.test("a cursor that begins with --new finds late events, and no older ones"
   };
   // The last event is from a clock that is a year ahead.
   for (const seconds of [-4000, -30, -10, 31_536_000]) moveIn(seconds);
-  const args = ["-n", "--cursor", `${bus}/cursor`, "--window", "60s", bus];
+  const args = ["-n", "--cursor", `${bus}/cursor`, bus];
   {
     await using first = await Running.sub("-m", ...args);
     first.signal("SIGTERM");
@@ -301,7 +301,7 @@ Deno.test("ollie sub reports a damaged cursor and prints nothing", async () => {
   await busWith(directory.path, COLORS);
   const cursor = `${directory.path}/cursor`;
   await ollie(["sub", "--cursor", cursor, directory.path]);
-  Deno.writeTextFileSync(cursor, Deno.readTextFileSync(cursor).replace("_color", "_cobor"));
+  Deno.writeTextFileSync(cursor, Deno.readTextFileSync(cursor).replace('"number":1', '"number":2'));
   const { code, stdout, stderr } = await ollie(["sub", "--cursor", cursor, directory.path]);
   assert.deepEqual([code, stdout], [1, ""]);
   assert.match(

@@ -1,7 +1,7 @@
 /** `ollie topics` and `ollie stat`. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { countInDirectory, countOnBus } from "../../../lib/cli/output/event_counts.ts";
+import { countOnBus, EventCounts } from "../../../lib/cli/output/event_counts.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { ollie } from "../../support/ollie.ts";
 
@@ -102,12 +102,12 @@ Deno.test("topics and stat refuse a missing directory", async () => {
   }
 });
 
-Deno.test("topics counts the events of a subscription as it counts those of a listed directory", async () => {
+Deno.test("topics counts the events of a subscription as it counts those of an index", async () => {
   using directory = temporaryDirectory();
   await publishThree(directory.path);
   await using bus = new DirectoryBus(directory.path);
   const missing: string[] = [];
   const sent = await countOnBus(bus, [">"], ({ message }) => missing.push(message));
-  const listed = await countInDirectory(directory.path, [">"]);
+  const listed = new EventCounts((await bus.summary()).topics);
   assert.deepEqual([sent.topics, sent.total, missing], [listed.topics, listed.total, []]);
 });

@@ -1,4 +1,5 @@
 /** HubBus, which uses a hub as a bus. */
+import { membersOf } from "../../../lib/hub/client/received.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
@@ -14,10 +15,6 @@ Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason"
   await using bus = new HubBus("ws://127.0.0.1:1");
   await assert.rejects(bus.publish("a..b", ""), TopicError);
   assert.throws(() => bus.subscribe("a.>.b", REJECT), FilterError);
-  assert.throws(
-    () => bus.subscribe("n", { ...REJECT, windowMs: 5000 }),
-    /from now with a cursor or "windowMs": the server does not report the events before now/,
-  );
   await assert.rejects(openBus("ws://"), BusError);
   await assert.rejects(openBus("wss://a#b"), BusError);
   assert(await openBus("WS://127.0.0.1") instanceof HubBus);
@@ -81,7 +78,7 @@ Deno.test("a subscription fails when the hub no longer accepts its token", async
   await using bus = new HubBus(hub.url, { token: "old" });
   await using subscription = bus.subscribe("n", REJECT);
   const peer = await hub.next();
-  await peer.accept("1", timeOf(1));
+  await peer.accept("p1");
   await subscription.ready;
   const published = bus.publish("n", "x").catch((error) => error);
   const publisher = await hub.next();
@@ -97,32 +94,23 @@ Deno.test("a subscription asks the hub for its start position", async () => {
   await using hub = new ScriptedHub();
   await using bus = new HubBus(hub.url);
   for (
-    const [from, beginning, position] of [
-      [undefined, { replay: 0 }, undefined],
-      ["now", { replay: 0 }, undefined],
-      ["start", { replay: "all" }, { after: undefined, seen: [], gone: { id: "9", time: timeOf(9) } }],
-      [{ last: 3 }, { replay: 3 }, undefined],
-      [{ after: "7" }, { after: "7" }, { after: { id: "7", time: "" }, seen: [] }],
+    const [from, beginning] of [
+      [undefined, { replay: 0 }],
+      ["now", { replay: 0 }],
+      ["start", { replay: "all" }],
+      [{ last: 3 }, { replay: 3 }],
+      [{ after: "7" }, { after: "7" }],
     ] as const
   ) {
     await using subscription = bus.subscribe(["n", "m"], { ...REJECT, from });
     const peer = await hub.next();
-    assert.deepEqual(await peer.accept("9", timeOf(9)), { topic: ["n", "m"], ...beginning, via: true });
-    assert.deepEqual(await subscription.ready, position);
+    assert.deepEqual(await peer.accept("p9"), { topic: ["n", "m"], ...beginning, via: true });
+    await subscription.ready;
+    assert.equal(subscription.position, "p9");
     peer.events(10);
     const [event] = await take(subscription, 1);
     assert.deepEqual({ ...event }, { id: "10", time: timeOf(10), topic: "n", payload: new TextEncoder().encode("10") });
-  }
-  for (
-    const [at, position] of [
-      ["9", { after: { id: "9", time: timeOf(9) }, seen: [] }],
-      [null, { after: undefined, seen: [] }],
-      [undefined, undefined],
-    ] as const
-  ) {
-    await using subscription = bus.subscribe("n", { ...REJECT, windowMs: 0 });
-    await (await hub.next()).accept(at, typeof at === "string" ? timeOf(9) : undefined);
-    assert.deepEqual(await subscription.ready, position);
+    assert.equal(subscription.position, "p10");
   }
   // A subscription without a filter asks the hub for nothing. It is ready once it has connected.
   await using nothing = bus.subscribe([], REJECT);
@@ -135,15 +123,15 @@ Deno.test("a subscription is ready when its replay begins, even if no event has 
   await using bus = new HubBus(hub.url);
   await using subscription = bus.subscribe("n", { ...REJECT, from: "start" });
   const peer = await hub.next();
-  await peer.expect("__subscribe");
-  peer.events(1);
+  const { ref } = await peer.expect("__subscribe");
+  peer.send({ type: "__position", payload: { ref, position: "p0", time: timeOf(9) } });
   await within(subscription.ready, "readiness");
-  // If the connection closes now, the subscription resumes from the start.
+  assert.equal(subscription.position, "p0");
   peer.close();
   const again = await hub.next();
   const asked = await again.expect("__subscribe");
-  assert.deepEqual(asked.payload, { topic: ["n"], after: null, via: true });
-  again.events(1, 2);
+  assert.deepEqual(asked.payload, { topic: ["n"], after: "p0", via: true });
+  again.replay(asked, 1, 2);
   assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
 });
 
@@ -163,7 +151,7 @@ Deno.test("a HubBus sends and receives payloads to the byte", async () => {
   await using bus = new HubBus(hub.url);
   await using subscription = bus.subscribe("n", REJECT);
   const peer = await hub.next();
-  await peer.accept("0", timeOf(0));
+  await peer.accept("p0");
   const text = new TextEncoder();
   const payloads = [
     "",
@@ -206,17 +194,17 @@ Deno.test("a subscription resumes after the hub was restarted, and returns each 
   await using bus = new HubBus(`ws://127.0.0.1:${line.port}/`);
   await using subscription = bus.subscribe("n", REJECT);
   const peer = await first.next();
-  await peer.accept("0", timeOf(0));
+  await peer.accept("p0");
   peer.events(1, 2);
   assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
   await first[Symbol.asyncDispose]();
   await using second = new ScriptedHub();
   line.target = second.port;
   const again = await second.next();
-  const { payload } = await again.expect("__subscribe");
-  assert.deepEqual(payload, { topic: ["n"], after: "2", via: true });
-  again.events(3);
-  again.subscribed(payload, "3", timeOf(3));
+  const asked = await again.expect("__subscribe");
+  assert.deepEqual(asked.payload, { topic: ["n"], after: "p2", via: true });
+  again.replay(asked, 3);
+  again.subscribed(asked, "p3");
   assert.deepEqual(await textsOf(subscription, 1), ["3"]);
 });
 
@@ -271,13 +259,12 @@ Deno.test("a subscriber that pauses keeps some MiB in memory and then receives e
     while (sent < total) {
       const peer = await hub.next();
       connections++;
-      const { payload } = await peer.expect("__subscribe");
-      const after = (payload as { after?: string }).after ?? "0";
-      assert(Number(after) <= sent);
-      if (after === "0") peer.subscribed(payload, "0", timeOf(0));
-      sent = await flood(peer, Number(after), total);
+      const asked = await peer.expect("__subscribe");
+      const after = Number(String(membersOf(asked.payload).after ?? "p0").slice(1));
+      assert(after <= sent);
+      peer.subscribed(asked, `p${after}`);
+      sent = await flood(peer, after, total);
       givenUp.resolve();
-      if (after !== "0") peer.subscribed(payload, String(sent), timeOf(sent));
     }
   })();
   await subscription.ready;
@@ -320,7 +307,7 @@ Deno.test("a subscription reports an unreadable event in its place and continues
   await using bus = new HubBus(hub.url);
   await using subscription = bus.subscribe("n", REJECT);
   const peer = await hub.next();
-  await peer.accept("0", timeOf(0));
+  await peer.accept("p0");
   peer.send(eventOf("n", 1), { type: "__error", payload: { reason: "cannot read 2" } }, eventOf("n", 3));
   assert.deepEqual(await textsOf(subscription, 1), ["1"]);
   await assert.rejects(
@@ -341,7 +328,7 @@ Deno.test("a subscription to a server that is not a hub fails and says so", asyn
     await using bus = new HubBus(hub.url);
     await using subscription = bus.subscribe("n", REJECT);
     const peer = await hub.next();
-    await peer.accept("0", timeOf(0));
+    await peer.accept("p0");
     peer.send(envelope);
     await assert.rejects(subscription.next(), reason);
   }
@@ -359,7 +346,7 @@ Deno.test("a subscription closes its connection, however it ends", async () => {
   const peers = [];
   for (const _ of subscriptions) {
     const peer = await hub.next();
-    await peer.accept("0", timeOf(0));
+    await peer.accept("p0");
     peer.send(eventOf("n", 1));
     peers.push(peer);
   }
@@ -488,10 +475,6 @@ Deno.test("ollie pub and ollie sub use a hub, and a hub can serve another hub", 
     const { code, stdout, stderr } = await ollie(["sub", "--cursor", cursor, far.url]);
     assert.deepEqual([code, stdout, stderr], [0, data, ""]);
   }
-  assert.match(
-    (await ollie(["sub", "-n", "--cursor", `${cursor}2`, far.url])).stderr,
-    /the server does not report the events before now; begin at the start/,
-  );
   const { code, stderr } = await ollie(["pub", "-d", "x", "ws://127.0.0.1:1"]);
   assert.equal(code, 1);
   assert.match(stderr, /^ollie pub: cannot connect to ws:\/\/127\.0\.0\.1:1\/: no hub answers there[^\n]*\n$/);

@@ -4,10 +4,9 @@ import { BusError } from "../../../mod.ts";
 import { HubClient } from "../../../lib/hub/client/hub_client.ts";
 import type { HubClientOptions } from "../../../lib/hub/client/options.ts";
 import { parseHubAddress } from "../../../lib/hub/client/address.ts";
-import { ResumePoint } from "../../../lib/bus/position/resume_point.ts";
 import { transportTo } from "../../../lib/hub/client/transport.ts";
 import { within } from "../../support/deadline.ts";
-import { eventOf, ScriptedHub, timeOf } from "../scripted_hub.ts";
+import { ScriptedHub, timeOf } from "../scripted_hub.ts";
 
 /** A client whose callbacks are recorded, one line each. */
 class Recorder implements AsyncDisposable {
@@ -97,11 +96,11 @@ Deno.test("a client subscribes with one request to the filters added in one turn
   client.add("d");
   client.remove("b");
   const settled = client.settled();
-  peer.subscribed(first.payload, "7");
+  peer.subscribed(first, "7");
   assert.deepEqual((await peer.next()).payload, { topic: ["b"] });
   const second = await peer.expect("__subscribe");
   assert.deepEqual(second.payload, { topic: ["c", "d"], replay: 0 });
-  peer.subscribed(second.payload, "8");
+  peer.subscribed(second, "8");
   await within(settled, "the filters in force");
   client.remove("a");
   client.remove("c");
@@ -113,42 +112,37 @@ Deno.test("a client subscribes with one request to the filters added in one turn
   assert.deepEqual(await peer.accept("9"), { topic: ["e"], replay: 0 });
 });
 
-Deno.test("a client that reconnects resumes all filters with one request and skips events that it has received", async () => {
+Deno.test("a client that reconnects resumes all live filters with one request, after the last position", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
   const { client } = recorder;
   client.add("n");
   const first = await hub.next();
-  await first.accept("0", timeOf(0));
+  await first.accept("p0");
   client.add("m.*");
-  await first.accept("0", timeOf(0));
-  first.events(1, 2, 3);
-  first.events(10, 11, 12);
-  await recorder.until("n 12");
+  await first.accept("p0");
+  first.events(1, 3, 2);
+  await recorder.until("n 2");
   first.close(1001, "the hub is ending");
+  await recorder.until("ended");
   client.add("new");
   const second = await hub.next();
   const again = await second.expect("__subscribe");
-  // The last event that is more than five seconds older than the newest.
-  assert.deepEqual(again.payload, { topic: ["n", "m.*"], after: "3" });
-  // A late event (9), three that the client has received (10 to 12), and a new one (13).
-  second.events(9, 10, 11, 12, 13);
-  second.subscribed(again.payload, "13", timeOf(13));
-  assert.deepEqual(await second.accept("13", timeOf(13)), { topic: ["new"], replay: 0 });
-  second.events(14);
-  await recorder.until("n 14");
-  assert.deepEqual(recorder.events, [1, 2, 3, 10, 11, 12, 9, 13, 14].map((n) => `n ${n}`));
-  // The resume point is the same as before: event 9 is not more than five seconds older than event 14.
+  assert.deepEqual(again.payload, { topic: ["n", "m.*"], after: "p2" });
+  second.replay(again, 4);
+  second.subscribed(again, "p4");
+  assert.deepEqual(await second.accept("p4"), { topic: ["new"], replay: 0 });
+  second.events(5);
+  await recorder.until("n 5");
+  assert.deepEqual(recorder.events, [1, 3, 2, 4, 5].map((n) => `n ${n}`));
   second.close();
-  const third = await hub.next();
-  assert.deepEqual(await third.accept("14"), { topic: ["n", "m.*", "new"], after: "3" });
+  assert.deepEqual(await (await hub.next()).accept("p5"), { topic: ["n", "m.*", "new"], after: "p5" });
 });
 
 Deno.test("a client that has received no event resumes where it subscribed", async () => {
   for (
     const [at, beginning, missed] of [
       ["7", { after: "7" }, false],
-      [null, { after: null }, false],
       [undefined, { replay: 0 }, true],
     ] as const
   ) {
@@ -178,7 +172,7 @@ Deno.test("a client that cannot resume subscribes from now and reports that even
   await recorder.until("n 2");
   first.close();
   const second = await hub.next();
-  assert.deepEqual(await second.refuse("this bus keeps no events"), { topic: ["n"], after: "2" });
+  assert.deepEqual(await second.refuse("this bus keeps no events"), { topic: ["n"], after: "p2" });
   assert.deepEqual(await second.accept(), { topic: ["n"], replay: 0 });
   // The same ids again: such a bus counts from the start after a restart.
   second.events(1, 2);
@@ -189,24 +183,37 @@ Deno.test("a client that cannot resume subscribes from now and reports that even
   assert.deepEqual(recorder.told.slice(-4), ["missed: this bus keeps no events", "n 1", "n 2", "n 3"]);
 });
 
-Deno.test("a filter that was added later receives no earlier events when older filters resume", async () => {
+Deno.test("a client resumes a replay and its live filters each after their own position, and gets each event once", async () => {
   await using hub = new ScriptedHub();
   await using recorder = new Recorder(hub.url);
-  recorder.client.add("a");
+  recorder.client.add("n");
   const first = await hub.next();
-  await first.accept("0", timeOf(0));
-  recorder.client.add("*.b");
-  await first.accept("2", timeOf(2));
-  await within(recorder.client.settled(), "the filters in force");
+  await first.accept("p0");
   first.close();
+  // A hub on a remote bus answers at once, and the replay never becomes live.
   const second = await hub.next();
-  const again = await second.expect("__subscribe");
-  assert.deepEqual(again.payload, { topic: ["a", "*.b"], after: "0" });
-  second.send(eventOf("x.b", 1), eventOf("a", 1.5), eventOf("x.b", 2), eventOf("x.b", 3));
-  second.subscribed(again.payload, "3", timeOf(3));
-  second.send(eventOf("x.b", 4));
-  await recorder.until("x.b 4");
-  assert.deepEqual(recorder.events, ["a 1.5", "x.b 3", "x.b 4"]);
+  const replay = await second.expect("__subscribe");
+  second.send({ type: "__subscribed", payload: { ref: replay.ref } });
+  second.replay(replay, 1);
+  recorder.client.add("*");
+  await second.accept("p2");
+  second.events(3);
+  await recorder.until("n 3");
+  second.close();
+
+  const third = await hub.next();
+  const behind = await third.expect("__subscribe");
+  assert.deepEqual(behind.payload, { topic: ["n"], after: "p1" });
+  third.replay(behind, 2, 3, 4);
+  third.subscribed(behind, "p4");
+  const ahead = await third.expect("__subscribe");
+  assert.deepEqual(ahead.payload, { topic: ["*"], after: "p3" });
+  third.replay(ahead, 4, 5);
+  third.subscribed(ahead, "p5");
+  await recorder.until("n 5");
+  assert.deepEqual(recorder.events, [1, 3, 2, 4, 5].map((n) => `n ${n}`));
+  third.close();
+  assert.deepEqual(await (await hub.next()).accept("p5"), { topic: ["n", "*"], after: "p5" });
 });
 
 Deno.test("a client asks again for the other filters when the hub refuses one", async () => {
@@ -362,12 +369,12 @@ Deno.test("a client that subscribes and then publishes sends the subscription fi
   assert.equal(await peer.publish(), 1);
   // A second `__subscribe` waits for the answer to the first, and events published after it wait, too.
   client.add("b");
-  const { payload } = await peer.expect("__subscribe");
+  const asked = await peer.expect("__subscribe");
   published.push(client.publish("n", envelope(2)));
   assert.equal(await peer.publish(), 2);
   client.add("c");
   published.push(client.publish("n", envelope(3)));
-  peer.subscribed(payload, "1");
+  peer.subscribed(asked, "1");
   await peer.accept("1");
   assert.equal(await peer.publish(), 3);
   await Promise.all(published);
@@ -475,108 +482,6 @@ Deno.test("a client that is closed does not wait forever for a silent hub", asyn
   await within(lost.client.close(), "the end");
 });
 
-Deno.test("a resume point is one window before the newest event, within its limits", () => {
-  const trail = new ResumePoint();
-  assert.equal(trail.resume(), undefined);
-  const mark = (n: number) => ({ id: String(n).padStart(6, "0"), time: timeOf(n) });
-  assert(trail.note(mark(1), 1));
-  assert(!trail.note(mark(1), 1));
-  assert.deepEqual(trail.resume(), { after: "000001" });
-  for (const n of [2, 3, 9]) trail.note(mark(n), 1);
-  assert.deepEqual(trail.resume(), { after: "000003" });
-  assert(!trail.note(mark(9), 1));
-  // The position ignores a clock that is an hour ahead.
-  trail.note(mark(3600), 1);
-  assert.deepEqual(trail.resume(Date.parse(timeOf(10).slice(0, 19) + "Z")), { after: "000003" });
-  assert(!trail.note(mark(9), 1));
-
-  // More events within a second than the client remembers.
-  const crowd = new ResumePoint();
-  crowd.begin(null);
-  assert.deepEqual(crowd.resume(), { after: null });
-  for (let n = 0; n < 10_000; n++) assert(crowd.note({ id: String(n).padStart(6, "0"), time: timeOf(0) }, 100));
-  assert.deepEqual(crowd.resume(), { after: "007999" });
-  for (let n = 8000; n < 10_000; n++) assert(!crowd.note({ id: String(n).padStart(6, "0"), time: timeOf(0) }, 100));
-
-  // Ids that are too long to remember.
-  const heavy = new ResumePoint();
-  heavy.begin(mark(0));
-  for (let n = 1; n <= 100; n++) heavy.note({ id: String(n).padStart(6, "0"), time: timeOf(1) }, 1024 * 1024);
-  assert.deepEqual(heavy.resume(), { after: "000096" });
-  heavy.clear();
-  assert.equal(heavy.resume(), undefined);
-});
-
-Deno.test("a client resumes after the last event only if a connection had one order for all filters", () => {
-  const point = new ResumePoint();
-  const mark = (n: number) => ({ id: `${n}`, time: timeOf(n) });
-  point.begin(mark(1));
-  for (const n of [2, 3]) point.note(mark(n), 1);
-  point.disconnected();
-  assert.deepEqual(point.resume(), { after: "3" });
-  for (const n of [4, 5]) point.note(mark(n), 1);
-  point.disconnected(false);
-  assert.deepEqual(point.resume(), { after: "3" });
-  // The next connection repeats the fourth event, and closes before the fifth.
-  assert(!point.note(mark(4), 1));
-  point.disconnected();
-  assert.deepEqual(point.resume(), { after: "4" });
-  assert(!point.note(mark(5), 1));
-});
-
-Deno.test("a resume point follows the order of the bus, also if the clocks of publishers differ", () => {
-  const trail = new ResumePoint();
-  const mark = (n: number) => ({ id: `${n}`, time: timeOf(n) });
-  for (const n of [10, 20, 2]) assert(trail.note(mark(n), 1));
-  assert.deepEqual(trail.resume(), { after: "10" });
-  assert(!trail.note(mark(2), 1));
-});
-
-Deno.test("a resume point is before the events that an earlier subscription has not handled", () => {
-  const trail = new ResumePoint();
-  const mark = (n: number) => ({ id: `${n}`, time: timeOf(n) });
-  trail.beginAt({ after: mark(1), seen: [mark(20), mark(40)] });
-  assert.deepEqual(trail.resume(), { after: "1" });
-  assert.deepEqual([10, 20, 30, 40].map((n) => trail.note(mark(n), 1)), [true, false, true, false]);
-  assert.deepEqual(trail.resume(), { after: "30" });
-});
-
-Deno.test("a client reports a gap between live events once, however old the removed event is", () => {
-  const [old, first] = [1, 2].map((n) => ({ id: `${n}`, time: timeOf(n) }));
-  const point = new ResumePoint();
-  point.begin(null);
-  point.note(first, 1);
-  // A hub that replays from the start reports all that was ever removed.
-  assert(!point.noteGap(old));
-  point.settled(timeOf(3));
-  assert(!point.noteGap(first));
-  assert(point.noteGap(old));
-  assert(!point.noteGap(old));
-  // After a reconnect, the hub repeats only events that are dated shortly before the client's position. So the client
-  // has not had an event with an earlier date.
-  point.disconnected();
-  assert(!point.noteGap({ id: "repeated", time: timeOf(0) }));
-  assert(point.noteGap({ id: "late", time: timeOf(-10) }));
-});
-
-Deno.test("a client reports a gap for an old event that came and went during a replay", () => {
-  const mark = (n: number) => ({ id: `${n}`, time: timeOf(n) });
-  const point = new ResumePoint();
-  // Gaps up to the third event are known.
-  point.beginAt({ after: undefined, seen: [mark(1)], gone: mark(3) });
-  point.listed(timeOf(8));
-  assert(!point.noteGap(mark(3)));
-  for (const n of [4, 5]) point.note(mark(n), 1);
-  assert(point.noteGap(mark(2)));
-  // The client resumes after the fifth event, so the hub sends earlier ones only if they are new.
-  point.disconnected();
-  assert.deepEqual(point.resume(), { after: "5", listed: timeOf(8) });
-  assert(point.noteGap({ id: "late", time: timeOf(2) }));
-  // A 9P server is asked for events from further back.
-  assert.deepEqual(point.resumeBehind(true), { after: null, listed: timeOf(8) });
-  assert(!point.noteGap({ id: "known", time: timeOf(2) }));
-});
-
 Deno.test("a client that is closed when its next attempt is due does not connect", async () => {
   let attempts = 0;
   /** Number of attempts when the client was closed. */
@@ -604,20 +509,17 @@ Deno.test("a client that is closed when its next attempt is due does not connect
   assert.equal(attempts, before);
 });
 
-Deno.test("a client ignores moments that are not times, and still resumes", async () => {
+Deno.test("a client ignores a clock of the hub that is not a time, and still resumes", async () => {
   await using hub = new ScriptedHub();
-  await using recorder = new Recorder(hub.url);
+  await using recorder = new Recorder(hub.url, { from: "start", until: "now" });
   recorder.client.add("n");
   const peer = await hub.next();
-  await peer.accept("0", "-271821-04-20T00:00:00.000Z");
+  const asked = await peer.expect("__subscribe");
   for (const time of ["x", "-271821-04-20T00:00:00.000Z", "+275760-09-13T00:00:00.000Z"]) {
-    peer.send(
-      { type: "__settled", payload: { time } },
-      { type: "__listed", payload: { time } },
-      { type: "n", payload: time, at: time, time },
-    );
+    peer.send({ type: "__position", payload: { ref: asked.ref, position: "p0", time } });
   }
-  await recorder.until('n "+2757');
+  peer.replay(asked, 1);
+  await recorder.until("n 1");
   peer.close();
-  assert.deepEqual(await (await hub.next()).accept(), { topic: ["n"], after: "0" });
+  assert.deepEqual(await (await hub.next()).accept(), { topic: ["n"], after: "p1", until: "now" });
 });

@@ -49,20 +49,15 @@ Deno.test("a subscription that reconnects during a replay resumes after the last
   for (const from of ["latest", { since: timeOf(1) }] as const) {
     await using subscription = bus.subscribe("n", { ...REJECT, from, until: "now" });
     const peer = await hub.next();
-    await peer.expect("__subscribe");
-    peer.send({ type: "__listed", payload: { time: timeOf(100) } });
-    peer.events(1, 2);
+    const first = await peer.expect("__subscribe");
+    peer.send({ type: "__position", payload: { ref: first.ref, position: "p0", time: timeOf(100) } });
+    peer.replay(first, 1, 2);
     assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
     peer.close();
     const again = await hub.next();
-    assert.deepEqual((await again.expect("__subscribe")).payload, {
-      topic: ["n"],
-      after: "2",
-      listed: timeOf(100),
-      via: true,
-      until: "now",
-    });
-    again.events(3);
+    const second = await again.expect("__subscribe");
+    assert.deepEqual(second.payload, { topic: ["n"], after: "p2", via: true, until: "now" });
+    again.replay(second, 3);
     again.send({ type: "__ended", payload: { topic: ["n"] } });
     assert.deepEqual(await textsOf(subscription, 1), ["3"]);
     assert.deepEqual(await subscription.next(), { done: true, value: undefined });
@@ -73,12 +68,12 @@ Deno.test("a subscription that reconnects during a replay resumes after the last
 Deno.test("a subscription with `until: now` ends at the same event, even if it reconnects", () => {
   const range = new ReplayRange({ from: "start", until: "now" });
   assert.equal(range.until(), "now");
-  range.listed(timeOf(100));
-  range.listed(timeOf(200));
+  range.began(timeOf(100));
+  range.began(timeOf(200));
   assert.equal(range.until(), "now");
   assert.equal(range.until(performance.now() + 60_000), timeOf(105));
   const endless = new ReplayRange({ from: "start" });
-  endless.listed(timeOf(100));
+  endless.began(timeOf(100));
   assert.equal(endless.until(performance.now() + 60_000), undefined);
 });
 

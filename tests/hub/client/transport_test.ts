@@ -4,7 +4,7 @@ import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
 import { Spoke, type SpokeTransport } from "../../../lib/hub/spoke/mod.ts";
 import { until, within } from "../../support/deadline.ts";
-import { ScriptedHub, timeOf } from "../scripted_hub.ts";
+import { ScriptedHub } from "../scripted_hub.ts";
 
 /** Publishes an event over a Spoke that listens for it. Returns what the listener receives. */
 async function echo(transport: SpokeTransport): Promise<unknown> {
@@ -51,7 +51,7 @@ Deno.test("a Spoke with an open WebSocket is closed when the socket closes", asy
   const peer = await hub.next();
   await using spoke = new Spoke(socket);
   spoke.addEventListener("n", () => {});
-  await peer.accept("0", timeOf(0));
+  await peer.accept("p0");
   await within(spoke.ready, "readiness");
   const refused = new Promise((resolve) => spoke.addEventListener("__error", ({ detail }) => resolve(detail)));
   const disconnected = new Promise((resolve) =>

@@ -122,12 +122,14 @@ Deno.test("a replay has all stored events, the last few, none, or those after an
     const heard = await peer.take(expected.length + 1);
     const { type, payload } = heard.pop() ?? {};
     assert.deepEqual(heard.map(brief), expected.map((i) => [i % 2 === 0 ? "even" : "odd", i]), said);
-    assert.deepEqual([type, payload.topic, payload.ref, payload.at], ["__subscribed", asked.topic, 7, ids[9]], said);
-    for (const { at, time, payload: i } of heard) {
-      assert.equal(at, ids[i], said);
+    assert.deepEqual([type, payload.topic, payload.ref], ["__subscribed", asked.topic, 7], said);
+    for (const { at, time, ref, payload: i } of heard) {
+      assert.deepEqual([at, ref], [ids[i], 7], said);
       assert.equal(time, `${ids[i].slice(0, 29).replace(",", ".")}Z`, said);
     }
     assert.deepEqual(await peer.settled(), [], said);
+    await peer.say({ type: "__subscribe", payload: { topic: asked.topic, after: peer.position } });
+    assert.equal((await peer.hear()).type, "__subscribed", said);
   }
 });
 
@@ -140,11 +142,18 @@ Deno.test("live events follow a replay, with their ids, and cancelled filters br
   await peer.say({ type: "__subscribe", payload: { topic: ["color", "number"], replay: "all" } });
   assert.deepEqual((await peer.take(2)).map(({ type }) => type), ["color", "__subscribed"]);
   const { id, time } = await bus.publish("color", "2");
-  assert.deepEqual(await peer.hear(), { type: "color", id: "", payload: 2, at: id, time });
+  assert.deepEqual(await peer.hear(), { type: "color", id: "", payload: 2, at: id, time, position: peer.position });
   // The client has asked for positions before. So it also receives them for its new filters.
   await peer.subscribe("session.>");
   const other = await bus.publish("session.a", "3");
-  assert.deepEqual(await peer.hear(), { type: "session.a", id: "", payload: 3, at: other.id, time: other.time });
+  assert.deepEqual(await peer.hear(), {
+    type: "session.a",
+    id: "",
+    payload: 3,
+    at: other.id,
+    time: other.time,
+    position: peer.position,
+  });
   await peer.say({ type: "__unsubscribe", payload: { topic: "color" } });
   await peer.settled();
   await bus.publish("color", "4");
@@ -175,29 +184,23 @@ Deno.test("a client of an empty bus gets a position from which it can resume", a
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await using hub = await HubProcess.start(directory.path);
-  using first = await RawWebSocket.connect(hub.port);
+  const positions = [];
   for (const replay of [0, "all"]) {
+    using first = await RawWebSocket.connect(hub.port);
     await first.say({ type: "__subscribe", payload: { topic: `color.${replay}`, replay } });
-    assert.deepEqual((await first.hear()).payload, { topic: `color.${replay}`, at: null });
+    assert.equal((await first.hear()).type, "__subscribed");
+    positions.push(first.position);
   }
-  await first.subscribe("color");
-  const red = await bus.publish("color", "red");
-  await first.hear();
-  await bus.publish("number", "5");
-  using second = await RawWebSocket.connect(hub.port);
-  await second.say({ type: "__subscribe", payload: { topic: "color", after: red.id } });
-  const { type, payload: { at } } = await second.hear();
-  assert.equal(type, "__subscribed");
-  second[Symbol.dispose]();
-  const blue = await bus.publish("color", "blue");
-  using third = await RawWebSocket.connect(hub.port);
-  await third.say({ type: "__subscribe", payload: { topic: "color", after: at } });
-  // It is a stored event or a live one, so it comes before the answer or after it.
-  const received = (await third.take(2)).find(({ type }) => type === "color");
-  assert.deepEqual(received, { type: "color", id: "", payload: "blue", at: blue.id, time: blue.time });
+  const { id, time } = await bus.publish("color", "red");
+  for (const after of positions) {
+    using peer = await RawWebSocket.connect(hub.port);
+    await peer.say({ type: "__subscribe", payload: { topic: "color", after } });
+    const received = await peer.hear();
+    assert.deepEqual(received, { type: "color", id: "", payload: "red", at: id, time, position: peer.position });
+  }
 });
 
-Deno.test("a bus that stores nothing reports positions, but refuses a replay", async () => {
+Deno.test("a bus that stores nothing reports ids, but no positions, and refuses a replay", async () => {
   await using hub = await HubProcess.start();
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__subscribe", payload: { topic: "color", replay: 0 } });
@@ -225,6 +228,7 @@ Deno.test("an event of a script, with spaces in its topic, is delivered with `%2
     id: "x",
     payload: "red",
     time: "2026-05-08T12:34:56.000000001Z",
+    position: peer.position,
   });
   assert.equal(at, name);
 });
@@ -267,8 +271,10 @@ Deno.test("a client that accepts batches receives the same events as one that do
   // Stored events come in batches as well.
   await batch.say({ type: "__subscribe", payload: { topic: "n", replay: "all" } });
   const past: string[] = [];
-  for (frames = 0; past.length < payloads.length; frames++) past.push(...(await batch.text()).split("\n"));
-  assert.deepEqual(past.slice(0, payloads.length), single);
+  for (frames = 0; past.length <= payloads.length; frames++) past.push(...(await batch.text()).split("\n"));
+  // The replay begins with its position, and has positions of its own.
+  const withoutPosition = (line: string) => line.replace(/,"position":".*/, "");
+  assert.deepEqual(past.slice(1, payloads.length + 1).map(withoutPosition), single.map(withoutPosition));
   assert(frames < payloads.length / 10, `${frames} frames`);
   // The hub itself accepts one envelope in a frame.
   await batch.send({ opcode: 1, payload: '{"type":"n","payload":1}\n{"type":"n","payload":2}' });
@@ -288,12 +294,13 @@ Deno.test("a client that reads receives all stored events, however large they ar
     using peer = await RawWebSocket.connect(hub.port, { protocols });
     await peer.say({ type: "__subscribe", payload: { topic: ">", replay: "all" } });
     const heard: Heard[] = [];
-    while (heard.length < sizes.length + 1) {
+    while (!heard.some(({ type }) => type === "__subscribed")) {
       heard.push(...(await peer.text()).split("\n").map((line) => JSON.parse(line)));
     }
-    assert.equal(heard.pop()?.type, "__subscribed");
     assert.deepEqual(
-      heard.map(({ type, payload }) => [type, payload.length]),
+      heard.slice(1, heard.findIndex(({ type }) => type === "__subscribed")).map((
+        { type, payload },
+      ) => [type, payload.length]),
       sizes.map((size, i) => [`n.${i}`, size]),
     );
   }

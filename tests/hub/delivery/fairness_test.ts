@@ -5,7 +5,6 @@ import { Access, Hub } from "../../../lib/hub/mod.ts";
 import { MemoryBus, type Subscription } from "../../../mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
-import { ReadablePositions } from "../../../lib/hub/delivery/readable_positions.ts";
 import { Replay } from "../../../lib/hub/session/replay.ts";
 import { parseSubscribe } from "../../../lib/hub/protocol/subscribe_request.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -137,53 +136,6 @@ Deno.test("the hub delivers many events at once, also while another client has a
   await Promise.all(Array.from({ length: 50 }, () => scene.hub.publish("n", "x")));
   await until("the events", () => scene.hub.stats.delivered === 50);
   assert(access.looks < 10, `the hub delivered them in ${access.looks} parts`);
-});
-
-Deno.test("an event costs nothing for a thousand clients that may not read it", async () => {
-  await using bus = new MemoryBus();
-  const positions = new ReadablePositions(bus, () => Promise.resolve());
-  const clients = Array.from({ length: 1000 }, (_, i) => new CountedAccess({ name: `${i}`, subscribe: [`user.${i}`] }));
-  await Promise.all(clients.map((access) => positions.of(access)));
-  const time = "2026-12-01T08:00:00.000000000Z";
-  for (let i = 0; i < 4000; i++) positions.note({ id: `${i}`, time, topic: `other.${i}` });
-  positions.note({ id: "last", time, topic: "user.7" });
-  assert.equal(clients.reduce((sum, { looks }) => sum + looks, 0), 0);
-  assert.deepEqual(await positions.of(clients[7]), { id: "last", time });
-  assert.equal(await positions.of(clients[8]), undefined);
-});
-
-Deno.test("clients with the same rights share the search for their position", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const { id, time } = await bus.publish("user.1", "");
-  const direct = await bus.publish("direct:7", "");
-  const searches: string[] = [];
-  const { subscribe } = bus;
-  bus.subscribe = (filters, options) => {
-    searches.push(...filters);
-    return subscribe.call(bus, filters, options);
-  };
-  const positions = new ReadablePositions(bus, () => Promise.resolve());
-  const clients = Array.from({ length: 100 }, (_, i) => new Access({ name: `${i}`, subscribe: ["user.>"] }));
-  const found = await Promise.all(clients.map((access) => positions.of(access)));
-  assert.deepEqual(found, clients.map(({ name }) => name === "7" ? direct : { id, time }));
-  assert.equal(searches.filter((filter) => filter === "user.>").length, 1);
-});
-
-Deno.test("a client with few rights gets its position while others publish without a pause", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const hub = new Hub(bus);
-  await hub.ready;
-  let isDone = false;
-  const publishing = Array.from({ length: 500 }, async () => {
-    while (!isDone) await hub.publish("n", "x".repeat(10_000));
-  });
-  assert.equal(await within(Promise.resolve(hub.positionFor(new Access({ subscribe: ["m"] }))), "the position"), null);
-  isDone = true;
-  await Promise.all(publishing);
-  await hub.close();
-  await yieldToEventLoop();
 });
 
 Deno.test("changed permissions hold at once, although thousands of filters are checked in slices", async () => {

@@ -2,10 +2,17 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription/subscription.ts";
-import { Hub, HubBus } from "../../../lib/hub/mod.ts";
+import { Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
-import { type BusEvent, GapError, MemoryBus, type SubscribeOptions, UnreadableEventError } from "../../../mod.ts";
+import {
+  type BusEvent,
+  GapError,
+  MemoryBus,
+  type SubscribeOptions,
+  type Subscription,
+  UnreadableEventError,
+} from "../../../mod.ts";
 import { textsOf } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
 import { keyOf, make, nameAt } from "../../backends/directory/bus_files.ts";
@@ -30,23 +37,27 @@ Deno.test("a client that resumes before removed events gets a gap before the nex
   using directory = temporaryDirectory();
   await pruned(directory.path);
   await using hub = await HubProcess.start(directory.path);
-  for (const after of [names[1], null]) {
-    using peer = await RawWebSocket.connect(hub.port);
-    await peer.say({ type: "__subscribe", payload: { topic: "n", after }, ref: 7 });
-    const { type, id, payload: { reason, ...payload } } = await peer.hear();
-    assert.deepEqual({ type, id, ...payload }, {
-      type: "__gap",
-      id: "",
-      after,
-      at: last.id,
-      time: last.time,
-      topic: "n",
-      ref: 7,
-    });
-    assert.match(reason, /up to ".*" were removed before they were read$/);
-    assert.deepEqual((await peer.take(3)).map(({ type }) => type), ["n", "n", "__subscribed"]);
-  }
-  for (const asked of [{ after: names[3] }, { replay: "all" }, { topic: "other", after: names[1] }]) {
+  using peer = await RawWebSocket.connect(hub.port);
+  await peer.say({ type: "__subscribe", payload: { topic: "n", after: names[1] }, ref: 7 });
+  const { type, id, payload: { reason, position, ...payload } } = await peer.hear();
+  assert.deepEqual({ type, id, ...payload }, {
+    type: "__gap",
+    id: "",
+    after: names[1],
+    at: last.id,
+    time: last.time,
+    topics: ["n"],
+    topic: "n",
+    ref: 7,
+  });
+  assert.match(reason, /up to ".*" were removed before they were read$/);
+  assert.deepEqual((await peer.take(3)).map(({ type }) => type), ["n", "n", "__subscribed"]);
+  for (
+    const asked of [{ after: position }, { after: names[3] }, { after: null }, { replay: "all" }, {
+      topic: "other",
+      after: names[1],
+    }]
+  ) {
     using peer = await RawWebSocket.connect(hub.port);
     await peer.say({ type: "__subscribe", payload: { topic: "n", ...asked } });
     assert.notEqual((await peer.hear()).type, "__gap", JSON.stringify(asked));
@@ -57,15 +68,13 @@ Deno.test("an event stream has an event for the gap, whose id is the position af
   using directory = temporaryDirectory();
   await pruned(directory.path);
   await using hub = await HubProcess.start(directory.path);
-  for (const [id, after] of [[names[1], names[1]], ["__start", null]] as const) {
-    await using stream = await EventStream.open(`${hub.url}/sub/n`, { "last-event-id": id });
-    const { event, data, eventId: place } = await stream.event();
-    const { reason, ...gap } = JSON.parse(data);
-    assert.deepEqual({ event, place, ...gap }, { event: "__gap", place: last.id, after, at: last.id, time: last.time });
-    assert.equal(typeof reason, "string");
-    assert.equal((await stream.event()).eventId, names[4]);
-  }
-  await using again = await EventStream.open(`${hub.url}/sub/n`, { "last-event-id": last.id });
+  await using stream = await EventStream.open(`${hub.url}/sub/n`, { "last-event-id": names[1] });
+  const { event, data, id = "" } = await stream.event();
+  const { reason, ...gap } = JSON.parse(data);
+  assert.deepEqual({ event, ...gap }, { event: "__gap", after: names[1], at: last.id, time: last.time });
+  assert.equal(typeof reason, "string");
+  assert.equal((await stream.event()).eventId, names[4]);
+  await using again = await EventStream.open(`${hub.url}/sub/n`, { "last-event-id": id });
   assert.equal((await again.event()).eventId, names[4]);
 });
 
@@ -154,6 +163,36 @@ class Given extends PulledSubscription {
   protected release(): void {}
 }
 
+/** A directory bus that can keep the hub from reading on. */
+class HeldBus extends DirectoryBus {
+  #held: Promise<void> | undefined;
+  #onHeld = () => {};
+
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = super.subscribeTo(filters, options);
+    const next = subscription.next.bind(subscription);
+    subscription.next = () => {
+      if (this.#held === undefined) return next();
+      this.#onHeld();
+      return this.#held.then(next);
+    };
+    return subscription;
+  }
+
+  /** Stops the hub after one more event, of the topic `held`. Returns a function that lets it continue. */
+  async hold(): Promise<() => void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#held = promise;
+    const stopped = new Promise<void>((resolve) => this.#onHeld = resolve);
+    await this.publish("held", "held");
+    await within(stopped, "the hub to stop");
+    return () => {
+      this.#held = undefined;
+      resolve();
+    };
+  }
+}
+
 /** A bus whose subscriptions the test feeds. The first one is that of the hub. */
 class GivenBus extends MemoryBus {
   readonly given: Given[] = [];
@@ -197,6 +236,40 @@ Deno.test("all subscribers of a hub get a gap in place of an event that the hub 
   for (const port of [port2, other.port2]) port.close();
 });
 
+Deno.test("a hub that was behind reports a gap only to the clients that would have received a removed event", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new HeldBus(directory.path);
+  const tokens = await Tokens.parse("all alice\n");
+  await using hub = await serveHub(bus, { port: 0, tokens });
+  const url = hub.url.replace("http", "ws");
+  await using open = new HubBus(url, { token: "all" });
+  const told = new Map<string, unknown[]>();
+  const subscriptions = ["a", "b", ">"].map((filter) => {
+    const items: unknown[] = [];
+    told.set(filter, items);
+    return open.subscribe([filter, "end"], { onGap: ({ topics }) => items.push(topics) });
+  });
+  await using spoke = new Spoke(url, { token: "all" });
+  const [missed, whole] = ["a", "b"].map((topic) => spoke.subscribe(topic));
+  await Promise.all([...subscriptions, missed, whole].map(({ ready }) => ready));
+
+  const release = await bus.hold();
+  for (const topic of ["a", "direct:bob", "b"]) await bus.publish(topic, topic);
+  await prune(directory.path, { keep: 1 });
+  await bus.publish("end", "end");
+  release();
+  for (const [index, items] of [...told.values()].entries()) {
+    while (items.at(-1) !== "end") items.push(...await textsOf(subscriptions[index], 1));
+  }
+  assert.deepEqual(Object.fromEntries(told), {
+    "a": [["a"], "end"],
+    "b": ["b", "end"],
+    ">": ["held", ["a"], "b", "end"],
+  });
+  await assert.rejects(missed.next(), /were removed before they were read/);
+  assert.equal((await whole.next()).value?.detail, "b");
+});
+
 for (const hasLiveFilter of [false, true]) {
   const client = hasLiveFilter ? "with a replay and a live filter gets the" : "with only a replay gets no";
   Deno.test(`a client ${client} reports of events that the hub itself has missed`, async () => {
@@ -213,15 +286,15 @@ for (const hasLiveFilter of [false, true]) {
     try {
       if (hasLiveFilter) port2.postMessage('{"type":"__subscribe","payload":{"topic":"other"}}');
       port2.postMessage('{"type":"__subscribe","payload":{"topic":"n","replay":"all"}}');
-      await until("the replay", () => types.length === 1);
+      await until("the replay", () => types.length === 2);
       const [live, replay] = bus.given;
       replay.give(event(names[0], "1"));
-      await until("the first event", () => types.length === 2);
+      await until("the first event", () => types.length === 3);
       live.give(new GapError("bus", { after: undefined, until: keyOf(names[0]) }), new UnreadableEventError("damaged"));
       await until("the reports", () => log.length === 2);
       replay.give(event(names[1], "2"));
-      await until("the second event", () => types.lastIndexOf("n") > 1);
-      assert.deepEqual(types, ["__subscribed", "n", ...hasLiveFilter ? ["__gap", "__error"] : [], "n"]);
+      await until("the second event", () => types.lastIndexOf("n") > 2);
+      assert.deepEqual(types, ["__position", "__subscribed", "n", ...hasLiveFilter ? ["__gap", "__error"] : [], "n"]);
     } finally {
       await hub.close();
       port2.close();

@@ -140,11 +140,10 @@ Deno.test("a client that polls waits for the first event if there is none", asyn
   await using served = await ServedDirectory.start();
   const { id } = await served.bus.publish("n", "1");
   for (const [i, from] of ["replay=0", "replay=all", `after=${encodeURIComponent(id)}`].entries()) {
-    const next = payloadsOf(`${served.url}/sub/m${i}?${from}&wait=300`);
-    await until("the client waits", async () => await served.streams() === 1);
+    const response = await fetch(`${served.url}/sub/m${i}?${from}&wait=300&format=ndjson`);
     await served.bus.publish("n", "2");
     await served.bus.publish(`m${i}`, "3");
-    assert.deepEqual(await next, [3], from);
+    assert.equal((await within(response.json(), "the end of the stream")).payload, 3, from);
   }
 });
 
@@ -183,13 +182,13 @@ Deno.test("a client that polls misses nothing between its first two requests", a
 
 /** Polls, two events at a time, until there is none. Returns each payload once, in order, and the last position. */
 async function poll(url: string, from: string): Promise<{ payloads: unknown[]; from: string }> {
-  const payloads = new Set<number>();
+  const payloads: number[] = [];
   for (let lines; (lines = await readLines(`${url}?${from}&limit=2&wait=0`)).length > 0;) {
-    for (const { payload } of lines) payloads.add(Number(payload));
+    for (const { payload } of lines) payloads.push(Number(payload));
     const position = lines.findLast(({ position }) => position !== undefined)?.position;
     from = `after=${encodeURIComponent(String(position))}`;
   }
-  return { payloads: [...payloads].sort((a, b) => a - b), from };
+  return { payloads, from };
 }
 
 Deno.test("a client that polls after the last position gets all events, however late, and then none", async () => {
@@ -202,8 +201,7 @@ Deno.test("a client that polls after the last position gets all events, however 
   for (const payload of ["6", "7", "8", "9", "10"]) await slow.publish("é", payload);
   await until("all are there", async () => (await payloadsOf(`${url}?replay=all&wait=0`)).length === 10);
   await served.bus.publish("é", "11");
-  // Events that the hub sent by date, not in the order of their arrival, may come again.
-  assert.deepEqual((await poll(url, from)).payloads.filter((payload) => Number(payload) > 5), [6, 7, 8, 9, 10, 11]);
+  assert.deepEqual((await poll(url, from)).payloads, [6, 7, 8, 9, 10, 11]);
 });
 
 Deno.test("a client that resumes after a position misses no late event, even if the hub was restarted", async () => {
@@ -218,11 +216,11 @@ Deno.test("a client that resumes after a position misses no late event, even if 
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   const after = async (name: string) =>
     await payloadsOf(`${hub.url}/sub/n?wait=0&after=${encodeURIComponent(String(line[name]))}`);
-  assert.deepEqual(await after("id"), []);
-  assert((await after("position")).includes(0));
+  assert.deepEqual(await after("id"), [0]);
+  assert.deepEqual(await after("position"), [0]);
 });
 
-Deno.test("a late Server-Sent Event has its id in the data, and does not change the position of the client", async () => {
+Deno.test("a late Server-Sent Event has its id in the data, and a position as any other", async () => {
   await using served = await ServedDirectory.start();
   await served.bus.publish("n", "1");
   const [{ position }] = await readLines(`${served.url}/sub/n?wait=0&replay=all`);
@@ -235,7 +233,9 @@ Deno.test("a late Server-Sent Event has its id in the data, and does not change 
   const response = await fetch(`${hub.url}/sub/n?until=now&after=${encodeURIComponent(String(position))}`);
   const blocks = (await within(response.text(), "the end of the stream")).split("\n\n");
   const [late] = blocks.filter((block) => block.includes(id));
-  assert.equal(late, `data: {"type":"n","id":"","payload":0,"at":"${id}","time":"${time}"}`);
+  const [, after, data] = /^id: (.*)\ndata: (.*)$/.exec(late) ?? [];
+  assert.equal(data, `{"type":"n","id":"","payload":0,"at":"${id}","time":"${time}"}`);
+  assert.deepEqual(await payloadsOf(`${hub.url}/sub/n?wait=0&after=${encodeURIComponent(after)}`), [2]);
 });
 
 Deno.test("a gap is a line without a payload, after which a client resumes", async () => {
@@ -283,7 +283,7 @@ Deno.test("a client with a token gets a gap without ids, and needs a permission 
     `${served.url}/sub/n?topic=m&until=now&after=${encodeURIComponent(nameAt(0))}`,
     headers,
   );
-  assert.deepEqual(Object.keys(gap), ["time", "gap"]);
+  assert.deepEqual(Object.keys(gap), ["time", "gap", "position"]);
   const refused = await fetch(`${served.url}/sub/n?topic=color`, { headers });
   assert.deepEqual([refused.status, await refused.text()], [
     403,

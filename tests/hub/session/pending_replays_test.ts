@@ -5,7 +5,7 @@ import type { SubscribeRequest } from "../../../lib/hub/protocol/subscribe_reque
 import { workSlice } from "../../../lib/internal/async/event_loop.ts";
 
 function request(ref: number, ...filters: string[]): SubscribeRequest {
-  return { topic: filters, ref, filters, from: "start", via: false, settled: false };
+  return { topic: filters, ref, filters, from: "start", via: false };
 }
 
 Deno.test("a pending replay begins without the filters that were cancelled meanwhile", () => {
@@ -13,12 +13,12 @@ Deno.test("a pending replay begins without the filters that were cancelled meanw
   for (const asked of [request(1, "a", "b"), request(2, "b"), request(3, "b", "c")]) {
     assert.equal(workSlice(pending.add(asked)), true);
   }
-  assert.deepEqual([pending.size, pending.filters], [3, 5]);
+  assert.equal(pending.filters, 5);
   pending.cancel("b");
   pending.cancel("unknown");
-  assert.deepEqual([pending.size, pending.filters], [2, 2]);
+  assert.equal(pending.filters, 2);
   assert.deepEqual(pending.shift(), { ...request(1, "a", "b"), filters: ["a"] });
   assert.deepEqual(pending.shift()?.filters, ["c"]);
   assert.equal(pending.shift(), undefined);
-  assert.deepEqual([pending.size, pending.filters], [0, 0]);
+  assert.equal(pending.filters, 0);
 });

@@ -87,12 +87,15 @@ class BusyBus extends MemoryBus {
 
 Deno.test("publishers that wait for the hub go on when it catches up, even if no event follows", async () => {
   await using bus = new BusyBus();
-  const hub = new Hub(bus);
+  const hub = new Hub(bus, { maxQueueBytes: 100_000_000 });
   await hub.ready;
+  const socket = new ManualSocket();
+  hub.addConnection(socket);
+  hub.receive(socket, '{"type":"__subscribe","payload":{"topic":"n"}}');
   const ids: string[] = [];
   const publish = async () => void ids.push((await hub.publish("n", "x".repeat(100_000))).id);
   const publishing = Promise.all(Array.from({ length: 50 }, publish));
-  await until("the events before the limit", () => ids.length > 40 && hub.position?.id === ids.at(-1));
+  await until("the events before the limit", () => ids.length > 40 && hub.stats.delivered === ids.length);
   assert(ids.length < 50);
   bus.isBusy = false;
   await within(publishing, "the other events");

@@ -86,7 +86,7 @@ Deno.test("a subscription until a time is live until then", async () => {
   await peer.say(subscribe("a", { until }));
   const [{ payload }] = await upTo(peer, "__subscribed");
   assert.equal(payload.until, until.replace("Z", "000000Z"));
-  assert.equal(typeof payload.at, "string");
+  assert.equal(typeof peer.position, "string");
   await bus.publish("a", "2");
   assert.deepEqual(summary(await upTo(peer, "__ended")), [2, "__ended"]);
   assert(new Date().toISOString() >= until);
@@ -225,7 +225,7 @@ Deno.test("a client learns nothing about last events that it may not read", asyn
   await peer.say(subscribe(["a", "direct:*"], { replay: "latest", until: "2100-01-01" }));
   const heard = await upTo(peer, "__subscribed");
   assert.deepEqual(summary(heard), ["a", "direct:alice", "__subscribed"]);
-  assert.equal(heard[2].payload.at, heard[1].at);
+  assert.doesNotMatch(JSON.stringify(heard), /bob/);
   await peer.say(subscribe(["a", "direct:*"], { replay: "latest", until: "now" }));
   assert.deepEqual(summary(await upTo(peer, "__ended")).slice(-2), ["__subscribed", "__ended"]);
   await peer.say(subscribe("b", { replay: "latest", until: "now" }));

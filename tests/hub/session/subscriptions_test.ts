@@ -4,7 +4,7 @@ import type { SubscribeOptions, Subscription } from "../../../mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Hub } from "../../../lib/hub/mod.ts";
 import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
-import { until, within } from "../../support/deadline.ts";
+import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
@@ -51,8 +51,9 @@ Deno.test("a client that leaves during a replay leaves no subscription behind", 
   await until("the first stored events", () => taken > 0);
   assert.equal(open.size, 2);
   // The hub sends this event as part of the replay.
+  const { position } = hub;
   await hub.publish("m", "");
-  await until("the event at the hub", () => hub.position?.id.endsWith("_m") === true);
+  await until("the event at the hub", () => hub.position !== position);
 
   hub.removeConnection(socket);
   assert.equal(open.size, 1);
@@ -61,6 +62,14 @@ Deno.test("a client that leaves during a replay leaves no subscription behind", 
   assert.equal(open.size, 0);
   await yieldToEventLoop();
 });
+
+/** Returns the payloads of the events that a socket was handed, and the types of the answers. */
+function heardBy({ frames }: ManualSocket): unknown[] {
+  const heard = frames.map((frame) => JSON.parse(frame)).filter(({ type }) =>
+    type !== "__position" && type !== "__live"
+  );
+  return heard.map(({ type, payload }) => type === "n" ? payload : type);
+}
 
 /** A directory bus that returns events to the hub only when the test lets it. */
 class LateBus extends DirectoryBus {
@@ -88,15 +97,12 @@ Deno.test("a hub that is behind does not send the events of a finished subscript
   await bus.publish("n", "1");
   for (const count of [3, 6]) {
     ask({ topic: "n", replay: "all", until: "now" });
-    await socket.handed(count);
+    await until("the end of the replay", () => heardBy(socket).length === count);
   }
   resolve();
   await bus.publish("n", "2");
-  await socket.handed(7);
-  const heard = socket.frames.map((frame) => JSON.parse(frame)).map(({ type, payload }) =>
-    type === "n" ? payload : type
-  );
-  assert.deepEqual(heard, [1, "__subscribed", "__ended", 1, "__subscribed", "__ended", 2]);
+  await until("the live event", () => heardBy(socket).length >= 7);
+  assert.deepEqual(heardBy(socket), [1, "__subscribed", "__ended", 1, "__subscribed", "__ended", 2]);
   await hub.close();
   await yieldToEventLoop();
 });
@@ -120,15 +126,15 @@ Deno.test("a replay that catches up late is answered, even if no event follows",
   await hub.ready;
   const socket = new ManualSocket();
   hub.addConnection(socket);
-  for (const until of ["2100-01-01", undefined]) {
+  for (const end of ["2100-01-01", undefined]) {
     bus.isBusy = true;
-    const { length } = socket.frames;
-    hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: "m", replay: "all", until } }));
+    const { length } = heardBy(socket);
+    hub.receive(socket, JSON.stringify({ type: "__subscribe", payload: { topic: "m", replay: "all", until: end } }));
     await using other = bus.subscribe("m", { from: "start" });
     await other.ready;
     bus.isBusy = false;
-    await within(socket.handed(length + 1), "the answer");
-    assert.equal(JSON.parse(socket.frames[length]).type, "__subscribed");
+    await until("the answer", () => heardBy(socket).length > length);
+    assert.equal(heardBy(socket)[length], "__subscribed");
   }
   await hub.close();
   await yieldToEventLoop();
@@ -160,8 +166,9 @@ Deno.test("replays that are behind cost the hub no work at each live event", asy
     hub.receive(socket, '{"type":"__subscribe","payload":{"topic":"m","replay":"all"}}');
   }
   for (let i = 0; i < 1000; i++) {
-    const { id } = await hub.publish("n", "");
-    while (hub.position?.id !== id) await yieldToEventLoop();
+    const { position } = hub;
+    await hub.publish("n", "");
+    while (hub.position === position) await yieldToEventLoop();
   }
   // The hub looks at each of them ten times a second, and a few times more when it begins.
   const most = 50 * (10 + (performance.now() - began) / 100);

@@ -62,10 +62,10 @@ Deno.test("the relay subscribes once to a filter, and unsubscribes when no clien
   const peer = await hub.next();
   const [one, two] = [relay.connect(), relay.connect()];
   const first = heardBy(one, "n");
-  assert.deepEqual(await peer.accept("0", timeOf(0)), { topic: ["n"], replay: 0 });
+  assert.deepEqual(await peer.accept("p0"), { topic: ["n"], replay: 0 });
   const second = heardBy(two, "n");
   const other = heardBy(two, "m");
-  assert.deepEqual(await peer.accept("0", timeOf(0)), { topic: ["m"], replay: 0 });
+  assert.deepEqual(await peer.accept("p0"), { topic: ["m"], replay: 0 });
   await within(Promise.all([one.ready, two.ready]), "readiness");
 
   peer.send(eventOf("n", 1), eventOf("m", 2));
@@ -103,7 +103,7 @@ Deno.test("a filter that the hub refuses leaves the others of the client in forc
   spoke.addEventListener("secret", () => {});
   const refused = new Promise((resolve) => spoke.addEventListener("__error", ({ detail }) => resolve(detail.topic)));
   assert.deepEqual(await peer.refuse("you may not", "secret"), { topic: ["n", "secret"], replay: 0 });
-  assert.deepEqual(await peer.accept("0", timeOf(0)), { topic: ["n"], replay: 0 });
+  assert.deepEqual(await peer.accept("p0"), { topic: ["n"], replay: 0 });
   assert.equal(await within(refused, "the refusal"), "secret");
   peer.events(1);
   await until(1);
@@ -115,14 +115,14 @@ Deno.test("the relay resumes after its connection has closed, and its clients le
   const spoke = relay.connect();
   const { heard, until } = heardBy(spoke, "n");
   const first = await hub.next();
-  await first.accept("0", timeOf(0));
+  await first.accept("p0");
   first.events(1);
   await until(1);
   const ended = status(spoke, "__error");
   first.close(1001, "the hub is ending");
   assert.match(await ended, /^the connection to ws:.* ended: the hub is ending$/);
   const second = await hub.next();
-  assert.deepEqual(await second.accept("1", timeOf(1)), { topic: ["n"], after: "1" });
+  assert.deepEqual(await second.accept("p1"), { topic: ["n"], after: "p1" });
   second.events(2);
   await until(2);
   assert.deepEqual(heard, [1, 2]);
@@ -133,7 +133,7 @@ Deno.test("the relay resumes after its connection has closed, and its clients le
     peer.close();
     peer = await hub.next();
     await peer.refuse(reason);
-    await peer.accept("9", timeOf(9));
+    await peer.accept("p9");
     assert.equal(await missed, reason);
   }
   // A bus in memory that is restarted counts its ids from the start.

@@ -29,7 +29,7 @@ Deno.test("a Spoke subscribes with the first listener and unsubscribes with the 
   spoke.addEventListener("n", listener, { once: true });
   spoke.addEventListener("n", object);
   spoke.addEventListener("n", null);
-  assert.deepEqual(await peer.accept("0", timeOf(0)), { topic: ["n"], replay: 0 });
+  assert.deepEqual(await peer.accept("p0"), { topic: ["n"], replay: 0 });
   peer.events(1);
   await delivered(spoke, peer);
   assert.deepEqual(heard.splice(0), ["function 1", "object 1"]);
@@ -64,7 +64,7 @@ Deno.test("a Spoke unsubscribes when a listener ends by `once` or by its signal"
   spoke.addEventListener("n", { handleEvent: ({ detail }) => heard.push(`once, an object ${detail}`) }, { once: true });
   spoke.addEventListener("n", ({ detail }) => heard.push(`signal ${detail}`), { signal: stop.signal });
   spoke.addEventListener("m", () => {}, { signal: AbortSignal.abort() });
-  assert.deepEqual(await peer.accept("0", timeOf(0)), { topic: ["n"], replay: 0 });
+  assert.deepEqual(await peer.accept("p0"), { topic: ["n"], replay: 0 });
   peer.events(1, 2);
   await delivered(spoke, peer);
   assert.deepEqual(heard, ["once 1", "once, an object 1", "signal 1", "signal 2"]);
@@ -78,7 +78,7 @@ Deno.test("a Spoke unsubscribes when a listener ends by `once` or by its signal"
   // A listener remains if another one stopped the event before it.
   spoke.addEventListener("n", (event) => event.stopImmediatePropagation(), { once: true });
   spoke.addEventListener("n", once, { once: true });
-  await peer.accept("3", timeOf(3));
+  await peer.accept("p3");
   peer.events(4, 5);
   await delivered(spoke, peer);
   assert.deepEqual(heard.slice(5), ["once 5"]);
@@ -93,7 +93,7 @@ Deno.test("a Spoke dispatches an event once for each matching filter", async () 
     spoke.addEventListener(type, (event) => heard.push([type, event]));
     spoke.addEventListener(type, (event) => assert.equal(event.type, type));
   }
-  await peer.accept("0", timeOf(0));
+  await peer.accept("p0");
   const detail = { text: "hello", n: 12.5 };
   const headers = { "content-type": "application/json" };
   peer.send({ type: "message.sent", id: "c", payload: detail, headers, at: "1", time: timeOf(1) });
@@ -120,7 +120,7 @@ Deno.test("dispatchEvent publishes the detail as JSON and dispatches nothing loc
   await using spoke = new Spoke(hub.url);
   const peer = await hub.next();
   spoke.addEventListener("message.sent:c", () => assert.fail("the event was dispatched locally"));
-  await peer.accept("0", timeOf(0));
+  await peer.accept("p0");
   const details = [{ text: "hello" }, "red", 5, null, undefined, [1, "2"], false];
   for (const detail of details) {
     assert.equal(spoke.dispatchEvent(new CustomEvent("message.sent:c", { detail })), true);
@@ -184,7 +184,7 @@ Deno.test("a Spoke dispatches status events when it connects, disconnects and mi
   const missed = announced(spoke, "__missed");
   await using back = new ScriptedHub({ port });
   await (await back.next()).accept();
-  assert.equal(await missed, "the hub reports no positions");
+  assert.equal(await missed, "the hub reports no positions, since its bus keeps no events");
 });
 
 Deno.test("ready resolves for the present listeners, and rejects if the hub refuses one", async () => {
@@ -194,11 +194,11 @@ Deno.test("ready resolves for the present listeners, and rejects if the hub refu
   await within(spoke.ready, "readiness of a spoke without listeners");
   spoke.addEventListener("a", () => {});
   const first = spoke.ready;
-  const { payload } = await peer.expect("__subscribe");
+  const asked = await peer.expect("__subscribe");
   spoke.addEventListener("secret", () => {});
   const second = spoke.ready.catch((error) => error);
   const told = new Promise((resolve) => spoke.addEventListener("__error", ({ detail }) => resolve(detail)));
-  peer.subscribed(payload, "1");
+  peer.subscribed(asked, "p1");
   await within(first, "readiness");
   await peer.refuse("you may not subscribe to that");
   assert.match((await second).message, /you may not subscribe to that$/);
@@ -213,7 +213,7 @@ Deno.test("a closed Spoke stays closed and lets its process exit", async () => {
   const heard: unknown[] = [];
   spoke.addEventListener("n", ({ detail }) => heard.push(detail));
   const peer = await hub.next();
-  await peer.accept("0", timeOf(0));
+  await peer.accept("p0");
   spoke.dispatchEvent(new CustomEvent("m", { detail: 1 }));
   const closed = spoke.close();
   peer.events(1);

@@ -34,6 +34,20 @@ Deno.test("a state holds the last event of each topic that matches, and follows 
   assert.deepEqual([last?.detail, last?.id, last?.time], ["blue", id, time]);
 });
 
+Deno.test("a state on a directory keeps the last event by date when an older one arrives late", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("a", "new");
+  await using hub = await startHub(directory.path);
+  await using spoke = new Spoke(hub.url);
+  const state = spoke.state(">");
+  await within(state.ready, "the state");
+  await bus.publish("a", "old", { time: "2020-01-01T00:00:00.000000000Z" });
+  await bus.publish("b", "last");
+  await until("the last change", () => state.has("b"));
+  assert.deepEqual(contentOf(state), { a: "new", b: "last" });
+});
+
 Deno.test("a state reports once each topic that changed while the hub was away", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

@@ -1,6 +1,7 @@
 /** Faults that take a mount or a namespace to cause. */
 import assert from "node:assert/strict";
 import { OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
+import { fillRest } from "../../support/small_disk.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a full disk has exactly the events that were reported as published, and each is complete", async () => {
@@ -30,7 +31,18 @@ Deno.test("a full disk has exactly the events that were reported as published, a
     Deno.removeSync(`${bus}/events/${ids[0]}`);
     assert.equal((await ollie(["pub", "-d", payload, bus, "n"])).code, 0);
 
-    const cursor = await ollie(["sub", "-m", "--cursor", `${bus}/cursor`, bus], { under: ["timeout", "20"] });
+    // A cursor needs the numbers of the index.
+    {
+      await using waiting = new Running([...OLLIE, "sub", "--cursor", `${directory.path}/cursor`, bus]);
+      assert.match(
+        await waiting.stderr.next() ?? "",
+        /wait: its index cannot be written; .* make room with ollie prune$/,
+      );
+    }
+    fillRest(bus);
+    const other = `${directory.path}/other`;
+    await ollie(["pub", "-d", "x", other, "n"]);
+    const cursor = await ollie(["sub", "-m", "--cursor", `${bus}/cursor`, other], { under: ["timeout", "20"] });
     assert.equal(cursor.code, 1);
     assert.match(cursor.stderr, /^ollie sub: cannot use the cursor .*\/cursor: no space left on device\n$/);
   } finally {

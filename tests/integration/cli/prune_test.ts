@@ -1,5 +1,5 @@
 /** `ollie prune` in a terminal. */
-import { make, nameAt } from "../../backends/directory/bus_files.ts";
+import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE_IN_SHELL } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
@@ -25,10 +25,9 @@ Deno.test("ollie prune shows its progress on a terminal after a second, and clea
   // On a busy machine, the command may remove the events before this test can stop it.
   for (let many = 30_000, isShown = false; !isShown; many *= 2) {
     make(path, Array.from({ length: many }, (_, i) => nameAt(1000 + i)), "x");
-    Deno.removeSync(`${path}/pruned`);
+    const oldest = `${path}/events/${namesIn(path)[0]}`;
     const long = onTerminal(`${OLLIE_IN_SHELL} prune --keep 9 ${path} & echo $! >${pidFile}; wait $!`);
-    // The command writes this file before it removes the first event.
-    await until("the first tombstones", () => exists(`${path}/pruned`));
+    await until("the first removal", () => !exists(oldest));
     const pid = Number(Deno.readTextFileSync(pidFile));
     try {
       // It shows its progress after a second, however fast this machine is.

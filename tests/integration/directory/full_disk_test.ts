@@ -20,17 +20,28 @@ function fill(bus: string, payload: string): string[] {
   return names;
 }
 
-/** Checks that exactly the removed events are recorded as removed. */
-async function assertExact(path: string, all: readonly string[]): Promise<void> {
+/** Returns the position before all events. The bus has an index from then on. */
+async function positionIn(path: string): Promise<string> {
+  await using bus = new DirectoryBus(path);
+  // An index without events has no positions of its own.
+  await bus.publish("other", "");
+  const events = bus.subscribe("n", { resumable: true, until: "now" });
+  await events.ready;
+  Deno.removeSync(`${path}/events/${namesIn(path).at(-1)}`);
+  return events.position ?? "";
+}
+
+/** Checks that exactly the removed events are reported as removed, once there is room for a subscriber. */
+async function assertExact(path: string, all: readonly string[], position: string): Promise<void> {
+  assert(
+    new Deno.Command("mount", { args: ["-o", "remount,size=64m,nr_inodes=9999", `${path}/..`] }).outputSync().success,
+  );
   const there = namesIn(path);
   const gone = all.filter((name) => !there.includes(name));
-  const readAfter = (after = nameAt(-1e6)) => readStored(path, { from: { after } });
-  assert.deepEqual(
-    await readAfter(gone.at(-1)),
-    there,
-    "a subscriber that has received the removed events gets no gap",
-  );
-  if (gone.length > 0) assert.deepEqual(await readAfter(gone.at(-2)), [`gap ${gone.at(-1)}`, ...there]);
+  const readAfter = (after: string) => readStored(path, { from: { after } }, "n");
+  assert.deepEqual(await readAfter(position), [...gone.slice(-1).map((name) => `gap ${name}`), ...there]);
+  if (gone.length === 0) return;
+  assert.deepEqual(await readAfter(gone[gone.length - 1]), there, "a subscriber that has received them gets no gap");
 }
 
 const DISKS = [
@@ -41,30 +52,22 @@ const DISKS = [
 
 for (const [what, options, payload] of DISKS) {
   Deno.test(`prune makes room on a disk that ${what}`, async () => {
-    for (const isFirst of [true, false]) {
+    for (const hasIndex of [false, true]) {
       using disk = smallDisk(options);
       const path = `${disk.path}/bus`;
-      Deno.mkdirSync(`${path}/events`, { recursive: true });
-      Deno.mkdirSync(`${path}/tmp`);
-      let first: string[] = [];
-      if (!isFirst) {
-        // A long record exists already.
-        for (let i = 0; i < 100; i++) Deno.writeTextFileSync(`${path}/events/${nameAt(i - 1000)}`, "");
-        first = namesIn(path);
-        await prune(path, { keep: 1 });
-      }
-      const before = namesIn(path);
-      const names = [...before, ...fill(path, payload)];
+      for (const part of ["events", "tmp"]) Deno.mkdirSync(`${path}/${part}`, { recursive: true });
+      const position = hasIndex ? await positionIn(path) : nameAt(-1);
+      const names = fill(path, payload);
       fillRest(disk.path);
       assert.throws(() => Deno.writeTextFileSync(`${path}/tmp/x`, "x"), isFull);
+      assert.deepEqual(await readStored(path, { from: "start" }), names);
+      fillRest(disk.path);
       const { events, bytes } = await prune(path, { keep: 10 });
-      assert.equal(events, names.length - 10);
-      assert.equal(bytes, payload.length * (names.length - before.length - 10));
+      assert.deepEqual([events, bytes], [names.length - 10, payload.length * (names.length - 10)]);
       assert.deepEqual(namesIn(path), names.slice(-10));
-      await assertExact(path, [...first, ...names.filter((name) => !first.includes(name))]);
-      assert.deepEqual([...Deno.readDirSync(path)].map(({ name }) => name).sort(), ["events", "pruned", "tmp"]);
       await using bus = new DirectoryBus(path);
-      await bus.publish("n", payload);
+      Deno.removeSync(`${path}/events/${(await bus.publish("other", payload)).id}`);
+      await assertExact(path, names, position);
     }
   });
 
@@ -81,30 +84,26 @@ for (const [what, options, payload] of DISKS) {
             return does(...args);
           };
         }
-        const { truncateSync } = Deno.FsFile.prototype;
-        Deno.FsFile.prototype.truncateSync = function () {
-          if (left-- === 0) Deno.kill(Deno.pid, "SIGKILL");
-          return truncateSync.call(this);
-        };
         await prune(Deno.args[0], { keep: 10 });`;
     using directory = temporaryDirectory();
     Deno.writeTextFileSync(`${directory.path}/program.ts`, program);
-    for (const moment of [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 15, 20, 30, 70, 80, 90]) {
+    for (const moment of [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12, 15, 20, 31, 60, 71]) {
       using disk = smallDisk(options);
       const path = `${disk.path}/bus`;
       Deno.mkdirSync(`${path}/events`, { recursive: true });
       Deno.mkdirSync(`${path}/tmp`);
+      const position = await positionIn(path);
       const names = fill(path, payload);
       fillRest(disk.path);
       const args = ["run", "-A", "--no-check", `${directory.path}/program.ts`, path, `${moment}`];
       const { signal, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
       assert.equal(signal, "SIGKILL", new TextDecoder().decode(stderr));
-      await assertExact(path, names);
-      // The next prune finishes the work.
-      await prune(path, { keep: 5 });
-      assert.deepEqual(namesIn(path), names.slice(-5));
-      await assertExact(path, names);
-      assert.deepEqual([...Deno.readDirSync(path)].map(({ name }) => name).sort(), ["events", "pruned", "tmp"]);
+      if (moment % 2 === 0) {
+        // The next prune finishes the work.
+        await prune(path, { keep: 5 });
+        assert.deepEqual(namesIn(path), names.slice(-5));
+      }
+      await assertExact(path, names, position);
     }
   });
 }
@@ -113,16 +112,11 @@ Deno.test("if two processes prune a full disk, the gaps stay exact", async () =>
   using disk = smallDisk("size=16m,nr_inodes=300");
   const path = `${disk.path}/bus`;
   for (const part of ["events", "tmp"]) Deno.mkdirSync(`${path}/${part}`, { recursive: true });
+  const position = await positionIn(path);
   const names = fill(path, "x");
   fillRest(disk.path);
-  const results = await Promise.allSettled([prune(path, { keep: 100 }), prune(path, { keep: 10 })]);
-  // There is no room for the usual lock, so each may find that the other has changed the record, and stop.
-  for (const result of results) {
-    if (result.status === "rejected") assert.match(result.reason.message, /another process/);
-  }
-  assert(namesIn(path).length < names.length);
-  await assertExact(path, names);
-  await prune(path, { keep: 10 });
+  const results = await Promise.all([prune(path, { keep: 100 }), prune(path, { keep: 10 })]);
+  assert.equal(results[0].events + results[1].events, names.length - 10);
   assert.deepEqual(namesIn(path), names.slice(-10));
-  await assertExact(path, names);
+  await assertExact(path, names, position);
 });

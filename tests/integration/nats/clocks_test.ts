@@ -83,7 +83,6 @@ Deno.test("a client of a hub gets an unacknowledged event again, if a clock is b
       from: "start",
       until: "now",
       cursor: `${directory.path}/cursor`,
-      windowMs: 0,
       ack: "manual",
     } as const;
     await using subscription = client.subscribe("n", options);
@@ -110,7 +109,7 @@ Deno.test("a cursor returns no event again if a clock is an hour ahead", async (
   for (const reader of [bus, client]) {
     let saved: string | undefined;
     const cursor = { load: () => saved, save: (text: string) => void (saved = text) };
-    const run = () => textsOf(reader.subscribe("n", { from: "start", until: "now", cursor, windowMs: 0 }), Infinity);
+    const run = () => textsOf(reader.subscribe("n", { from: "start", until: "now", cursor }), Infinity);
     assert.deepEqual(await run(), ["1", "ahead", "behind", "2"]);
     assert.deepEqual(await run(), []);
   }

@@ -7,7 +7,6 @@ import {
   type BusEvent,
   FilterError,
   OversizedEventError,
-  type Position,
   SlowConsumerError,
   TopicError,
 } from "../../../mod.ts";
@@ -157,8 +156,9 @@ testOnNats(
         (error) => error instanceof BusError && /--stream/.test(error.message),
       );
     }
-    const now = bus.subscribe(">", { ...REJECT, windowMs: 1000 });
-    assert.equal(await now.ready, undefined);
+    const now = bus.subscribe(">", { ...REJECT, resumable: true });
+    await now.ready;
+    assert.equal(now.position, undefined);
   },
 );
 
@@ -194,9 +194,7 @@ testOnNats(
         reader.subscribe(">", REJECT),
         reader.subscribe(["n", "n.*"], { ...REJECT, from: { after: ids[1] } }),
       ];
-      const positions = await Promise.all([start.ready, now.ready, after.ready]);
-      assert.deepEqual(positions.map((position) => position?.after?.id), [undefined, undefined, ids[1]]);
-      assert.deepEqual([positions[0], positions[1]], [{ after: undefined, seen: [] }, undefined]);
+      await Promise.all([start.ready, now.ready, after.ready]);
       const { id } = await bus.publish("n", "4");
       assert.deepEqual((await textsOf(start, 4)).slice(0, 3), ["1", "2", "3"]);
       assert.deepEqual((await take(now, 1)).map((event) => event.id), [id]);
@@ -205,15 +203,6 @@ testOnNats(
     }
   },
 );
-
-testOnNats("a subscription from now with a window returns the position at which it begins", STREAM, async (bus) => {
-  const first = bus.subscribe(">", { ...REJECT, windowMs: 0 });
-  assert.deepEqual(await first.ready, { after: undefined, seen: [] });
-  await first.return();
-  const { id, time } = await bus.publish("n", "1");
-  const second = bus.subscribe("n", { ...REJECT, windowMs: 5000 });
-  assert.deepEqual(await second.ready, { after: { id, time }, seen: [] });
-});
 
 testOnNats("a subscription from the last N events returns N that match, however old they are", STREAM, async (bus) => {
   const all: string[] = [];
@@ -266,16 +255,10 @@ testOnNats(
     await nats.close();
     const events = await take(bus.subscribe(">", { ...REJECT, from: "start" }), times.length);
     assert.deepEqual(events.map(({ time }) => time.slice(17, 19)), times);
-    const back = async (from: Position) => {
-      await using subscription = bus.subscribe(">", { ...REJECT, from });
-      await subscription.ready;
-      return await textsOf(subscription, 1);
-    };
-    const [first, second, third, fourth] = events;
-    assert.deepEqual(await back({ after: first, seen: [second] }), ["30"]);
-    assert.deepEqual(await back({ after: third, seen: [fourth] }), ["40"]);
-    assert.deepEqual(await back({ after: undefined, seen: [second, first] }), ["30"]);
-    assert.deepEqual(await back({ after: first, seen: [], gone: third }), ["20"]);
+    for (const [at, { id }] of events.entries()) {
+      const rest = bus.subscribe(">", { ...REJECT, from: { after: id }, until: "now" });
+      assert.deepEqual(await textsOf(rest, Infinity), times.slice(at + 1));
+    }
   },
 );
 

@@ -3,7 +3,7 @@ import { jetstreamManager, type NatsConnection } from "../../../lib/backends/nat
 import { connect, DenoTransport } from "../../../lib/backends/nats/transport.ts";
 import { until, within } from "../../support/deadline.ts";
 import { ServerProcess } from "../../support/server_process.ts";
-import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
+import { freePort, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 
 /** The line of a configuration with which a server reports its connections. */
 export const MONITORED = "http: 127.0.0.1:-1\n";
@@ -54,7 +54,7 @@ export class NatsServer extends ServerProcess {
     Deno.writeTextFileSync(`${directory.path}/config`, config);
     const args = ["-c", `${directory.path}/config`, "-a", "127.0.0.1"];
     if (jetStream) args.push("-js", "-sd", `${directory.path}/streams`);
-    const child = spawn([...args, "-p", "-1", "--ports_file_dir", directory.path]);
+    const child = spawn([...args, "-p", `${freePort()}`, "--ports_file_dir", directory.path]);
     const port = await within(portOf(directory.path, child.pid), "the port of nats-server");
     return new NatsServer(directory, args, port, child);
   }

@@ -32,7 +32,7 @@ for (const filter of ["n", ">"]) {
       if (asked === 1) return { ...state, last: 0 };
       if (asked > 2) return state;
       // The answer after the first jump comes late. By then, all events have arrived, and the stream removes the first ones.
-      await until("the last event", () => consumer.reached.sequence === 9);
+      await until("the last event", () => consumer.reached === 9);
       await streams.purge("EVENTS", { seq: 5 });
       // With the filter `n`, the sequence first jumps over an event of another topic. The stream still had that
       // event.

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { GapError, SubscribeOptions } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { textsOf } from "../../support/reading.ts";
+import { REJECT, textsOf } from "../../support/reading.ts";
 import { until } from "../../support/deadline.ts";
 import { TestRedis } from "./redis_server.ts";
 
@@ -36,7 +36,7 @@ Deno.test("a subscriber resumes without a gap exactly if it has missed nothing",
     "5 6",
   ]);
   assert.equal(await read(bus, "start"), "3 4 5 6");
-  assert.equal(await read(bus, { after: undefined, seen: [] }), "GAP 3 4 5 6");
+  assert.equal(await read(bus, { after: "0-0" }), "GAP 3 4 5 6");
 });
 
 Deno.test("events older than an age are removed, and a subscriber that has received them gets no gap", async () => {
@@ -167,7 +167,7 @@ Deno.test("a cursor gets one gap if the server has lost the last event that the 
   const run = async () => {
     const found: string[] = [];
     const onGap = () => found.push("GAP");
-    const events = bus.subscribe(">", { from: "start", until: "now", cursor, windowMs: 0, onGap });
+    const events = bus.subscribe(">", { from: "start", until: "now", cursor, onGap });
     for await (const event of events) found.push(event.text());
     return found;
   };
@@ -181,4 +181,14 @@ Deno.test("a cursor gets one gap if the server has lost the last event that the 
   assert.deepEqual(await run(), ["GAP"]);
   await bus.publish("n", "3");
   assert.deepEqual(await run(), ["3"]);
+});
+
+Deno.test("a subscriber that resumes after a gap gets no second one if another program has trimmed the stream", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url());
+  const [after] = await publish(bus, 3);
+  await server.run("XTRIM", "ollie", "MAXLEN", "1");
+  await using events = bus.subscribe(">", { ...REJECT, from: { after } });
+  await assert.rejects(events.next(), { name: "GapError" });
+  assert.equal(await read(bus, { after: events.position ?? after }), "3");
 });

@@ -4,7 +4,7 @@
  */
 import { until } from "../../support/deadline.ts";
 import { ServerProcess } from "../../support/server_process.ts";
-import { type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
+import { freePort, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 
 const SERVER = Deno.env.get("REDIS_SERVER") ?? "redis-server";
 
@@ -62,12 +62,4 @@ export class TestRedis extends ServerProcess {
 
 function spawn(args: readonly string[]): Deno.ChildProcess {
   return new Deno.Command(SERVER, { args: [...args], stdin: "null", stdout: "null", stderr: "null" }).spawn();
-}
-
-/** Returns a free port. The servers of a cluster also use the one that is 10,000 higher. */
-function freePort(): number {
-  for (;;) {
-    using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-    if (listener.addr.port < 55_000) return listener.addr.port;
-  }
 }

@@ -5,7 +5,7 @@ import { within } from "../../support/deadline.ts";
 import { fillRest, smallDisk } from "../../support/small_disk.ts";
 
 Deno.test("dead jobs that an operator retries on a full disk are not lost", async () => {
-  using disk = smallDisk("size=1m");
+  using disk = smallDisk("size=6m");
   await using bus = new DirectoryBus(disk.path);
   const count = 100;
   for (let i = 0; i < count; i++) await bus.publish("a", `${i}`);

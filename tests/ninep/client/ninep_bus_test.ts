@@ -236,14 +236,6 @@ Deno.test("a subscription asks a 9P server for a period, and ends with it", asyn
   assert.deepEqual(await read({ from: { since: time }, until: { before: "2001-01-01" } }), []);
 });
 
-Deno.test("NinepBus refuses a subscription from now with `windowMs`, and the error names the remedy", async () => {
-  await using bus = new NinepBus("tcp:127.0.0.1:1");
-  assert.throws(
-    () => bus.subscribe("n", { windowMs: 5000 }),
-    /the server does not report the events before now; begin at the start/,
-  );
-});
-
 Deno.test("a 9P server sends and receives headers", async () => {
   await using served = serve("mem");
   await using bus = new NinepBus(`unix:${served.path}`);

@@ -2,27 +2,15 @@
  * A bus at a 9P server that stops and restarts: which errors subscribers and publishers receive, and which they do not.
  */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription/subscription.ts";
-import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
+import { REJECT } from "../../../lib/bus/subscription/subscription.ts";
 import { NinepBus, type ServedNinep, serveNinep } from "../../../lib/ninep/mod.ts";
-import { NinepError } from "../../../lib/ninep/protocol/error.ts";
 import { listenAt } from "../../../lib/ninep/server/listen.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import type { File } from "../../../lib/ninep/tree/file.ts";
-import {
-  type Bus,
-  BusError,
-  type BusEvent,
-  GapError,
-  MemoryBus,
-  type SubscribeOptions,
-  type Subscription,
-} from "../../../mod.ts";
+import { type Bus, BusError, GapError, MemoryBus, type SubscribeOptions } from "../../../mod.ts";
 import { payloadsOf, take, textsOf } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { event } from "../scripted.ts";
 import assert from "node:assert/strict";
 
 /** A directory, and a socket at which the test serves it or not. */
@@ -63,7 +51,6 @@ class Place implements AsyncDisposable {
 const START_PARAMETERS: [string, SubscribeOptions["from"], string[]][] = [
   ["now", "now", []],
   ["at the start", "start", ["0", "1"]],
-  ["at a position", { after: undefined, seen: [] }, ["0", "1"]],
   ["with the last one", { last: 1 }, ["1"]],
   ["with the last two", { last: 2 }, ["0", "1"]],
   ["with the latest ones", "latest", ["1"]],
@@ -180,103 +167,6 @@ Deno.test("a late event that is published while a 9P server is down arrives once
   assert.deepEqual(await textsOf(events, 1), ["3"]);
 });
 
-/** A bus that reports `settled` with each event, and records the start position of each subscription. */
-class MomentBus extends MemoryBus {
-  readonly asked: SubscribeOptions["from"][] = [];
-  /** A time long after all events. */
-  readonly moment = new Date(Date.now() + 60_000).toISOString();
-
-  protected override subscribeTo(_filters: readonly string[], options: SubscribeOptions): Subscription {
-    if (options.windowMs === undefined) this.asked.push(options.from);
-    return new MomentSubscription(this.asked.length === 1 ? ["1", "2", "3"] : [], this.moment, options);
-  }
-}
-
-class MomentSubscription extends PulledSubscription {
-  readonly #ids: string[];
-  readonly #moment: string;
-  #settled: string | undefined;
-
-  constructor(ids: readonly string[], moment: string, options: ReaderOptions) {
-    super(options);
-    this.#moment = moment;
-    this.#ids = [...ids];
-    this.begun();
-  }
-
-  override get settled(): string | undefined {
-    return this.#settled;
-  }
-
-  protected take(): BusEvent | undefined {
-    const id = this.#ids.shift();
-    // The bus has completed a listing between the first event and the second.
-    if (id === "2") this.#settled = this.#moment;
-    return id === undefined ? undefined : event(id);
-  }
-
-  protected release(): void {}
-}
-
-Deno.test("a subscription to a 9P server resumes after its last event, and names the last moment that the server reported", async () => {
-  const served = new MomentBus();
-  const { moment } = served;
-  await using place = await new Place().start(served);
-  await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", { from: "start" });
-  const settled = [];
-  for (let i = 0; i < 3; i++) {
-    await take(events, 1);
-    settled.push(events.settled);
-  }
-  assert.deepEqual(settled, [undefined, moment, moment]);
-  await place.stop();
-  await place.start(served);
-  await until("another subscription", () => served.asked.length === 2);
-  const position = { after: { id: "3", time: "" }, seen: [], settled: { time: moment, last: "3" } };
-  assert.deepEqual(served.asked, ["start", position]);
-});
-
-/** Returns the events 3 and 4 as a replay. The event 1 arrived meanwhile and was removed. Then comes the event 5. */
-class ReplaySubscription extends PulledSubscription {
-  readonly #ids = ["3", "4", "1", "5"];
-  override get listed(): string {
-    return "2026-05-08T12:35:00.000000000Z";
-  }
-
-  constructor(options: ReaderOptions) {
-    super(options);
-    this.begun();
-  }
-
-  protected take(): BusEvent | undefined {
-    const id = this.#ids.shift();
-    if (id === "1") throw new GapError("the bus", { after: undefined, until: event(id) });
-    return id === undefined ? undefined : event(id);
-  }
-
-  protected release(): void {}
-}
-
-class ReplayBus extends MemoryBus {
-  protected override subscribeTo(_filters: readonly string[], options: SubscribeOptions): Subscription {
-    return new ReplaySubscription(options);
-  }
-}
-
-for (const seen of [[], ["3", "4"]]) {
-  Deno.test(`a 9P cursor that has ${seen.length} events of a replay learns of an old event that came and went`, async () => {
-    await using place = await new Place().start(new ReplayBus());
-    await using bus = new NinepBus(place.address);
-    const from = { after: undefined, seen: seen.map((id) => event(id)), gone: event("2") };
-    const gaps: string[] = [];
-    await using events = bus.subscribe("n", { from, onGap: ({ until }) => gaps.push(until.id) });
-    const ids = (await take(events, 3 - seen.length)).map(({ id }) => id);
-    assert.deepEqual([ids, gaps], [["3", "4", "5"].slice(seen.length), ["1"]]);
-    await yieldToEventLoop();
-  });
-}
-
 Deno.test("a subscription to a 9P server reports a gap when events were removed while the server was down", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
@@ -332,87 +222,15 @@ Deno.test("a subscription to a 9P server without stored events returns the recei
   assert.deepEqual(await textsOf(again, 1), ["1"]);
 });
 
-Deno.test("a subscription without a position fails when its 9P server stops", async () => {
+Deno.test("a subscription from the last events of an empty bus receives all that came while its 9P server was down", async () => {
   await using place = await new Place().start();
   await using bus = new NinepBus(place.address);
-  await using events = bus.subscribe("n", { ...REJECT, from: { last: 3 } });
+  await using events = bus.subscribe("n", { ...REJECT, from: { last: 1 } });
   await events.ready;
   await place.stop();
-  await assert.rejects(
-    within(events.next(), "word of it"),
-    /it has received no event after which it could resume; events may/,
-  );
-});
-
-/** Serves the bus as an older server does, which does not know some words of a request. */
-async function serveOlder(place: Place, unknown: RegExp): Promise<AsyncDisposable> {
-  const older = (file: File): File => ({
-    ...file,
-    async open(how) {
-      const opened = await file.open(how);
-      const write = opened.write.bind(opened);
-      opened.write = (request) => {
-        if (!unknown.test(new TextDecoder().decode(request.data))) return write(request);
-        request.fail(new NinepError("filters come first", 22));
-      };
-      return opened;
-    },
-  });
-  const { root } = new EventTree(new DirectoryBus(place.directory));
-  const server = new NinepServer({
-    ...root,
-    entries: new Map(Array.from(root.entries, ([name, node]) => [name, "entries" in node ? node : older(node)])),
-  });
-  const listening = await listenAt({ transport: "unix", path: place.path }, 0o600);
-  (async () => {
-    for (let connection; (connection = await listening.accept()) !== undefined;) server.serve(connection);
-  })();
-  return {
-    async [Symbol.asyncDispose]() {
-      listening[Symbol.dispose]();
-      await server.close();
-    },
-  };
-}
-
-Deno.test("a subscription resumes at an older 9P server that does not know settled=", async () => {
-  await using place = new Place();
-  const published = [];
-  for (const payload of ["0", "1", "2"]) published.push(await place.bus.publish("n", payload));
-  await using _serving = await serveOlder(place, / settled=/);
-  await using bus = new NinepBus(place.address);
-  const [first, last] = published;
-  const settled = { time: last.time, last: last.id };
-  await using events = bus.subscribe("n", { ...REJECT, from: { after: last, seen: [first], settled } });
-  assert.deepEqual(await textsOf(events, 1), ["2"]);
-});
-
-Deno.test("a subscription fails and names the words that its 9P server does not know", async () => {
-  await using place = new Place();
-  await using _serving = await serveOlder(place, / payload=base64.* (since|until|tell)=/);
-  await using bus = new NinepBus(place.address);
-  await assert.rejects(
-    bus.subscribe("n", { ...REJECT, from: { since: "2026-01-01T00:00Z" } }).next(),
-    /cannot subscribe at unix:\S+ with since=2026-01-01T00:00:00.0{9}Z: filters come first; a server of an older/,
-  );
-  await assert.rejects(bus.subscribe("n", { ...REJECT, until: "now" }).ready, / with until=now: .* does not know/);
-});
-
-Deno.test("a subscription resumes after its first event at a 9P server that does not report its start position", async () => {
-  await using place = new Place();
-  const start = () => serveOlder(place, / tell=/);
-  await using bus = new NinepBus(place.address);
-  const first = await start();
-  await using idle = bus.subscribe("none", REJECT);
-  await using events = bus.subscribe("n", REJECT);
-  await Promise.all([idle.ready, events.ready]);
-  await place.bus.publish("n", "0");
-  assert.deepEqual(await textsOf(events, 1), ["0"]);
-  await first[Symbol.asyncDispose]();
-  await place.bus.publish("n", "1");
-  await using _second = await start();
-  assert.deepEqual(await textsOf(events, 1), ["1"]);
-  await assert.rejects(within(idle.next(), "word of it"), /it has received no event after which it could resume/);
+  for (const payload of ["0", "1"]) await place.bus.publish("n", payload);
+  await place.start();
+  assert.deepEqual(await textsOf(events, 2), ["0", "1"]);
 });
 
 Deno.test("a bus fails at once if its 9P server has never answered, or closes the first connection", async () => {

@@ -1,7 +1,6 @@
 /** The errors that readers of `event` get for removed events, and the gaps that a NinepBus makes of them. */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { NinepBus } from "../../../lib/ninep/mod.ts";
-import { parseGap } from "../../../lib/ninep/protocol/bus_error.ts";
 import { ORDWR } from "../../../lib/ninep/protocol/message.ts";
 import { GapError, type SubscribeOptions } from "../../../mod.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
@@ -30,16 +29,14 @@ Deno.test("one read reports a gap after the event of after=ID, and the next retu
   await conversation.ask({ type: "Twalk", tag: 1, fid: 0, newfid: 1, wname: ["event"] });
   await conversation.ask({ type: "Topen", tag: 1, fid: 1, mode: ORDWR });
   const read = () => conversation.ask({ type: "Tread", tag: 1, fid: 1, offset: 0n, count: 4096 });
-  for (const [request, after] of [[`n after=${names[1]}`, names[1]], ['n after=""', undefined]] as const) {
-    await conversation.ask({ type: "Twrite", tag: 1, fid: 1, offset: 0n, data: encoder.encode(request) });
-    const gap = await read();
-    assert(gap?.type === "Rerror" && "errno" in gap);
-    assert.equal(gap.errno, 32);
-    assert.match(gap.ename, /^events are gone: \{/);
-    assert.deepEqual(parseGap(gap.ename), { after, until: keyOf(names[3]) });
-    for (let i = 0; i < 2; i++) {
-      assert.deepEqual(await read(), { type: "Rread", tag: 1, data: encoder.encode("n x\n") });
-    }
+  await conversation.ask({ type: "Twrite", tag: 1, fid: 1, offset: 0n, data: encoder.encode(`n after=${names[1]}`) });
+  const gap = await read();
+  assert(gap?.type === "Rerror" && "errno" in gap);
+  assert.equal(gap.errno, 32);
+  const { id, time } = keyOf(names[3]);
+  assert.equal(gap.ename, `events are gone: ${JSON.stringify({ after: names[1], until: id, time })}`);
+  for (let i = 0; i < 2; i++) {
+    assert.deepEqual(await read(), { type: "Rread", tag: 1, data: encoder.encode("n x\n") });
   }
   for (const request of [`after=${names[3]}`, "replay=all", "replay=5"]) {
     await conversation.ask({ type: "Twrite", tag: 1, fid: 1, offset: 0n, data: encoder.encode(request) });
@@ -64,4 +61,33 @@ Deno.test("a NinepBus reports the same gaps as the directory, each once", async 
     }
     assert.deepEqual(await textsOf(events, 2), ["x", "x"], JSON.stringify(from));
   }
+});
+
+Deno.test("a NinepBus has the position after a gap as soon as it reports the gap", async () => {
+  using directory = temporaryDirectory();
+  await using server = await serve(await pruned(directory.path));
+  await using bus = new NinepBus(`unix:${server.path}`);
+  await using events = bus.subscribe("n", { ...REJECT, from: { after: names[1] } });
+  await assert.rejects(within(events.next(), "the gap"), GapError);
+  await using resumed = bus.subscribe("n", { ...REJECT, from: { after: events.position ?? "" }, until: "now" });
+  assert.deepEqual(await textsOf(resumed, Infinity), ["x", "x"]);
+});
+
+Deno.test("a NinepBus reports the reason of a gap for a position from another directory", async () => {
+  using directory = temporaryDirectory();
+  await using other = await pruned(`${directory.path}/other`);
+  await using elsewhere = other.subscribe("n", { resumable: true });
+  await elsewhere.ready;
+  const options = { ...REJECT, from: { after: elsewhere.position ?? "" } };
+  const served = await pruned(`${directory.path}/served`);
+  await using server = await serve(served);
+  await using direct = served.subscribe("n", options);
+  const { message } = await direct.next().catch((error) => error);
+  await using bus = new NinepBus(`unix:${server.path}`);
+  await using events = bus.subscribe("n", options);
+  await assert.rejects(within(events.next(), "the gap"), {
+    name: "GapError",
+    message: `unix:${server.path}: ${message}`,
+  });
+  assert.deepEqual(await textsOf(events, 2), ["x", "x"]);
 });

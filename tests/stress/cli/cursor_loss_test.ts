@@ -1,7 +1,6 @@
 /** What `ollie sub --cursor` delivers when watch events are dropped, processes are killed, and files arrive with old names. */
 import assert from "node:assert/strict";
-import { CursorFile } from "../../../lib/bus/position/cursor_file.ts";
-import { formatName } from "../../../lib/backends/directory/names/name.ts";
+import { formatName } from "../../../lib/backends/directory/name.ts";
 import { systemClock } from "../../../lib/bus/event/time.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ollie, Running } from "../../support/ollie.ts";
@@ -96,40 +95,4 @@ Deno.test("a cursor returns an event with an old name once, live and between two
     bus.publish("end", 1);
     assert.deepEqual(await sub.stdout.rest(), ["end"]);
   }
-});
-
-Deno.test("a cursor of an earlier release returns events with old names from its second run on", async () => {
-  using directory = temporaryDirectory();
-  const bus = new LinkedBus(directory.path);
-  const [first, second] = [...bus.publish("one", 1, -7200), ...bus.publish("two", 1, -3600)];
-  {
-    using cursor = await CursorFile.open(`${directory.path}/cursor`, 5000);
-    cursor.begin({ after: { id: first, time: `${first.slice(0, 19)}.${first.slice(20, 29)}Z` }, seen: [] });
-  }
-  const args = ["--cursor", `${directory.path}/cursor`, directory.path];
-  assert.equal((await ollie(["sub", ...args])).stdout, "two\n");
-  bus.publish("late", 1, -9000);
-  assert.equal((await ollie(["sub", ...args])).stdout, "late\n");
-  assert(second > first);
-});
-
-Deno.test("a cursor forgets events older than its window, even after one dated in a leap second", async () => {
-  using directory = temporaryDirectory();
-  const path = `${directory.path}/cursor`;
-  {
-    using cursor = await CursorFile.open(path, 5000);
-    cursor.begin({ after: undefined, seen: [] });
-    const second = (minute: number, second: number) => {
-      const time = `2026-05-08T12:${String(minute).padStart(2, "0")}:${second}.000000000Z`;
-      return { id: `${time}_n`, time };
-    };
-    cursor.record(second(10, 60));
-    for (let minute = 11; minute < 60; minute++) {
-      for (let i = 10; i < 60; i++) cursor.record(second(minute, i));
-    }
-  }
-  using cursor = await CursorFile.open(path, 5000);
-  const { seen } = cursor.position!;
-  assert.equal(cursor.position?.after?.time, "2026-05-08T12:59:53.000000000Z");
-  assert.equal(seen.length, 6);
 });

@@ -56,5 +56,8 @@ Deno.test("an interrupted prune reports what it has removed, and has recorded it
   if (left.length > 1) assert.equal(code, 130);
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe("n", { ...REJECT, from: { after: many[0] } });
-  await assert.rejects(events.next(), new GapError(path, { after: many[0], until: keyOf(many[Number(said) - 1]) }));
+  await assert.rejects(
+    events.next(),
+    new GapError(path, { after: many[0], until: keyOf(many[Number(said) - 1]), topics: ["n"] }),
+  );
 });

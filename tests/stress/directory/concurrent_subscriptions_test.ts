@@ -9,13 +9,14 @@ import { steppedClock, turnsDuring } from "../../support/turns.ts";
 
 steppedClock(0.1);
 
-Deno.test("subscriptions that begin together search 10,000 names in turn, and let other tasks run in between", async () => {
+Deno.test("subscriptions that begin together in 10,000 new events let other tasks run in between", async () => {
   using directory = temporaryDirectory();
   make(directory.path, Array.from({ length: 10_000 }, (_, i) => nameAt(i)));
   await using bus = new DirectoryBus(directory.path);
   const subscriptions = Array.from({ length: 20 }, () => bus.subscribe("n", { from: "start" }));
   const turns = await turnsDuring(Promise.all(subscriptions.map(({ ready }) => ready)));
-  assert(turns >= 100, `other tasks had ${turns} turns`);
+  // Each transaction numbers 500 events.
+  assert(turns >= 20, `other tasks had ${turns} turns`);
   for (const subscription of subscriptions) assert.deepEqual(await textsOf(subscription, 1), [nameAt(0)]);
 });
 
@@ -34,7 +35,8 @@ Deno.test("if many subscriptions ask for the last events at once, they look at e
   try {
     const subscriptions = Array.from({ length: 20 }, () => bus.subscribe("n.*", { from: "latest" }));
     const turns = await turnsDuring(Promise.all(subscriptions.map(({ ready }) => ready)));
-    assert(turns >= 100, `other tasks had ${turns} turns`);
+    // Each subscription reads 12 pages, and a turn has room for 20.
+    assert(turns >= 10, `other tasks had ${turns} turns`);
     assert(looks < 2 * names.length, `they looked ${looks} times at ${names.length} files`);
     for (const subscription of subscriptions) assert.deepEqual(await textsOf(subscription, 2), names.slice(0, 2));
   } finally {
@@ -55,6 +57,7 @@ Deno.test("other tasks run while a subscriber passes thousands of events that we
   for (const name of names.slice(1, -1)) Deno.removeSync(`${directory.path}/events/${name}`);
   const next = textsOf(events, 1);
   const turns = await turnsDuring(next);
-  assert(turns >= 100, `other tasks had ${turns} turns`);
+  // The subscriber looks for at least a page of files, and a turn has room for 20.
+  assert(turns >= 10, `other tasks had ${turns} turns`);
   assert.deepEqual(await next, names.slice(-1));
 });

@@ -24,6 +24,7 @@ class Reader {
     while (this.payloads.at(-1) !== LAST || this.stored === undefined) {
       for (const line of (await peer.text()).split("\n")) {
         const { type, payload } = JSON.parse(line);
+        if (type === "__position" || type === "__live") continue;
         if (type !== "__subscribed") {
           this.payloads.push(payload);
           continue;

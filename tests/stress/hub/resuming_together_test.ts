@@ -39,10 +39,9 @@ Deno.test("clients that resume together while events are published receive each 
   for (const { socket, filters, after } of clients) {
     const matches = compileFilters(filters);
     const expected = events.slice(after + 1).filter(({ topic }) => matches(topic)).map(({ id }) => id);
-    // One of the frames is the answer to the request.
-    await until("all events", () => socket.frames.length > expected.length);
-    const frames = socket.frames.map((frame): { type: string; at?: string } => JSON.parse(frame));
-    assert.deepEqual(frames.filter(({ type }) => !type.startsWith("__")).map(({ at }) => at), expected);
+    const received = () => socket.frames.flatMap((frame): string[] => JSON.parse(frame).at ?? []);
+    await until("all events", () => received().length >= expected.length);
+    assert.deepEqual(received(), expected);
   }
   clearInterval(reading);
   await hub.close();

@@ -1,6 +1,6 @@
 /** The events that clients of a hub receive when events have old names, connections are lost, and the hub is killed. */
 import assert from "node:assert/strict";
-import { formatName } from "../../../lib/backends/directory/names/name.ts";
+import { formatName } from "../../../lib/backends/directory/name.ts";
 import { prune } from "../../../lib/backends/directory/mod.ts";
 import { systemClock } from "../../../lib/bus/event/time.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";

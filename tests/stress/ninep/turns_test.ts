@@ -7,7 +7,6 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { BusError, MemoryBus } from "../../../mod.ts";
 import { MemoryBudget } from "../../../lib/internal/memory.ts";
 import type { File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
-import { CurrentPosition } from "../../../lib/ninep/tree/current_position.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { SubscribedCatalog } from "../../../lib/ninep/tree/subscribed_catalog.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -65,7 +64,7 @@ Deno.test("while many long events wait for their turns, the server keeps few of 
   await using bus = new MemoryBus();
   const long = "x".repeat(200_000);
   const again: string[] = [];
-  const catalog = new SubscribedCatalog(bus, new CurrentPosition(bus));
+  const catalog = new SubscribedCatalog(bus);
   catalog.read = ({ id }) => Promise.resolve(again.push(id) === 1 ? undefined : event(id, long));
   const file = new EventTree(Object.assign(bus, { catalog })).root.entries.get("event") as File;
   const fids = await Promise.all(Array.from({ length: 50 }, (_, i) => subscribe(file, `n.${i}`)));
@@ -85,7 +84,7 @@ Deno.test("a long event that cannot be read again for want of file descriptors r
   await using bus = new MemoryBus();
   const long = "x".repeat(200_000);
   const tried = new Set<string>();
-  const catalog = new SubscribedCatalog(bus, new CurrentPosition(bus));
+  const catalog = new SubscribedCatalog(bus);
   catalog.read = ({ id }) => {
     if (tried.has(id)) return Promise.resolve(event(id, long));
     tried.add(id);

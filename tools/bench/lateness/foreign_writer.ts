@@ -2,7 +2,7 @@
  * A publisher without Ollie, such as a shell script. For each line of its standard input, it creates a file in `tmp/`
  * and renames it into `events/`. Its arguments are the bus and the topic.
  */
-import { formatName } from "../../../lib/backends/directory/names/name.ts";
+import { formatName } from "../../../lib/backends/directory/name.ts";
 import { increasing, systemClock } from "../../../lib/bus/event/time.ts";
 import { readLines } from "../lines.ts";
 

@@ -1,5 +1,5 @@
 /** Runs `ollie sub` and records how late each event arrives. */
-import { parseName } from "../../../lib/backends/directory/names/name.ts";
+import { parseName } from "../../../lib/backends/directory/name.ts";
 import { systemClock } from "../../../lib/bus/event/time.ts";
 import { sleep } from "../interrupt.ts";
 import { readLines } from "../lines.ts";

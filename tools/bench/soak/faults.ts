@@ -6,12 +6,14 @@ import type { Scene } from "./scene.ts";
 import type { Subscriber } from "./subscriber.ts";
 import type { Supervised } from "./supervised.ts";
 
-/** Minimum and maximum number of events in a burst: more than the kernel's queue of watch events holds, which is 16,384. */
-const LEAST_BURST = 18_000;
-const MOST_BURST = 40_000;
+/** More watch events than the kernel's queue holds, which is 16,384. */
+const OVERFLOW = 17_000;
 
-/** Maximum time for which a burst waits until subscribers have nearly caught up, in milliseconds. */
-const BREATH_MS = 20_000;
+/** Share of the bursts that have that many events. Two cores need up to a minute to deliver such a burst to everyone. */
+const LARGE_BURSTS = 0.05;
+
+/** Maximum time for which a burst or a removal waits until subscribers have nearly caught up, in milliseconds. */
+const BREATH_MS = 120_000;
 
 /** Maximum delay of a subscriber that has nearly caught up, in milliseconds. */
 const LAG_MS = 3000;
@@ -23,17 +25,11 @@ const MAX_AGE_MS = 48 * 3_600_000;
 const MAX_DOWN_MS = 3000;
 
 /**
- * Time for which prune does not run after events were copied, in milliseconds. They are the oldest, so prune would
- * remove them first.
- */
-const COPIED_REST_MS = 20_000;
-
-/**
  * Limits for the number of events that prune keeps, and for their age in seconds. Many events stay until the end: if
  * one of them is lost, that is certainly found.
  */
-const LEAST_KEPT = 20_000;
-const MOST_KEPT = 80_000;
+const LEAST_KEPT = 25_000;
+const MOST_KEPT = 50_000;
 const LEAST_AGE = 60;
 const MOST_AGE = 180;
 
@@ -45,7 +41,6 @@ export class Faults {
   readonly #scene: Scene;
   readonly #random: Random;
   readonly #log: (text: string) => void;
-  #lastCopy = -Infinity;
   #pruning: Promise<void> = Promise.resolve();
 
   /**
@@ -64,10 +59,10 @@ export class Faults {
     const kinds: readonly (readonly [number, () => Promise<void>])[] = [
       [4, () => this.#killSubscriber()],
       [2, () => this.#killPublisher()],
-      [2, () => this.#killServer()],
-      [4, () => this.#burstWhileStopped()],
+      [3, () => this.#killServer()],
+      [3, () => this.#burstWhileStopped()],
       [3, () => this.#copy()],
-      [1, () => this.#removeUnreceived()],
+      [2, () => this.#removeUnreceived()],
     ];
     const sum = kinds.reduce((sum, [weight]) => sum + weight, 0);
     while (performance.now() < end) {
@@ -88,12 +83,11 @@ export class Faults {
   async pruneUntil(end: number, random: Random): Promise<void> {
     while (performance.now() < end) {
       await sleep(random.between(10_000, 30_000));
-      await this.#restAfterCopy();
       if (performance.now() >= end) return;
       const limit = random.chance(0.6)
         ? ["--keep", `${random.between(LEAST_KEPT, MOST_KEPT)}`]
         : ["--older-than", `${random.between(LEAST_AGE, MOST_AGE)}s`];
-      await this.#prune(random, ...limit);
+      await this.#prune(limit, random.chance(0.15) ? random.between(50, 800) : MAX_PRUNE_MS);
     }
   }
 
@@ -107,7 +101,7 @@ export class Faults {
   #kill(subscriber: Subscriber): void {
     const downFor = this.#random.between(0, MAX_DOWN_MS);
     this.#log(`kill ${subscriber.process.name}, down for ${downFor} ms`);
-    subscriber.kill(downFor);
+    subscriber.process.kill(downFor);
   }
 
   async #killPublisher(): Promise<void> {
@@ -130,22 +124,25 @@ export class Faults {
     const end = performance.now() + BREATH_MS;
     const isBehind = ({ process, lag }: Subscriber) => process.upSince !== undefined && lag > LAG_MS;
     while (performance.now() < end && this.#scene.subscribers.some(isBehind)) await sleep(100);
+    const behind = this.#scene.subscribers.filter(isBehind).map(({ process }) => process);
+    if (behind.length > 0) this.#log(`still behind: ${names(behind)}`);
   }
 
   /**
-   * Stops some processes while more events arrive than the kernel's queue holds, and perhaps kills them when they
+   * Stops some processes while their queues of watch events overflow and a burst arrives. Perhaps kills them when they
    * continue.
    */
   async #burstWhileStopped(): Promise<void> {
     const { subscribers, hub, serve9p, burstPublishers } = this.#scene;
     const processes: readonly Supervised[] = [...subscribers.map(({ process }) => process), hub, serve9p];
     const stopped = processes.filter(() => this.#random.chance(0.35));
-    const count = this.#random.between(LEAST_BURST, MOST_BURST);
+    const count = this.#random.chance(LARGE_BURSTS) ? OVERFLOW : this.#random.between(200, 2000);
     const publisher = this.#random.pick(burstPublishers);
     await this.#breathe();
     this.#log(`stop ${names(stopped)} while ${publisher.process.name} publishes ${count}`);
     for (const process of stopped) process.pause();
     try {
+      overflowWatches(this.#scene.bus);
       await Promise.all([publisher.burst(count), sleep(3000)]);
     } finally {
       for (const process of stopped) process.resume();
@@ -160,39 +157,30 @@ export class Faults {
   async #copy(): Promise<void> {
     const count = this.#random.between(1, 50);
     this.#log(`copy ${count} files with names of the past`);
-    this.#lastCopy = performance.now();
     await this.#scene.copier.publish(count, () => `${this.#random.between(60_000, MAX_AGE_MS)}`);
-    this.#lastCopy = performance.now();
   }
 
   /**
-   * Removes events that a killed subscriber has not received, so that it must report a gap. Other faults continue
-   * meanwhile, since this is slow.
+   * Removes events that a killed or stopped subscriber has not received, so that it must report a gap. Prune may overtake
+   * the others, too.
    */
-  #removeUnreceived(): Promise<void> {
-    const subscriber = this.#random.pick(this.#scene.subscribers.filter(({ options }) => options.mayBeKilled));
+  async #removeUnreceived(): Promise<void> {
+    const { process, options } = this.#random.pick(this.#scene.subscribers);
     const publisher = this.#random.pick(this.#scene.burstPublishers);
-    const count = this.#random.between(2000, 12_000);
-    const limit = ["--keep", `${this.#random.between(500, 1500)}`];
-    this.#pruning = this.#pruning.then(async () => {
-      await this.#restAfterCopy();
-      this.#log(`kill ${subscriber.process.name} until events are removed`);
-      subscriber.kill(MAX_PRUNE_MS);
-      await publisher.burst(count);
-      await this.#pruneNow(limit, MAX_PRUNE_MS);
-      subscriber.process.startNow();
-    });
-    this.#pruning.catch(() => {});
-    return Promise.resolve();
-  }
-
-  async #restAfterCopy(): Promise<void> {
-    while (performance.now() < this.#lastCopy + COPIED_REST_MS) await sleep(200);
+    const count = this.#random.between(500, 2000);
+    const limit = ["--keep", `${this.#random.between(100, 500)}`];
+    await this.#breathe();
+    this.#log(`${options.mayBeKilled ? "kill" : "stop"} ${process.name} until events are removed`);
+    if (options.mayBeKilled) process.kill(MAX_PRUNE_MS);
+    else process.pause();
+    await publisher.burst(count);
+    await this.#prune(limit, MAX_PRUNE_MS);
+    process.resume();
+    process.startNow();
   }
 
   /** Runs `ollie prune`, one at a time, and lists the directory before and after. */
-  #prune(random: Random, ...limit: readonly string[]): Promise<void> {
-    const killedAfter = random.chance(0.15) ? random.between(50, 800) : MAX_PRUNE_MS;
+  #prune(limit: readonly string[], killedAfter: number): Promise<void> {
     this.#pruning = this.#pruning.then(() => this.#pruneNow(limit, killedAfter));
     return this.#pruning;
   }
@@ -207,8 +195,17 @@ export class Faults {
     clearTimeout(killing);
     const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
     this.#log(`prune ${limit.join(" ")}: ${said.trim() || "killed"}`);
+    ledger.readOrder();
     await ledger.list();
   }
+}
+
+/** Renames a file that is not an event back and forth. Each rename causes two watch events. */
+function overflowWatches(bus: string): void {
+  const paths = [`${bus}/events/.ping`, `${bus}/events/.pong`];
+  Deno.writeTextFileSync(paths[0], "");
+  for (let watched = 0; watched < OVERFLOW; watched += 2, paths.reverse()) Deno.renameSync(paths[0], paths[1]);
+  Deno.removeSync(paths[0]);
 }
 
 function names(processes: readonly Supervised[]): string {

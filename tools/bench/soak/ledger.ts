@@ -1,96 +1,94 @@
 /**
  * Records which events have ever been in the directory, and which have been removed, from acknowledgements, listings
- * and deliveries. It reads the directory itself, without Ollie.
+ * and deliveries. It reads the directory and its index itself, without Ollie.
  */
-import { parseName } from "../../../lib/backends/directory/names/name.ts";
+import { DatabaseSync } from "node:sqlite";
+import { isLocked } from "../../../lib/backends/directory/index/database.ts";
+import { nameOfKey, parseName } from "../../../lib/backends/directory/name.ts";
 
 /** One event. */
 export interface KnownEvent {
   /** The name of its file. */
   readonly name: string;
   readonly topic: string;
-  /** The date in its name, in milliseconds since 1970. */
-  readonly dated: number;
+  /** Its place in the order of arrival; `undefined` until the ledger has read it from the index. */
+  seq: number | undefined;
   /** A time at which it was in the directory, in milliseconds on the clock of `performance.now()`. */
   readonly appeared: number;
   /** A time before its removal, on the same clock; `undefined` while it exists. */
   removedAfter: number | undefined;
-  /** Whether its publisher has received its id. */
-  isAcknowledged: boolean;
 }
 
 /** All events of one directory. */
-export class Ledger {
-  /** All events. The index of an event is its number. */
-  readonly events: KnownEvent[] = [];
-  readonly #directory: string;
-  readonly #numbers = new Map<string, number>();
-  /** The numbers of the events in the last listing, and of those found since. */
-  readonly #present = new Set<number>();
+export class Ledger implements Disposable {
+  readonly #bus: string;
+  readonly #events = new Map<string, KnownEvent>();
+  /** The events in the last listing, and those found since. */
+  readonly #present = new Set<KnownEvent>();
   #lastListing = performance.now();
+  #listingBefore = this.#lastListing;
+  #index: DatabaseSync | undefined;
+  #lastSeq = 0;
 
-  /** @param bus the directory whose `events/` is listed */
+  /** @param bus the directory */
   constructor(bus: string) {
-    this.#directory = `${bus}/events`;
+    this.#bus = bus;
+  }
+
+  /** All events, in a new array. */
+  get events(): KnownEvent[] {
+    return [...this.#events.values()];
   }
 
   /**
    * Records an event that is in the directory, or was a moment ago.
    *
    * @param name the name of its file
-   * @returns its number
    */
-  note(name: string): number {
-    const known = this.#numbers.get(name);
+  note(name: string): KnownEvent {
+    const known = this.#events.get(name);
     if (known !== undefined) return known;
-    const number = this.events.length;
-    const parsed = parseName(name);
-    this.events.push({
-      name,
-      topic: parsed?.topic ?? "",
-      dated: millisecondsOf(name),
-      appeared: performance.now(),
-      removedAfter: undefined,
-      isAcknowledged: false,
-    });
-    this.#numbers.set(name, number);
-    this.#present.add(number);
-    return number;
+    const topic = parseName(name)?.topic ?? "";
+    const event = { name, topic, seq: undefined, appeared: performance.now(), removedAfter: undefined };
+    this.#events.set(name, event);
+    this.#present.add(event);
+    return event;
   }
 
-  /** Records that the publisher of an event has received its id. */
-  acknowledge(name: string): void {
-    this.events[this.note(name)].isAcknowledged = true;
+  /** Reads the new numbers of the index, which must exist. Call it often, since the index forgets removed events. */
+  readOrder(): void {
+    this.#index ??= new DatabaseSync(`${this.#bus}/index/events.db`, { readOnly: true });
+    try {
+      const rows = this.#index.prepare("SELECT seq, key FROM events WHERE seq > ? ORDER BY seq").all(this.#lastSeq);
+      for (const { seq, key } of rows) this.note(nameOfKey(String(key))).seq = this.#lastSeq = Number(seq);
+    } catch (error) {
+      if (!isLocked(error)) throw error;
+    }
   }
 
   /** Lists the directory. An event that is missing now has been removed since the last listing. */
   async list(): Promise<void> {
     const began = performance.now();
-    const listed = new Set<number>();
-    for await (const { name } of Deno.readDir(this.#directory)) {
+    const listed = new Set<KnownEvent>();
+    for await (const { name } of Deno.readDir(`${this.#bus}/events`)) {
       if (parseName(name) !== undefined) listed.add(this.note(name));
     }
-    for (const number of this.#present) {
-      const event = this.events[number];
-      if (listed.has(number) || event.appeared >= began) continue;
-      event.removedAfter = this.#lastListing;
-      this.#present.delete(number);
+    for (const event of this.#present) {
+      if (listed.has(event) || event.appeared >= began) continue;
+      // An event that is noted late may have been removed before the last listing.
+      event.removedAfter = event.appeared < this.#lastListing ? this.#lastListing : this.#listingBefore;
+      this.#present.delete(event);
     }
+    this.#listingBefore = this.#lastListing;
     this.#lastListing = began;
+  }
+
+  [Symbol.dispose](): void {
+    this.#index?.close();
   }
 }
 
 /** Returns whether an event was dated long before it appeared. */
 export function isOfThePast({ topic }: KnownEvent): boolean {
   return topic.endsWith(".copy");
-}
-
-/**
- * Reads the date in an event's name.
- *
- * @param name the name of its file
- * @returns milliseconds since 1970; `NaN` if the name is not that of an event
- */
-export function millisecondsOf(name: string): number {
-  return Date.parse(parseName(name)?.time.replace(":60", ":59") ?? "");
 }

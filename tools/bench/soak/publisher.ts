@@ -24,7 +24,7 @@ export class Publisher {
       command: () => command,
       onLine: (id) => {
         this.acknowledged++;
-        ledger.acknowledge(id);
+        ledger.note(id);
       },
       // These lines appear while a server is down.
       onComplaint: () => true,

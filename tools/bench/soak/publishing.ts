@@ -10,7 +10,7 @@
  *                      begins with the age of its event in milliseconds
  * ```
  */
-import { formatName } from "../../../lib/backends/directory/names/name.ts";
+import { formatName } from "../../../lib/backends/directory/name.ts";
 import { increasing, systemClock } from "../../../lib/bus/event/time.ts";
 import { openBus } from "../../../mod.ts";
 import { readLines } from "../lines.ts";

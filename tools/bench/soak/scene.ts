@@ -73,8 +73,7 @@ export class Scene implements AsyncDisposable {
       mayBeKilled: true,
       ...rest,
     });
-    const by9p = { server: serve9p, overtaking: [`${TOPICS}.9p`] };
-    const byHub = { server: hub, overtaking: [`${TOPICS}.post`, `${TOPICS}.ws`] };
+    const [by9p, byHub] = [{ server: serve9p }, { server: hub }];
     const cursor = (name: string) => ["--cursor", `${directory}/cursor-${name}`];
     const filter = ["-e", `${TOPICS}.>`];
     const options: SubscriberOptions[] = [
@@ -114,9 +113,12 @@ export class Scene implements AsyncDisposable {
 
   /** Starts all processes, and waits until no subscriber may miss the next event. */
   async start(): Promise<void> {
+    // A subscriber of stored events is ready when it has received one. All of them want this one.
+    const [first] = this.burstPublishers;
+    first.process.start();
+    await first.burst(1);
+    await this.ledger.list();
     for (const process of this.#processes) process.start();
-    // A subscriber is ready when it has received an event that all of them want.
-    this.burstPublishers[0].publish(1);
     const { promise, reject } = Promise.withResolvers<never>();
     const onAbort = () => reject(interrupted.reason);
     interrupted.addEventListener("abort", onAbort);
@@ -131,5 +133,6 @@ export class Scene implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#processes.map((process) => process.end()));
+    this.ledger[Symbol.dispose]();
   }
 }

@@ -4,9 +4,6 @@
  * arguments are the URL, and perhaps the id after which it resumes.
  */
 
-/** The part of a position after the event's id. */
-const MOMENT = / (?:settled|listed)=\S*$/;
-
 const [url, id] = Deno.args;
 let lastId = id;
 let retryMs = 1000;
@@ -23,8 +20,7 @@ function take(block: string): object | undefined {
   if (fields.data === undefined) return fields.id === undefined ? undefined : { position: lastId };
   if (fields.event === "__gap") return { gap: JSON.parse(fields.data).reason, position: lastId };
   if (fields.event === "__error") return { error: fields.data };
-  // A late event does not change the last id, and has its own id in the data.
-  return { id: fields.id === undefined ? JSON.parse(fields.data).at : lastId?.replace(MOMENT, ""), position: lastId };
+  return { id: JSON.parse(fields.data).at, position: lastId };
 }
 
 async function follow(): Promise<void> {

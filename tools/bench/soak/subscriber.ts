@@ -1,15 +1,16 @@
 /** A subscriber that may be killed, and whose output is recorded. */
-import { isOfThePast, type Ledger } from "./ledger.ts";
+import type { KnownEvent, Ledger } from "./ledger.ts";
 import { Supervised } from "./supervised.ts";
 
 /** A gap that a subscriber reported. */
 export interface ReportedGap {
   /** The time of the report, on the clock of `performance.now()`. */
   readonly time: number;
-  /** The event before the gap; `undefined` if the subscriber had received none. */
-  readonly after: string | undefined;
-  /** The last event of the gap. */
-  readonly until: string;
+  /** Number of kills of the subscriber before the run that reported it. */
+  readonly run: number;
+  /** The last event of the gap; `undefined` if the subscriber could not resume. */
+  readonly until: KnownEvent | undefined;
+  readonly text: string;
 }
 
 /** Options of a subscriber. */
@@ -18,7 +19,7 @@ export interface SubscriberOptions {
   /**
    * Returns the command for each start.
    *
-   * @param position the last id that the process printed, with or without an event
+   * @param position the last position that the process printed, if it prints any
    */
   readonly command: (position: string | undefined) => readonly string[];
   /** Returns whether it must receive an event with this topic. */
@@ -30,29 +31,15 @@ export interface SubscriberOptions {
   readonly fromStart: boolean;
   /** The server that it needs. */
   readonly server?: Supervised;
-  /**
-   * Topics of events that are published through that server. They may arrive before others that the server has not
-   * found yet.
-   */
-  readonly overtaking?: readonly string[];
   /** Whether it may be killed, since it can resume from a file or a position. */
   readonly mayBeKilled: boolean;
 }
 
-/** The progress of a subscriber at some time. */
-interface Progress {
-  readonly time: number;
-  /** The time at which the newest of its events had appeared. */
-  readonly appeared: number;
-  /** `findsSince` of its server, or of its own process if it has no server. */
-  readonly foundSince: number;
-}
-
 /** The text of a gap, which is the same on all interfaces. */
-const GAP = /events (?:after ("(?:[^"\\]|\\.)*") and )?up to ("(?:[^"\\]|\\.)*") were removed/;
+const GAP = /up to ("(?:[^"\\]|\\.)*") were removed/;
 
-/** Time between two records of progress, in milliseconds. */
-const STEP_MS = 100;
+/** The texts with which a subscriber reports that it could not resume. */
+const NO_RESUME = /were removed|position|missed/;
 
 /** Messages that such a process prints in normal operation. */
 const EXPECTED = /fetch failed|closed|refused|restart|connect|reset|ending|ended|listening|subscribed/i;
@@ -61,27 +48,28 @@ const EXPECTED = /fetch failed|closed|refused|restart|connect|reset|ending|ended
 export class Subscriber {
   readonly process: Supervised;
   readonly options: SubscriberOptions;
-  /** Number of deliveries of each event, by its number in the ledger. */
-  delivered = new Uint8Array(1 << 16);
-  /** When it first received each copied event, by its name. This helps to explain a false gap. */
-  readonly copiesReceived = new Map<string, number>();
-  /** Number of repeated events: those in flight at a kill, and others. */
+  /** When it first received each event. */
+  readonly received = new Map<KnownEvent, number>();
+  /** The events that it printed last before its kills. Its cursor may lack them. */
+  readonly lastBeforeKills = new Set<KnownEvent>();
+  /** Number of repeated events: the last ones before kills, and others. */
   repeatedAtKills = 0;
   doubled = 0;
   readonly gaps: ReportedGap[] = [];
   /** Maximum lateness of an event while no fault delayed it, in milliseconds. */
   latest = 0;
-  /** The time since which it must receive events. */
-  owedSince: number;
   /** The time at which it last received an event that was new to it. */
   lastDelivery = 0;
-  readonly #progress: Progress[] = [];
+  /** The time since which it must receive events. */
+  #owedSince: number;
   readonly #ledger: Ledger;
   readonly #ready = Promise.withResolvers<void>();
   #position: string | undefined;
-  /** The number of the last event before a kill, as long as it may be repeated. */
-  #atKill: number | undefined;
-  #last: number | undefined;
+  #last: KnownEvent | undefined;
+  /** The last event before a kill, as long as it may be repeated. */
+  #atKill: KnownEvent | undefined;
+  /** Number of kills before the present run. */
+  #run = 0;
 
   /**
    * @param options how to run it
@@ -90,12 +78,16 @@ export class Subscriber {
   constructor(options: SubscriberOptions, ledger: Ledger) {
     this.options = options;
     this.#ledger = ledger;
-    this.owedSince = options.fromStart ? -Infinity : Infinity;
+    this.#owedSince = options.fromStart ? -Infinity : Infinity;
     this.process = new Supervised({
       name: options.name,
-      command: () => options.command(this.#position),
-      onLine: (line) => this.#received(line),
-      onComplaint: (line) => this.#gap(line) || EXPECTED.test(line),
+      command: () => this.#restart(),
+      onLine: (line) => this.#receive(line),
+      onComplaint: (line) => {
+        if (!NO_RESUME.test(line)) return EXPECTED.test(line);
+        this.#addGap(line);
+        return true;
+      },
     });
   }
 
@@ -104,99 +96,63 @@ export class Subscriber {
     return this.#ready.promise;
   }
 
-  /** Kills it. */
-  kill(downFor: number): void {
-    this.#atKill = this.#last;
-    this.process.kill(downFor);
+  /** Whether it must receive an event, or report a gap for it. */
+  isOwed({ topic, appeared }: KnownEvent): boolean {
+    return appeared >= this.#owedSince && this.options.wants(topic);
   }
 
-  /** Returns the number of deliveries of an event. */
-  timesDelivered(number: number): number {
-    return this.delivered[number] ?? 0;
-  }
-
-  /** How long ago its latest event was published, in milliseconds. */
+  /** How long ago its latest event appeared, in milliseconds. */
   get lag(): number {
-    return performance.now() - (this.#progress.at(-1)?.appeared ?? 0);
+    return performance.now() - (this.#last?.appeared ?? 0);
   }
 
-  /** Returns its progress when it first received an event that appeared after a time; `undefined` if it has not. */
-  progressAfter(appeared: number): Progress | undefined {
-    let [low, high] = [0, this.#progress.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.#progress[middle].appeared > appeared) high = middle;
-      else low = middle + 1;
+  /** Returns the command for the next run. All output of the last one has been read. */
+  #restart(): readonly string[] {
+    // A subscriber that prints its position with each event has no cursor that could lag.
+    if (this.process.kills > this.#run && this.#position === undefined && this.#last !== undefined) {
+      this.#atKill = this.#last;
+      this.lastBeforeKills.add(this.#last);
     }
-    return this.#progress[low];
+    this.#run = this.process.kills;
+    return this.options.command(this.#position);
   }
 
-  #received(line: string): void {
+  #receive(line: string): void {
     const { id, gap, position, error } = JSON.parse(line);
     if (error === undefined) this.#begin();
-    // An error that is not a gap may mean that the subscriber could not resume.
-    for (const reason of [gap, error]) if (reason !== undefined) this.process.logLine(reason);
-    if (typeof id === "string") this.#deliver(id);
-    const last = position ?? id;
-    if (typeof last === "string") this.#position = last;
+    else this.process.logLine(error);
+    if (gap !== undefined) this.#addGap(gap);
+    if (typeof id === "string") this.#deliver(this.#ledger.note(id));
+    if (typeof position === "string") this.#position = position;
   }
 
   #begin(): void {
-    if (this.owedSince === Infinity) this.owedSince = performance.now();
+    if (this.#owedSince === Infinity) this.#owedSince = performance.now();
     this.#ready.resolve();
   }
 
-  #deliver(id: string): void {
-    const number = this.#ledger.note(id);
-    this.#last = number;
-    if (number >= this.delivered.length) {
-      const larger = new Uint8Array(2 * (number + 1));
-      larger.set(this.delivered);
-      this.delivered = larger;
-    }
-    const now = performance.now();
-    if (this.delivered[number] > 0) {
-      if (number === this.#atKill) this.repeatedAtKills++;
-      else this.doubled++;
-    } else {
-      this.lastDelivery = now;
-      if (isOfThePast(this.#ledger.events[number])) this.copiesReceived.set(id, now);
+  #deliver(event: KnownEvent): void {
+    if (!this.received.has(event)) {
+      const now = this.lastDelivery = performance.now();
+      this.received.set(event, now);
       const { server } = this.options;
       // The subscriber could not have received it before this time.
       const since = Math.max(
-        this.#ledger.events[number].appeared,
+        event.appeared,
         this.process.upSince ?? now,
         server === undefined ? 0 : server.upSince ?? now,
       );
       this.latest = Math.max(this.latest, now - since);
-    }
-    this.delivered[number] = Math.min(255, this.delivered[number] + 1);
+    } else if (event === this.#atKill) this.repeatedAtKills++;
+    else this.doubled++;
+    this.#last = event;
     this.#atKill = undefined;
-    const event = this.#ledger.events[number];
-    const { appeared, isAcknowledged, topic } = event;
-    // The time at which an unacknowledged event appeared is unknown.
-    if (!isAcknowledged || this.options.overtaking?.includes(topic)) return;
-    const { process, options: { server } } = this;
-    // A client may still print events from before its server was restarted.
-    if (server === undefined || appeared > (server.upSince ?? now)) (server ?? process).findsSince ??= now;
-    // A subscriber that resumes receives files with old names first. It has yet to receive others that appeared before them.
-    if (isOfThePast(event)) return;
-    if (appeared > (this.#progress.at(-1)?.appeared ?? -Infinity) + STEP_MS) {
-      this.#progress.push({ time: now, appeared, foundSince: (server ?? process).findsSince ?? now });
-    }
   }
 
-  /** Records a gap, if a line reports one. */
-  #gap(line: string): boolean {
-    const [, after, until] = GAP.exec(line) ?? [];
-    if (until === undefined) return false;
+  #addGap(text: string): void {
+    const [, name] = GAP.exec(text) ?? [];
     // An event of a killed publisher may be known only by its removal.
-    this.#ledger.note(JSON.parse(until));
-    this.gaps.push({
-      time: performance.now(),
-      after: after === undefined ? undefined : JSON.parse(after),
-      until: JSON.parse(until),
-    });
-    return true;
+    const until = name === undefined ? undefined : this.#ledger.note(JSON.parse(name));
+    this.gaps.push({ time: performance.now(), run: this.#run, until, text });
   }
 }

@@ -30,10 +30,6 @@ export class Supervised {
    * is not running.
    */
   upSince: number | undefined;
-  /** When it found its first event after its start; `undefined` until then. */
-  findsSince: number | undefined;
-  /** The same for its earlier runs, each with its end. */
-  readonly found: { readonly since: number; readonly until: number }[] = [];
   /** Number of its kills, and of its exits without one. */
   kills = 0;
   exits = 0;
@@ -125,7 +121,6 @@ export class Supervised {
       this.#isKilled = false;
       this.#downFor = RESTART_MS;
       this.upSince = performance.now();
-      this.findsSince = undefined;
       this.#input = this.#options.readsInput ? child.stdin.getWriter() : undefined;
       const output = readLines(child.stdout, (lines) => {
         for (const line of lines) this.#options.onLine?.(line);
@@ -136,7 +131,6 @@ export class Supervised {
       await child.status;
       this.#child = undefined;
       this.upSince = undefined;
-      if (this.findsSince !== undefined) this.found.push({ since: this.findsSince, until: performance.now() });
       await Promise.all([output, errors]);
       await this.#input?.abort().catch(() => {});
       this.#input = undefined;

@@ -1,48 +1,21 @@
 /** Compares the events that each subscriber should have received with those that it has. */
-import { isNameAfter } from "../../../lib/backends/directory/names/name.ts";
-import { isOfThePast, type KnownEvent, type Ledger, millisecondsOf } from "./ledger.ts";
+import { isOfThePast, type KnownEvent, type Ledger } from "./ledger.ts";
 import type { ReportedGap, Subscriber } from "./subscriber.ts";
-
-/**
- * An event that has not arrived counts as missed once the subscriber has received another one that appeared this many
- * milliseconds later. This does not depend on the subscriber's speed.
- */
-const PASSED_MS = 10_000;
-
-/**
- * Maximum difference between the date of a late event and those of the other events in its gap, in milliseconds.
- */
-const WINDOW_MS = 5000;
 
 /** The verdict on one subscriber. */
 export interface Verdict {
   readonly name: string;
-  /** Number of events that it had to receive, and has. */
+  /** Number of events that it had to receive since the faults began. */
+  readonly owed: number;
+  /** Number of these that it has received. */
   readonly delivered: number;
-  /**
-   * Events that it has not received, and that no removal explains. No reported gap includes them, and they were there
-   * to be received: they still exist at the end, or the subscriber had missed them before they were removed.
-   */
+  /** Events that it has not received, although they still exist, or existed when it received a later one. */
   readonly lost: readonly KnownEvent[];
-  /** Events that were removed before it could receive them, within a gap that it reported. */
+  /** Number of events that were removed before it could receive them, within a gap that it reported. */
   readonly gone: number;
-  /** Late events that it had missed before they were removed, within a gap that it reported. */
-  readonly late: number;
-  /** Events that were removed before it could receive them, and that no reported gap includes, although one should. */
-  readonly untold: readonly KnownEvent[];
-  /**
-   * Number of events that were removed before it could receive them, and for which `docs/reference/files.md` promises no gap.
-   * They are files with old names that were copied while the subscriber or its server was down, and removed before the
-   * subscriber could find them.
-   */
-  readonly unseen: number;
-  /** Number of repeated deliveries that no kill explains. */
-  readonly doubled: number;
-  /** Number of repeated deliveries of events that were in flight at a kill. */
-  readonly repeatedAtKills: number;
-  /** Number of correct gaps, of gaps that were reported again, and of wrong ones. */
-  readonly trueGaps: number;
-  readonly repeatedGaps: number;
+  /** Events that were removed before it could receive them, and that no reported gap includes. */
+  readonly unreported: readonly KnownEvent[];
+  /** Gaps that do not end with an event that it had to receive, and that was removed before it could. */
   readonly falseGaps: readonly ReportedGap[];
 }
 
@@ -51,88 +24,61 @@ export interface Verdict {
  *
  * @param subscriber the subscriber
  * @param ledger all events, listed once more after the last one was published
+ * @param start when the faults began, on the clock of `performance.now()`
  */
-export function judge(subscriber: Subscriber, ledger: Ledger): Verdict {
-  const { options, doubled, repeatedAtKills, owedSince } = subscriber;
-  const { server } = options;
-  const gaps = subscriber.gaps.map((reported) => new Gap(reported));
+export function judge(subscriber: Subscriber, ledger: Ledger, start: number): Verdict {
+  const events = ledger.events.filter((event) => subscriber.isOwed(event));
+  const trueGaps = subscriber.gaps.filter((gap) => isTrue(gap, subscriber));
   const lost: KnownEvent[] = [];
-  const removed: KnownEvent[] = [];
-  const untold: KnownEvent[] = [];
-  let [delivered, gone, late, unseen] = [0, 0, 0, 0];
-  ledger.events.forEach((event, number) => {
-    if (!options.wants(event.topic) || event.appeared < owedSince) return;
-    if (subscriber.timesDelivered(number) > 0) {
-      delivered++;
-      return;
-    }
-    const { appeared, removedAfter = Infinity } = event;
-    if (removedAfter < Infinity) removed.push(event);
-    const { time = Infinity, foundSince = Infinity } = subscriber.progressAfter(appeared + PASSED_MS) ?? {};
-    const isPassed = time < removedAfter;
-    const wasFound = server?.found.some(({ since, until }) => since <= appeared && appeared + PASSED_MS < until);
-    const isTold = removedAfter < Infinity && gaps.some((gap) => gap.has(event));
-    if (isTold && isPassed) late++;
-    else if (isTold) gone++;
-    else if (removedAfter === Infinity || isPassed) lost.push(event);
-    else if (isOfThePast(event) && !wasFound && foundSince >= (server === undefined ? removedAfter : appeared)) {
-      unseen++;
-    } else untold.push(event);
-  });
+  const unreported: KnownEvent[] = [];
+  let gone = 0;
+  // The loop goes back from the last event. It remembers when the subscriber first received a later one, and the
+  // number of the next delivered event of each topic.
+  let passedAt = Infinity;
+  const nextOfTopic = new Map<string, number>();
+  for (const event of events.sort((a, b) => (b.seq ?? Number.MAX_SAFE_INTEGER) - (a.seq ?? Number.MAX_SAFE_INTEGER))) {
+    const receivedAt = subscriber.received.get(event);
+    if (receivedAt !== undefined) {
+      if (event.seq === undefined) continue;
+      passedAt = Math.min(passedAt, receivedAt);
+      // Prune goes by date. So it removes the events of other publishers in their order, but copies in any order.
+      if (!isOfThePast(event)) nextOfTopic.set(event.topic, event.seq);
+    } else if (event.removedAfter === undefined || event.removedAfter > passedAt) lost.push(event);
+    else if (trueGaps.some((gap) => includes(gap, event, nextOfTopic.get(event.topic)))) gone++;
+    else unreported.push(event);
+  }
+  const owed = events.filter(({ appeared }) => appeared >= start);
   return {
-    name: options.name,
-    delivered,
-    lost,
+    name: subscriber.options.name,
+    owed: owed.length,
+    delivered: owed.filter((event) => subscriber.received.has(event)).length,
+    lost: lost.reverse(),
     gone,
-    late,
-    untold,
-    unseen,
-    doubled,
-    repeatedAtKills,
-    ...judgeGaps(gaps, removed),
+    unreported: unreported.reverse(),
+    falseGaps: subscriber.gaps.filter((gap) => !trueGaps.includes(gap)),
   };
 }
 
-/** A gap and the events in it. */
-class Gap {
-  readonly reported: ReportedGap;
-  /** The earliest date of an event that may belong to it, in milliseconds since 1970. */
-  readonly #first: number;
-
-  constructor(reported: ReportedGap) {
-    const { after, until } = reported;
-    this.reported = reported;
-    this.#first = after === undefined ? -Infinity : Math.min(millisecondsOf(after), millisecondsOf(until)) - WINDOW_MS;
-  }
-
-  /** Returns whether a removed event that was not delivered belongs to it. */
-  has({ name, dated, removedAfter = Infinity }: KnownEvent): boolean {
-    const { time, until } = this.reported;
-    return removedAfter <= time && dated >= this.#first && !isNameAfter(name, until);
-  }
-
-  /**
-   * Returns whether the removal of an event justifies the gap. An event with an old name lies in many gaps that it has
-   * not caused, since it comes before nearly all others. So it justifies only a gap that ends with it.
-   */
-  isAbout(event: KnownEvent): boolean {
-    return this.has(event) && (event.name === this.reported.until || !isOfThePast(event));
-  }
+/** Whether a gap ends with a removed event that the subscriber has missed. Only a kill excuses a second report of it. */
+function isTrue({ until, time, run }: ReportedGap, subscriber: Subscriber): boolean {
+  if (until === undefined || !subscriber.isOwed(until) || (until.removedAfter ?? Infinity) > time) return false;
+  const isRepeat = subscriber.gaps.some((gap) => gap.until === until && gap.time < time && gap.run === run);
+  return !isRepeat && (!subscriber.received.has(until) || subscriber.lastBeforeKills.has(until));
 }
 
-function judgeGaps(
-  gaps: readonly Gap[],
-  removed: readonly KnownEvent[],
-): Pick<Verdict, "trueGaps" | "repeatedGaps" | "falseGaps"> {
-  const falseGaps: ReportedGap[] = [];
-  let [trueGaps, repeatedGaps] = [0, 0];
-  const told = new Set<KnownEvent>();
-  for (const gap of gaps) {
-    const about = removed.filter((event) => gap.isAbout(event));
-    if (about.some((event) => !told.has(event))) trueGaps++;
-    else if (about.length > 0) repeatedGaps++;
-    else falseGaps.push(gap.reported);
-    for (const event of about) told.add(event);
-  }
-  return { trueGaps, repeatedGaps, falseGaps };
+/**
+ * Whether a gap reports a removed event. The gap must end between that event and the next delivered one of its topic.
+ *
+ * @param gap a true gap
+ * @param event the removed event
+ * @param next the number of the next delivered event
+ */
+function includes(
+  { until, time }: ReportedGap,
+  { seq, removedAfter = Infinity }: KnownEvent,
+  next = Infinity,
+): boolean {
+  if (time < removedAfter) return false;
+  // The ledger lacks the number of an event that was numbered and removed between two of its reads.
+  return seq === undefined || until?.seq === undefined || (seq <= until.seq && until.seq < next);
 }

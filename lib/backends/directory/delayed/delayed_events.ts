@@ -12,10 +12,9 @@ import { momentOf } from "../../../bus/event/parse_time.ts";
 import { formatTime } from "../../../bus/event/time.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { openPlain } from "../../../internal/files/plain_file.ts";
+import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { reasonOf } from "../../../internal/errors.ts";
-import { namesIn } from "../names/listing.ts";
-import { sortInSlices } from "../names/lists.ts";
-import { formatName, isLinked, mayHaveHeaders, parseName } from "../names/name.ts";
+import { formatName, isLinked, mayHaveHeaders, parseName, sortNames } from "../name.ts";
 import { checkPart, makePart, type Part } from "../layout.ts";
 import { type DirectoryPublished, originOf, publishFile } from "../publish/publisher.ts";
 
@@ -77,15 +76,16 @@ export class DirectoryDelayedEvents implements DelayedEvents {
     const names: string[] = [];
     try {
       if (this.look() === undefined) return names;
-      for await (const piece of namesIn(`${this.path}/events`)) {
-        for (const name of piece) if (parseName(name) !== undefined) names.push(name);
+      for await (const { name, isDirectory } of Deno.readDir(`${this.path}/events`)) {
+        if (!isDirectory && parseName(name) !== undefined) names.push(name);
+        if (isTurnOver()) await yieldToEventLoop();
       }
     } catch (error) {
       throw new BusError(`cannot list the delayed events in ${this.#bus}: ${reasonOf(error, this.#bus)}`, {
         cause: error,
       });
     }
-    return [...await sortInSlices(names)];
+    return sortNames(names);
   }
 
   /**

@@ -11,10 +11,10 @@ import { formatTime, millisecondsOf, systemClock, type Timer } from "../../../bu
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { EventFiles } from "../event_files.ts";
-import { SETTLED_MS } from "../follow/followed_directory.ts";
-import { formatName, timeOf } from "../names/name.ts";
+import { formatName, timeOf } from "../name.ts";
 import { DirectoryPublisher, originOf } from "../publish/publisher.ts";
 import { DirectoryDelayedEvents } from "./delayed_events.ts";
+import { SETTLED_MS } from "../layout.ts";
 
 /** Number of failures after which a call publishes no more. Most have the same reason, such as a full disk. */
 const MAX_FAILURES = 100;

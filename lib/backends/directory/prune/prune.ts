@@ -1,21 +1,48 @@
 /**
  * Removes old events from a directory, so that it can be used for years.
  *
- * Before an event is removed, `DIR/pruned` records it. So a subscriber that resumes from before the event learns of the
- * gap, even if this process is killed in between. Subscribers that keep up notice nothing.
+ * An event is numbered before its file is removed. So a subscriber that has yet to receive it learns of the gap, even if
+ * this process is killed before it records the removal. Several processes may prune at once.
  *
  * @module
  */
 import { BusError } from "../../../bus/errors.ts";
+import { timeAt } from "../../../bus/event/time.ts";
+import { TimeSlice, type Waiting } from "../../../internal/async/event_loop.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame } from "../../../internal/files/plain_file.ts";
-import { isLinked, mayHaveHeaders } from "../names/name.ts";
-import { type PruneCandidate, PruneCandidates, type PruneLimits } from "./candidates.ts";
-import { TimeSlice, type Waiting } from "../../../internal/async/event_loop.ts";
+import {
+  fillReserve,
+  isDamaged,
+  isFull,
+  isLocked,
+  lacksRoom,
+  LOCKED,
+  releaseReserve,
+  removeDatabase,
+} from "../index/database.ts";
+import type { EventIndex, Row } from "../index/event_index.ts";
+import { refresh, whenUnlocked } from "../index/listing.ts";
+import { indexInMemory, openSharedIndex } from "../index/open.ts";
 import { checkPart, type Part } from "../layout.ts";
-import { TombstonesWriter } from "./tombstones_file.ts";
+import { isLinked, keyBefore, mayHaveHeaders, parseName } from "../name.ts";
 import { unfinishedEvents } from "../work/unfinished_events.ts";
+
+/** Limits of a directory. An event over any of them is removed. */
+export interface PruneLimits {
+  /**
+   * Maximum age of an event in milliseconds. Both the date in its name and the time of the last write to its file must
+   * be older. So a new event of a publisher whose clock is behind stays.
+   */
+  readonly olderThanMs?: number;
+  /** Maximum number of events. The newest stay. */
+  readonly keep?: number;
+  /** Maximum bytes of all payloads together. The newest events stay. */
+  readonly maxBytes?: number;
+  /** Whether the last event of each topic stays, even beyond the limits. `@default {false}` */
+  readonly keepLatest?: boolean;
+}
 
 /** Limits and options of {@linkcode prune}. */
 export interface PruneOptions extends PruneLimits {
@@ -61,17 +88,10 @@ export interface Pruned {
   readonly unfinished: number;
 }
 
-/** Options of {@linkcode pruneOnce}. */
-export interface PruneRunOptions extends PruneOptions {
-  /**
-   * Whether the caller will soon prune again. Then prune does not write `DIR/pruned` once more at the end, and does not
-   * count the bytes.
-   */
-  readonly isRepeated?: boolean;
-}
+/** Number of events that are read from the index and removed at once. */
+const SLICE = 256;
 
-/** Maximum number of events that are recorded at once before they are removed. With long names, 5000 take 30 ms. */
-const SLICE = 5000;
+const ALL = Number.MAX_SAFE_INTEGER;
 
 /** Rest for each removed file, in milliseconds. A watch takes as long to handle the removal. */
 const REMOVING_REST_MS = 0.06;
@@ -85,8 +105,7 @@ const ORPHAN_MS = 3_600_000;
  * @param directory the path of the bus
  * @param options the limits; without any, all events stay
  * @returns what has been removed
- * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before. If
- * another process prunes the directory, the cause is a `Deno.errors.Busy`.
+ * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before.
  *
  * @example
  * ```ts
@@ -105,6 +124,11 @@ export async function prune(directory: string, options: PruneOptions): Promise<P
   return { events, bytes, orphans, ahead, unfinished };
 }
 
+/** The shared index, while no run uses it. */
+export interface KeptIndex {
+  index?: EventIndex;
+}
+
 /** The result of a run, and its cost. */
 export interface PruneRun extends Pruned {
   /** Number of events that are left, without those dated in the future. */
@@ -118,40 +142,47 @@ export interface PruneRun extends Pruned {
  *
  * @param bus the directory
  * @param options the limits, and how to prune
+ * @param kept holds the shared index between runs, since each opening that writes takes an epoch; the caller closes it
  * @throws {BusError} as {@linkcode prune} does
  */
-export async function pruneOnce(bus: string, options: PruneRunOptions): Promise<PruneRun> {
-  const candidates = new PruneCandidates(bus, options, options.isRepeated);
+export async function pruneOnce(bus: string, options: PruneOptions, kept?: KeptIndex): Promise<PruneRun> {
   const pruning = new Pruning(bus, options);
   try {
     if (unlessMissing(() => Deno.statSync(bus)) === undefined) throw new Error("there is no such directory");
     if (unlessMissing(() => checkPart(bus, "events")) === undefined) {
       throw new Error("it is not a bus, since it has no events/");
     }
-    // Remove the orphans first. They may take the room that the record of the events needs.
+    // Remove the orphans first. They may take the room that the index needs.
     await pruning.removeOrphans();
     // The delayed events stay, but killed publishers may have left files beside them.
     if (unlessMissing(() => checkPart(bus, "later")) !== undefined) {
       await new Pruning(`${bus}/later`, options).removeOrphans();
     }
-    await pruning.removeEvents(candidates);
+    await pruning.removeEvents(kept);
   } catch (error) {
     if (!options.signal?.aborted) {
       const { events } = pruning.removed;
       const before = events === 0 ? "" : `; ${events} events were removed before that`;
-      throw new BusError(`cannot prune ${bus}: ${reasonOf(error, bus)}${before}`, { cause: error });
+      const reason = isLocked(error) ? LOCKED : reasonOf(error, bus);
+      throw new BusError(`cannot prune ${bus}: ${reason}${before}`, { cause: error });
     }
   }
-  const { removed, looked } = pruning;
-  return { ...removed, ahead: candidates.ahead, left: candidates.total - removed.events, looked };
+  const { removed, total, looked } = pruning;
+  return { ...removed, left: total - removed.events, looked };
 }
 
 /** One run over one directory. */
 class Pruning {
   /** The counts so far. */
-  readonly removed = { events: 0, bytes: 0, orphans: 0, unfinished: 0 };
+  readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0 };
+  /** Number of events before the run, without those dated in the future. */
+  total = 0;
+  /** The shared index, which records the removals. */
+  #shared: EventIndex | undefined;
+  /** Whether the shared index is to be created as soon as there is room for it. */
+  #lacksIndex = false;
   readonly #bus: string;
-  readonly #options: PruneRunOptions;
+  readonly #options: PruneOptions;
   readonly #timeSlice = new TimeSlice();
   /** Time spent on removing, in milliseconds. */
   #removing = 0;
@@ -159,7 +190,7 @@ class Pruning {
   readonly #parts = new Map<Part, Deno.FileInfo>();
   #looks = 0;
 
-  constructor(bus: string, options: PruneRunOptions) {
+  constructor(bus: string, options: PruneOptions) {
     this.#bus = bus;
     this.#options = options;
   }
@@ -197,96 +228,188 @@ class Pruning {
     return count;
   }
 
-  async removeEvents(candidates: PruneCandidates): Promise<void> {
-    const waiting: Waiting = (promise) => this.#timeSlice.waiting(promise);
-    const names = await candidates.find(() => this.#looked(), waiting);
-    if (names.length === 0) return;
-    const isUnfinished = this.#options.force
-      ? undefined
-      : await unfinishedEvents(this.#bus, () => this.#timeSlice.turn(), waiting);
-    using writer = this.#options.dryRun ? undefined : await waiting(TombstonesWriter.open(this.#bus));
+  async removeEvents(kept: KeptIndex | undefined): Promise<void> {
+    this.#shared = kept?.index;
+    let index: EventIndex | undefined;
     try {
-      for (let at = 0; at < names.length; at += SLICE) {
-        const slice: PruneCandidate[] = [];
-        for (const name of names.slice(at, at + SLICE)) {
-          const event = candidates.check(name);
-          if (event !== undefined && isUnfinished?.(name)) this.removed.unfinished++;
-          else if (event !== undefined) slice.push(event);
-          await this.#timeSlice.turn();
-        }
-        if (slice.length > 0) await this.#removeSlice(slice, writer, names.length);
-      }
+      index = await this.#timeSlice.waiting(this.#freshIndex());
+      await this.#removeFrom(index);
+      if (this.#shared?.database.directory === undefined || this.#options.dryRun) return;
+      fillReserve(this.#shared.database.directory);
+      await this.#record((shared) => shared.forgetOldTopics());
     } finally {
-      if (!this.#options.isRepeated) await writer?.finish(this.#timeSlice);
+      if (index !== this.#shared) index?.database.close();
+      if (kept === undefined) this.#shared?.database.close();
+      else kept.index = this.#shared;
     }
   }
 
-  /** Records some events, then removes them. On a full disk that takes several rounds. */
-  async #removeSlice(
-    slice: readonly PruneCandidate[],
-    writer: TombstonesWriter | undefined,
-    total: number,
-  ): Promise<void> {
-    for (let at = 0; at < slice.length;) {
-      const rest = slice.slice(at);
-      const { count, removed } = await writer?.announce(rest.map(({ name }) => name), this.#timeSlice) ??
-        { count: rest.length, removed: [] };
-      const gone = new Set(removed);
-      for (const event of rest.slice(0, count)) {
-        if (gone.has(event.name)) this.#count(event);
-      }
-      await this.#removeAnnounced(rest.slice(0, count).filter(({ name }) => !gone.has(name)), writer, total);
-      at += count;
-    }
-  }
-
-  async #removeAnnounced(
-    slice: readonly PruneCandidate[],
-    writer: TombstonesWriter | undefined,
-    total: number,
-  ): Promise<void> {
+  /** Returns an index that has all events. If the shared one has no room for them, it is one in memory. */
+  async #freshIndex(): Promise<EventIndex> {
     const { signal, onProgress } = this.#options;
-    const gone: string[] = [];
+    const refreshed = async (index: EventIndex) => {
+      await refresh(index, { signal, onProgress: (_, done, total) => onProgress?.({ doing: "looking", done, total }) });
+      return index;
+    };
+    for (const attempt of ["first", "with the reserve"]) {
+      try {
+        this.#shared ??= await openSharedIndex(this.#bus);
+        if (this.#shared !== undefined) return await refreshed(this.#shared);
+        break;
+      } catch (error) {
+        if (isDamaged(error)) this.#giveUpIndex();
+        else if (!lacksRoom(error)) throw error;
+        else if (attempt === "first" && !this.#options.dryRun) this.#releaseReserve();
+        else if (this.#shared === undefined && isFull(this.#bus)) this.#giveUpIndex();
+        else if (this.#shared === undefined) throw error;
+        // To number all events would take the room that the records of the removals need.
+        if (this.#shared !== undefined) break;
+      }
+    }
+    return await refreshed(indexInMemory(this.#bus));
+  }
+
+  #releaseReserve(): void {
+    if (unlessMissing(() => checkPart(this.#bus, "index")) !== undefined) releaseReserve(`${this.#bus}/index`, "prune");
+  }
+
+  /** Removes a shared index that cannot record the removals. Subscribers then learn that their positions are lost. */
+  #giveUpIndex(): void {
+    if (this.#options.dryRun) return;
+    if (this.#shared !== undefined) this.#shared.database.discard();
+    else if (unlessMissing(() => checkPart(this.#bus, "index")) !== undefined) removeDatabase(`${this.#bus}/index`);
+    this.#shared = undefined;
+    this.#lacksIndex = true;
+  }
+
+  /** Finds the key of the last event that is over `keep` or `maxBytes`, among those dated before a key. */
+  async #findExcess(index: EventIndex, now: string): Promise<{ readonly lastOver: string; readonly upTo: number }> {
+    const { keep = Infinity, maxBytes = Infinity } = this.#options;
+    // The totals and the rows must agree. Otherwise the events that another prune removes meanwhile would count twice.
+    using _snapshot = index.database.snapshot();
+    let { events, bytes, upTo } = index.totals();
+    for (const rows of pagesOf(index, now, upTo)) {
+      this.removed.ahead += rows.length;
+      for (const row of rows) bytes -= row.bytes;
+      await this.#looked();
+    }
+    this.total = events -= this.removed.ahead;
+    let lastOver = "";
+    for (const rows of pagesOf(index, "", upTo)) {
+      for (const row of rows) {
+        if (row.key >= now || (events <= keep && bytes <= maxBytes)) return { lastOver, upTo };
+        lastOver = row.key;
+        events--;
+        bytes -= row.bytes;
+      }
+      await this.#looked();
+    }
+    return { lastOver, upTo };
+  }
+
+  async #removeFrom(index: EventIndex): Promise<void> {
+    const { olderThanMs, keep = Infinity, maxBytes = Infinity, keepLatest, force } = this.#options;
+    const waiting: Waiting = (promise) => this.#timeSlice.waiting(promise);
+    const oldest = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
+    const oldestKey = keyBefore(timeAt(oldest));
+    // If the events of a clock that is ahead counted as the newest, those of all other publishers would be removed.
+    const now = keyBefore(timeAt(Date.now() + 1));
+    const { lastOver, upTo } = await this.#findExcess(index, now);
+    const excess = olderThanMs === undefined && maxBytes === Infinity ? this.total - keep : undefined;
+
+    let stays: ((row: Row) => "unfinished" | "latest" | undefined) | undefined;
+    for (const rows of pagesOf(index, "", upTo)) {
+      const slice: Row[] = [];
+      let isDone = false;
+      for (const row of rows) {
+        const isOver = row.key <= lastOver;
+        if ((isDone = row.key >= now || (!isOver && row.key >= oldestKey))) break;
+        if (!isOver && this.#isWrittenSince(row.name, oldest)) continue;
+        if (stays === undefined) {
+          const isUnfinished = force
+            ? undefined
+            : await unfinishedEvents(this.#shared ?? index, () => this.#timeSlice.turn(), waiting);
+          stays = (row) =>
+            keepLatest && index.isLatest(row, now) ? "latest" : isUnfinished?.(row.name) ? "unfinished" : undefined;
+        }
+        const reason = stays(row);
+        if (reason === "unfinished") this.removed.unfinished++;
+        else if (reason === undefined) slice.push(row);
+      }
+      if (slice.length > 0) await this.#removeSlice(slice, index, excess);
+      if (isDone) return;
+      await this.#looked();
+    }
+  }
+
+  #isWrittenSince(name: string, time: number): boolean {
+    if (parseName(name) === undefined) return false;
+    return (unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`))?.mtime?.getTime() ?? 0) >= time;
+  }
+
+  /** Numbers some events, removes them, and records that. On a full disk, it does so with fewer at a time. */
+  async #removeSlice(slice: readonly Row[], index: EventIndex, total: number | undefined): Promise<void> {
+    const { signal, onProgress } = this.#options;
+    const names = slice.map(({ name }) => name);
+    if (index !== this.#shared && !await this.#record((shared) => shared.add(names))) {
+      this.#releaseReserve();
+      if (slice.length > 1) {
+        await this.#removeSlice(slice.slice(0, slice.length >> 1), index, total);
+        return await this.#removeSlice(slice.slice(slice.length >> 1), index, total);
+      }
+      if (this.#shared !== undefined && !isFull(this.#bus)) throw new Error("its index cannot be written");
+      if (this.#shared !== undefined) this.#giveUpIndex();
+    }
     const before = this.#timeSlice.worked;
     let sinceRest = 0;
     try {
-      for (const event of slice) {
-        const { name } = event;
+      for (const { name, bytes } of slice) {
         signal?.throwIfAborted();
         onProgress?.({ doing: "removing", done: this.removed.events, total });
-        this.#remove("events", name);
-        gone.push(name);
-        this.#count(event);
+        // Another user may have written any name into the index.
+        if (parseName(name) === undefined || !this.#remove("events", name)) continue;
+        if (isLinked(name)) this.#remove("via", name);
+        if (mayHaveHeaders(name)) this.#remove("headers", name);
+        this.removed.events++;
+        this.removed.bytes += bytes;
         const rest = this.#timeSlice.turn(++sinceRest * REMOVING_REST_MS);
         if (rest === undefined) continue;
         sinceRest = 0;
         await rest;
       }
     } finally {
+      // If there is no room for the record, the next listing makes up for it.
+      if (this.#shared !== undefined) await this.#record((shared) => shared.remove(names));
       this.#removing += this.#timeSlice.worked - before;
-      writer?.removed(gone);
     }
   }
 
-  #count({ name, bytes }: PruneCandidate): void {
-    // These files accompany the event. To remove the file of the event does not remove them.
-    if (isLinked(name)) this.#remove("via", name);
-    if (mayHaveHeaders(name)) this.#remove("headers", name);
-    this.removed.events++;
-    this.removed.bytes += bytes;
+  /** Changes the shared index. Returns whether there was room for that. */
+  async #record(change: (shared: EventIndex) => void): Promise<boolean> {
+    try {
+      if (this.#lacksIndex) this.#shared ??= await openSharedIndex(this.#bus);
+      this.#lacksIndex = false;
+      const shared = this.#shared;
+      if (shared !== undefined && !this.#options.dryRun) await whenUnlocked(shared, () => change(shared));
+      return true;
+    } catch (error) {
+      if (lacksRoom(error)) return false;
+      throw error;
+    }
   }
 
-  /** Removes a file, unless it is missing. */
-  #remove(part: Part, name: string): void {
-    if (this.#options.dryRun) return;
-    unlessMissing(() => {
+  /** Removes a file, unless it is missing. Returns whether it was there. */
+  #remove(part: Part, name: string): boolean {
+    if (this.#options.dryRun) return true;
+    return unlessMissing(() => {
       // Check immediately before the removal. The files in another directory must not be removed.
       const info = checkPart(this.#bus, part);
       const first = this.#parts.get(part) ?? info;
       if (!isSame(info, first)) throw new Error(`${this.#bus}/${part} has been replaced by another directory`);
       this.#parts.set(part, info);
       Deno.removeSync(`${this.#bus}/${part}/${name}`);
-    });
+      return true;
+    }) ?? false;
   }
 
   /** Counts one more file, and rests if the time slice is over. */
@@ -295,5 +418,14 @@ class Pruning {
     signal?.throwIfAborted();
     onProgress?.({ doing: "looking", done: ++this.#looks, total: undefined });
     return this.#timeSlice.turn();
+  }
+}
+
+/** Returns the stored events after a key and up to a number, by date. */
+function* pagesOf(index: EventIndex, key: string, upTo: number): Generator<Row[]> {
+  for (let after: string | undefined = key; after !== undefined;) {
+    const rows: Row[] = index.afterKey(after, { filters: [">"], upTo, removedAfter: ALL, limit: SLICE });
+    yield rows;
+    after = rows[SLICE - 1]?.key;
   }
 }

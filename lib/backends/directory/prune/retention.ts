@@ -2,19 +2,16 @@
  * Prunes a directory again and again while a server runs.
  *
  * The time until the next run depends on the rate of new events, so that few are over the limits. It also depends on
- * the duration of a run, so that all runs together take a small share of the time. With a larger limit, a run takes
- * longer, but the next one may also begin later. So each run can list the directory anew, and no index of the names has
- * to stay in memory.
+ * the duration of a run, so that all runs together take a small share of the time.
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { messageOf } from "../../../internal/errors.ts";
 import type { Timer } from "../../../bus/event/time.ts";
-import type { PruneLimits } from "./candidates.ts";
+import { SETTLED_MS } from "../layout.ts";
 import { isBus } from "../presence.ts";
-import { pruneOnce, type PruneRun } from "./prune.ts";
+import { type KeptIndex, type PruneLimits, pruneOnce, type PruneRun } from "./prune.ts";
 
 /** By how much a directory may exceed a limit while the rate of events does not change, as a share of the limit. */
 const TOLERANCE = 1 / 20;
@@ -48,19 +45,9 @@ const FIRST_COST_MS = 0.05;
 const MIN_WAIT_MS = 100;
 const MAX_WAIT_MS = 600_000;
 
-/**
- * Time until the next try in milliseconds: if the bus is missing, if another process prunes it, and after another
- * error.
- */
+/** Time until the next try in milliseconds: if the bus is missing, and after an error. */
 const MISSING_WAIT_MS = 1000;
-const BUSY_WAIT_MS = 5000;
-const FAILURE_WAIT_MS = 60_000;
-
-/**
- * Time after a change, in milliseconds, in which another change may leave the modification time the same. Some file
- * systems count in steps of two seconds.
- */
-const SETTLED_MS = 2000;
+const FAILURE_WAIT_MS = 5000;
 
 /** Limits and options of {@linkcode retain}. */
 export interface RetainOptions extends PruneLimits {
@@ -100,6 +87,7 @@ class DirectoryRetention implements Retention {
   readonly #limits: PruneLimits;
   readonly #log: (message: string) => void;
   readonly #stop = new AbortController();
+  readonly #kept: KeptIndex = {};
   /** The current run; it does not reject. */
   #running: Promise<void>;
   #timer: Timer | undefined;
@@ -126,6 +114,7 @@ class DirectoryRetention implements Retention {
     this.#stop.abort();
     clearTimeout(this.#timer);
     await this.#running;
+    this.#kept.index?.database.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -138,10 +127,8 @@ class DirectoryRetention implements Retention {
       if (isBus(this.#bus)) wait = await this.#prune();
       else this.#complaint = undefined;
     } catch (error) {
-      // Another process prunes the bus, for example another server.
-      const isBeingDone = error instanceof BusError && error.cause instanceof Deno.errors.Busy;
-      if (!isBeingDone) this.#logLine(messageOf(error));
-      wait = isBeingDone ? BUSY_WAIT_MS : FAILURE_WAIT_MS;
+      this.#logLine(messageOf(error));
+      wait = FAILURE_WAIT_MS;
       this.#settled = undefined;
     }
     if (!this.#stop.signal.aborted) this.#later(wait);
@@ -170,7 +157,7 @@ class DirectoryRetention implements Retention {
     const changed = this.#changed();
     this.#settled = changed !== undefined && Date.now() - changed > SETTLED_MS ? changed : undefined;
     const began = performance.now();
-    const run = await pruneOnce(this.#bus, { ...this.#limits, signal: this.#stop.signal, isRepeated: true });
+    const run = await pruneOnce(this.#bus, { ...this.#limits, signal: this.#stop.signal }, this.#kept);
     if (run.unfinished === 0) this.#complaint = undefined;
     else {
       this.#logLine(

@@ -15,7 +15,7 @@ import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { readPlain } from "../../../internal/files/plain_file.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
-import { formatName, timeOf } from "../names/name.ts";
+import { formatName, timeOf } from "../name.ts";
 import { IdempotencyKey, removeOldKeys } from "./idempotency_key.ts";
 import { type DirectoryPublished, DirectoryPublisher, originOf } from "./publisher.ts";
 
@@ -98,9 +98,7 @@ export class CompletePublisher extends DirectoryPublisher {
         if (isTurnOver()) await yieldToEventLoop();
         const name = formatName(moment, topic, origin);
         const otherName = formatName(moment, topic, other);
-        if (
-          isLikelyFree && !this.#has(otherName) && this.publishAs(name, payload, options, formatTime(this.nextMoment()))
-        ) {
+        if (isLikelyFree && !this.#has(otherName) && this.publishAs(name, payload, options)) {
           return { id: name, time: formatTime(moment), isNew: true };
         }
         const there = [name, otherName].filter((name) => this.#has(name));

@@ -14,7 +14,7 @@ import { writeAllSync } from "../../../internal/bytes.ts";
 import { readLocked } from "../../../internal/files/locked_file.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { openLockFile } from "../lock_file.ts";
-import { timeOf } from "../names/name.ts";
+import { timeOf } from "../name.ts";
 import { makePart } from "../layout.ts";
 
 /** Time in which an event is published once, in milliseconds. It is the default of JetStream, too. */

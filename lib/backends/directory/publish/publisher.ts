@@ -14,15 +14,17 @@ import { payloadBytes } from "../../../bus/event/payload.ts";
 import { type Clock, formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
 import { checkTopic } from "../../../bus/event/topic.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
-import { reasonOf } from "../../../internal/errors.ts";
+import { isOutOfFiles, reasonOf } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
-import { RecentNamesWriter } from "../follow/recent_names.ts";
 import { checkPart, makePart } from "../layout.ts";
-import { formatName, type Origin } from "../names/name.ts";
+import { formatName, type Origin } from "../name.ts";
 import type * as NodeFs from "node:fs";
 
 /** Time between two checks that `tmp/` and `events/` are directories, in milliseconds. Each takes 2 µs. */
 const LOOK_MS = 1000;
+
+/** The content of a temporary file that only locks a name. */
+const NO_BYTES = new Uint8Array();
 
 /** The result of publishing into a directory. */
 export interface DirectoryPublished extends Published {
@@ -45,7 +47,6 @@ export class DirectoryPublisher implements Publisher {
   protected readonly path: string;
   /** Returns a time that no other event of this publisher has. */
   protected readonly nextMoment: Clock;
-  readonly #recent: RecentNamesWriter;
   readonly #freeNames = new FreeNames();
   /** When to check the directories again, on the clock of `performance.now()`. */
   #lookAt = 0;
@@ -57,7 +58,6 @@ export class DirectoryPublisher implements Publisher {
   constructor(path: string, clock: Clock = systemClock) {
     this.path = path;
     this.nextMoment = increasing(clock);
-    this.#recent = new RecentNamesWriter(path);
   }
 
   /**
@@ -104,18 +104,10 @@ export class DirectoryPublisher implements Publisher {
    * @param name a name with the origin that {@linkcode originOf} returns for the options
    * @param payload of the event, or a file with it
    * @param options of the event
-   * @param minute text that begins with the minute in which the event arrives
    * @returns whether the name was free
    */
-  protected publishAs(
-    name: string,
-    payload: Uint8Array | DelayedFile,
-    options: PublishOptions,
-    minute = name,
-  ): boolean {
-    if (!publishFile(this.path, name, payload, options, this.#freeNames)) return false;
-    this.#recent.add(name, minute);
-    return true;
+  protected publishAs(name: string, payload: Uint8Array | DelayedFile, options: PublishOptions): boolean {
+    return publishFile(this.path, name, payload, options, this.#freeNames);
   }
 
   /** Refuses a link in the place of a directory. Missing directories are created later. */
@@ -127,9 +119,8 @@ export class DirectoryPublisher implements Publisher {
     this.#lookAt = now + LOOK_MS;
   }
 
-  /** Writes the last names to the recent names. */
+  /** Resolves at once, since the publisher holds no file between two events. */
   close(): Promise<void> {
-    this.#recent.close();
     return Promise.resolve();
   }
 
@@ -163,20 +154,13 @@ export function publishFile(
 ): boolean {
   const temporary = `${directory}/tmp/${name}`;
   const published = `${directory}/events/${name}`;
-  const file = create(temporary, directory);
   // The temporary file locks its name. If it exists, another writer uses the name.
-  if (file === undefined) return false;
+  if (!writeTemporary(directory, temporary, payload instanceof Uint8Array ? payload : NO_BYTES, sync)) return false;
   let directories: Deno.FsFile[] = [];
   try {
-    try {
-      if (!freeNames.has(published)) {
-        Deno.removeSync(temporary);
-        return false;
-      }
-      if (payload instanceof Uint8Array) writeAllSync(file, payload);
-      if (sync) file.syncSync();
-    } finally {
-      file.close();
+    if (!freeNames.has(published)) {
+      Deno.removeSync(temporary);
+      return false;
     }
     if (via !== undefined) writeBeside(directory, "via", name, `${via.join("\n")}\n`);
     if (headers !== undefined) writeBeside(directory, "headers", name, JSON.stringify(headers));
@@ -208,34 +192,51 @@ function writeBeside(directory: string, part: "via" | "headers", name: string, t
   // Trying to create what exists takes ten times as long as a look at it.
   if (unlessMissing(() => checkPart(directory, part)) === undefined) makePart(directory, part);
   const path = `${directory}/${part}/${name}`;
-  let file = createNew(path);
-  if (file === undefined) {
-    Deno.removeSync(path);
-    file = Deno.openSync(path, { write: true, createNew: true });
-  }
   try {
-    writeAllSync(file, text);
-  } finally {
-    file.close();
+    Deno.writeTextFileSync(path, text, { createNew: true });
+  } catch (error) {
+    if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
+    Deno.removeSync(path);
+    Deno.writeTextFileSync(path, text, { createNew: true });
   }
 }
 
-/** Creates a file and its missing parents. Returns `undefined` if the file exists. */
-function create(path: string, directory: string): Deno.FsFile | undefined {
-  const made = unlessMissing(() => ({ file: createNew(path) }));
-  if (made !== undefined) return made.file;
+/** Writes a temporary file, and creates its missing parents. Returns `false` if the file exists. */
+function writeTemporary(directory: string, path: string, bytes: Uint8Array, sync: boolean): boolean {
+  const isNew = unlessMissing(() => writeNew(path, bytes, sync));
+  if (isNew !== undefined) return isNew;
   // Only after a failure: usually the directories exist, and checking takes two calls.
   makePart(directory, "tmp");
   makePart(directory, "events");
-  return createNew(path);
+  return writeNew(path, bytes, sync);
 }
 
-function createNew(path: string): Deno.FsFile | undefined {
+/** Writes a new file completely, or leaves none. Returns `false` if the file exists. */
+function writeNew(path: string, bytes: Uint8Array, sync: boolean): boolean {
   try {
-    return Deno.openSync(path, { write: true, createNew: true });
+    // One call into Deno instead of three saves a sixth of the time of an event.
+    if (sync) writeSynced(path, bytes);
+    else Deno.writeFileSync(path, bytes, { createNew: true });
+    return true;
   } catch (error) {
-    if (error instanceof Deno.errors.AlreadyExists) return undefined;
+    if (error instanceof Deno.errors.AlreadyExists) return false;
+    try {
+      // These two errors come before the file is created. A file of that name then belongs to another writer.
+      if (!(error instanceof Deno.errors.NotFound || isOutOfFiles(error))) Deno.removeSync(path);
+    } catch {
+      // The caller needs the first error.
+    }
     throw error;
+  }
+}
+
+function writeSynced(path: string, bytes: Uint8Array): void {
+  const file = Deno.openSync(path, { write: true, createNew: true });
+  try {
+    writeAllSync(file, bytes);
+    file.syncSync();
+  } finally {
+    file.close();
   }
 }
 

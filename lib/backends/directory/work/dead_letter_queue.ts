@@ -9,7 +9,7 @@ import { isOutOfFiles } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { readPlainText } from "../../../internal/files/plain_file.ts";
 import type { DeadJob } from "../../../work/group_store.ts";
-import { parseName } from "../names/name.ts";
+import { parseName } from "../name.ts";
 import { checkedPath, type GroupPart } from "./group_files.ts";
 import { withReserve } from "./reserve.ts";
 

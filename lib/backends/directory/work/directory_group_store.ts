@@ -2,9 +2,8 @@
  * The shared state of one work group in a directory: `DIR/work/GROUP/`.
  *
  * ```
- * jobs          the journal: which jobs wait, and which worker has which
+ * jobs          the journal: which jobs wait, which worker has which, and the position after them
  * lock          locked by the process that changes the journal
- * position.*    the position after the last event that became a job
  * workers/      a locked file for each process
  * dead/         a file for each dead job
  * wake          changes when there are new jobs
@@ -15,21 +14,18 @@
 import { RETRY_MS, retryDelay } from "../../../internal/async/timers.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import type { SubscribeOptions, Subscription } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
+import { BusError, type GapError } from "../../../bus/errors.ts";
 import type { BusEvent, EventHead } from "../../../bus/event/event.ts";
-import type { Position } from "../../../bus/position/position.ts";
 import { warn } from "../../../bus/subscription/subscription.ts";
 import type { WorkOptions } from "../../../bus/work.ts";
 import { isDiskFull, isOutOfFiles, reasonOf } from "../../../internal/errors.ts";
 import { syncDirectory } from "../../../internal/files/paths.ts";
 import type { GroupDefinition, GroupState } from "../../../work/group_state.ts";
 import type { DeadJob, EventFeed, GroupStore, Presence } from "../../../work/group_store.ts";
-import { sortInSlices } from "../names/lists.ts";
-import { parseName } from "../names/name.ts";
+import { parseName, sortNames } from "../name.ts";
 import { makePart } from "../layout.ts";
 import { DeadLetterQueue } from "./dead_letter_queue.ts";
-import { EventSource, readPosition } from "./event_source.ts";
-import type { GroupPart } from "./group_files.ts";
+import { EventSource } from "./event_source.ts";
 import { Journal } from "./journal.ts";
 import { Processes, WorkerLease } from "./worker_lease.ts";
 import { WakeFile } from "./wake_file.ts";
@@ -48,7 +44,6 @@ export interface GroupBus {
 export class DirectoryGroupStore implements GroupStore {
   readonly key: string;
   readonly #bus: GroupBus;
-  readonly #group: GroupPart;
   readonly #directory: string;
   readonly #journal: Journal;
   readonly #lease: WorkerLease;
@@ -67,7 +62,7 @@ export class DirectoryGroupStore implements GroupStore {
    */
   constructor(bus: GroupBus, name: string) {
     this.#bus = bus;
-    const group = this.#group = `work/${name}` as const;
+    const group = `work/${name}` as const;
     this.#directory = `${bus.path}/${group}`;
     for (const part of ["events", "work", group, `${group}/workers`, `${group}/dead`] as const) {
       makePart(bus.path, part);
@@ -152,7 +147,7 @@ export class DirectoryGroupStore implements GroupStore {
   }
 
   async deadIds(): Promise<readonly string[]> {
-    return await sortInSlices(await this.#deadNames());
+    return sortNames([...await this.#deadNames()]);
   }
 
   async *dead(): AsyncIterable<DeadJob & EventHead> {
@@ -187,13 +182,7 @@ export class DirectoryGroupStore implements GroupStore {
 
   openFeed({ filters }: GroupDefinition, position: string, { from }: Pick<WorkOptions, "from">): EventFeed {
     try {
-      return new EventSource({
-        bus: this.#bus.path,
-        group: this.#group,
-        subscribe: (options) => this.#bus.subscribe(filters, options),
-        position,
-        isSynced: this.#journal.isSynced,
-      }, from);
+      return new EventSource((options) => this.#bus.subscribe(filters, options), position, from);
     } catch (error) {
       throw this.#failure(error);
     }
@@ -202,10 +191,17 @@ export class DirectoryGroupStore implements GroupStore {
   async waiting(): Promise<readonly EventHead[]> {
     const { definition, position } = await this.refresh();
     if (definition === undefined || position === "") return [];
-    const from = this.#readPosition(position);
+    const from = { after: position };
     const heads: EventHead[] = [];
-    const events = this.#bus.subscribe(definition.filters, { from, until: "now", onGap() {}, onUnreadable() {} });
+    let isLost = false;
+    const onGap = ({ until }: GapError) => isLost ||= until.id === "";
+    const events = this.#bus.subscribe(definition.filters, { from, until: "now", onGap, onUnreadable() {} });
     for await (const { id, time, topic } of events) {
+      // All stored events would follow, also the finished ones. A process that may only read has a private index.
+      if (isLost) {
+        warn({ message: `cannot count the new events of ${this.#directory}: the index does not know its position` });
+        break;
+      }
       heads.push({ id, time, topic });
       if (isTurnOver()) await yieldToEventLoop();
     }
@@ -221,14 +217,6 @@ export class DirectoryGroupStore implements GroupStore {
   async #deadNames(): Promise<readonly string[]> {
     try {
       return await this.#dead.ids();
-    } catch (error) {
-      throw this.#failure(error);
-    }
-  }
-
-  #readPosition(position: string): Position {
-    try {
-      return readPosition(this.#directory, position).position;
     } catch (error) {
       throw this.#failure(error);
     }

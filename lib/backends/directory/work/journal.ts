@@ -15,7 +15,7 @@ import { isOutOfFiles } from "../../../internal/errors.ts";
 import { isSame } from "../../../internal/files/plain_file.ts";
 import { type GroupRecord, GroupState } from "../../../work/group_state.ts";
 import { createLockFile } from "../lock_file.ts";
-import { topicOfName } from "../names/name.ts";
+import { topicOfName } from "../name.ts";
 import { shareAsEvents } from "../layout.ts";
 import { checkedPath, type GroupPart, openShared, openToUse } from "./group_files.ts";
 import { appendWithReserve, Reserve } from "./reserve.ts";

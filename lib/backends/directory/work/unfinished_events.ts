@@ -4,17 +4,15 @@
  *
  * @module
  */
-import { CLOCK_TOLERANCE_MS, type Position } from "../../../bus/position/position.ts";
-import { millisecondsOf } from "../../../bus/event/time.ts";
 import { isGroupName } from "../../../bus/work.ts";
 import { compileFilters } from "../../../filter/filter.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
-import { CHANGE_TIME_STEP_MS, changeTimeOf } from "../arrivals/late_events.ts";
-import { isNameAfter, topicOfName } from "../names/name.ts";
+import type { EventIndex } from "../index/event_index.ts";
+import { isBelowFloor, parsePosition, reachOf } from "../index/position.ts";
+import { keyOf, topicOfName } from "../name.ts";
 import { checkPart } from "../layout.ts";
 import type { Waiting } from "../../../internal/async/event_loop.ts";
 import { DeadLetterQueue } from "./dead_letter_queue.ts";
-import { readPosition } from "./event_source.ts";
 import type { GroupPart } from "./group_files.ts";
 import { Journal } from "./journal.ts";
 
@@ -24,24 +22,25 @@ type IsUnfinished = (name: string) => boolean;
 /**
  * Finds out which events the work groups of a bus have not finished.
  *
- * @param bus the directory
+ * @param index the index of the bus
  * @param turn is called and awaited for each group, since clients of a server can create thousands
  * @param waiting is called with each promise that is not work of this process, so that the caller can measure the work
  * @returns whether an event is one of them; `undefined` if there are no groups
  * @throws {Error} If a group cannot be read.
  */
 export async function unfinishedEvents(
-  bus: string,
+  index: EventIndex,
   turn: () => Promise<void> | undefined,
   waiting: Waiting,
 ): Promise<IsUnfinished | undefined> {
+  const { bus } = index;
   if (unlessMissing(() => checkPart(bus, "work")) === undefined) return undefined;
   const groups: IsUnfinished[] = [];
   for (const { name, isDirectory } of Deno.readDirSync(`${bus}/work`)) {
     if (!isDirectory || !isGroupName(name)) continue;
     await turn();
     try {
-      const group = await unfinishedBy(bus, `work/${name}`, waiting);
+      const group = await unfinishedBy(index, `work/${name}`, waiting);
       if (group !== undefined) groups.push(group);
     } catch (error) {
       // It is not a group, or has just been deleted.
@@ -51,7 +50,8 @@ export async function unfinishedEvents(
   return groups.length === 0 ? undefined : (name) => groups.some((isUnfinished) => isUnfinished(name));
 }
 
-async function unfinishedBy(bus: string, group: GroupPart, waiting: Waiting): Promise<IsUnfinished | undefined> {
+async function unfinishedBy(index: EventIndex, group: GroupPart, waiting: Waiting): Promise<IsUnfinished | undefined> {
+  const { bus } = index;
   // The journal would create this file.
   Deno.lstatSync(`${bus}/${group}/jobs`);
   const journal = new Journal(bus, group);
@@ -61,7 +61,7 @@ async function unfinishedBy(bus: string, group: GroupPart, waiting: Waiting): Pr
     if (definition === undefined) return undefined;
     const matches = compileFilters(definition.filters);
     // Without a position, the group has yet to begin.
-    const hasPassed = position === "" ? () => false : passedAt(bus, readPosition(`${bus}/${group}`, position).position);
+    const hasPassed = position === "" ? () => false : passedAt(index, position);
     // A job may die meanwhile, or be tried again. So this looks for dead ones before and after it looks for the others.
     const held = new Set([
       ...await dead.ids(waiting),
@@ -74,15 +74,12 @@ async function unfinishedBy(bus: string, group: GroupPart, waiting: Waiting): Pr
   }
 }
 
-/**
- * Returns whether a position has passed an event. A late one may lie before the position without having become a job.
- */
-function passedAt(bus: string, { after, seen, settled }: Position): (name: string) => boolean {
-  const known = new Set(seen.map(({ id }) => id));
-  const edge = millisecondsOf(settled?.time ?? "") - CLOCK_TOLERANCE_MS - CHANGE_TIME_STEP_MS;
+/** Returns whether a position has passed an event. If the index does not know the position, it has passed none. */
+function passedAt(index: EventIndex, position: string): (name: string) => boolean {
+  const place = parsePosition(position);
+  if (!index.vouchesFor(reachOf(place))) return () => false;
   return (name) => {
-    if (known.has(name)) return true;
-    if (after === undefined || isNameAfter(name, after.id)) return false;
-    return !((changeTimeOf(`${bus}/events/${name}`) ?? 0) > edge);
+    const seq = index.seqOf(name) ?? Infinity;
+    return seq <= place.seq || isBelowFloor(place.selection, seq, keyOf(name));
   };
 }

@@ -4,9 +4,7 @@
  * @module
  */
 import { GapError } from "../../../bus/errors.ts";
-import { formatTime, millisecondsOf } from "../../../bus/event/time.ts";
-import { CLOCK_TOLERANCE_MS } from "../../../bus/position/position.ts";
-import { formatEventId, nanosecondsOf } from "../event_id.ts";
+import { formatEventId } from "../event_id.ts";
 import { storedEvent } from "../message.ts";
 import type { Stream, StreamState } from "./stream.ts";
 
@@ -50,27 +48,6 @@ export function removedGap(stream: Stream, { after, until, time }: Removed): Gap
     after: after === 0 ? undefined : formatEventId({ sequence: after, streamId: stream.id }),
     until: { id: formatEventId({ sequence: until, streamId: stream.id }), time },
   });
-}
-
-/**
- * Returns the error for the events that a stream has removed before its first one, and after the events that a
- * subscriber has handled. Its time is right before that of the first event. So it shows whether the subscriber has been
- * returned that event or a later one, and thus all removed ones.
- *
- * @param stream the stream
- * @param after the sequence of the event before the gap; 0 if there is none
- * @param state the events that the stream holds
- */
-export async function gapBeforeFirst(
-  stream: Stream,
-  after: number,
-  { first, firstTime }: StreamState,
-): Promise<GapError> {
-  const next = await storedEvent(stream, { seq: first }).catch(() => undefined);
-  // If the clock of its publisher is behind, its date shows nothing.
-  const isDated = next !== undefined && millisecondsOf(next.time) > millisecondsOf(firstTime) - CLOCK_TOLERANCE_MS;
-  const time = isDated ? formatTime(nanosecondsOf(next.time) - 1n) : firstTime;
-  return removedGap(stream, { after, until: first - 1, time });
 }
 
 /**

@@ -115,14 +115,6 @@ export interface SharedConsumerReader {
   fail(error: unknown): void;
 }
 
-/** A position in a stream. */
-export interface ConsumerPosition {
-  /** The sequence of the last event up to which all matching events have arrived. */
-  readonly sequence: number;
-  /** When that event was published. */
-  readonly time: string;
-}
-
 /** Receives the new events of a stream that match some filters. */
 export class SharedConsumer implements ConnectionListener {
   /** The last events. */
@@ -133,7 +125,7 @@ export class SharedConsumer implements ConnectionListener {
   readonly readers: SharedReaders<SharedConsumerReader>;
   readonly #stream: Stream;
   readonly #onEnd: () => void;
-  #reached: ConsumerPosition = { sequence: 0, time: "" };
+  #reached = 0;
   /**
    * The sequence up to which the server has searched for events. Without it, removed events of other topics would count
    * as missed.
@@ -174,15 +166,15 @@ export class SharedConsumer implements ConnectionListener {
     this.started.catch(() => {});
   }
 
-  /** The position up to which all matching events have arrived. */
-  get reached(): ConsumerPosition {
+  /** The sequence up to which all matching events have arrived. */
+  get reached(): number {
     return this.#reached;
   }
 
   /** The sequence up to which the readers can have all matching events. Later ones may wait for a check. */
   get delivered(): number {
     const [first] = this.#isWhole ? this.#held : [];
-    return first !== undefined && isJump(first) ? first.after : Math.max(this.#reached.sequence, this.#searched);
+    return first !== undefined && isJump(first) ? first.after : Math.max(this.#reached, this.#searched);
   }
 
   /** Removes a reader. Without readers, the consumer ends. */
@@ -208,8 +200,8 @@ export class SharedConsumer implements ConnectionListener {
     try {
       await this.#stream.insist(async () => {
         const run = this.#run;
-        const { last, lastTime } = await this.#stream.info();
-        this.#reached = { sequence: last, time: lastTime };
+        const { last } = await this.#stream.info();
+        this.#reached = last;
         this.recent = new RecentEvents(last);
         this.#held = [];
         this.#heldBytes = 0;
@@ -236,7 +228,7 @@ export class SharedConsumer implements ConnectionListener {
         const before = this.#stream.id;
         const state = await this.#stream.info();
         if (run !== this.#run) return;
-        if (before !== this.#stream.id || state.last < this.#reached.sequence) throw this.#replaced();
+        if (before !== this.#stream.id || state.last < this.#reached) throw this.#replaced();
         const received = this.#received;
         const isOther = received !== undefined && await hasOtherEvent(this.#stream, received);
         if (run !== this.#run) return;
@@ -244,7 +236,7 @@ export class SharedConsumer implements ConnectionListener {
         if (isOther) this.#reportLoss(state, received);
         // If the server has lost its last events, it has yet to search those that replace them.
         this.#searched = Math.min(this.#searched, state.last);
-        this.#check(state, [{ after: Math.max(this.#reached.sequence, this.#searched), before: Infinity }]);
+        this.#check(state, [{ after: Math.max(this.#reached, this.#searched), before: Infinity }]);
         await this.#consume(run);
       }, () => run === this.#run);
     } catch (error) {
@@ -271,7 +263,7 @@ export class SharedConsumer implements ConnectionListener {
     const subjects = stream.subjectsOf(this.readers.filters);
     this.#isWhole = stream.briefSubjects(subjects).length === 0;
     const { num_pending } = await stream.manager.consumers.add(stream.name, {
-      ...stream.consumer({ after: this.#reached.sequence }, subjects),
+      ...stream.consumer({ after: this.#reached }, subjects),
       name,
       deliver_subject: `_INBOX.${name}`,
       flow_control: true,
@@ -306,7 +298,8 @@ export class SharedConsumer implements ConnectionListener {
     this.#checkBefore(sequence);
     this.#delivered = delivered;
     this.#pending = pending;
-    this.#reached = this.#received = { sequence, time: event.time };
+    this.#reached = sequence;
+    this.#received = { sequence, time: event.time };
     const arrival = { sequence, what: new BusEvent({ ...event, payload: new Uint8Array(event.payload) }) };
     if (this.#isWhole && this.#held.length > 0) this.#hold(arrival);
     else this.#deliver(arrival);
@@ -343,7 +336,7 @@ export class SharedConsumer implements ConnectionListener {
 
   /** If the sequence has a jump before an event, checks whether the stream has removed events there. */
   #checkBefore(sequence: number): void {
-    const after = Math.max(this.#reached.sequence, this.#searched);
+    const after = Math.max(this.#reached, this.#searched);
     if (sequence > after + 1 && (this.#pending > 0 || this.#isWhole)) {
       this.#checkJump({ after, before: sequence });
     }
@@ -387,9 +380,9 @@ export class SharedConsumer implements ConnectionListener {
   #check(state: StreamState, jumps: readonly Jump[]): void {
     const removed = removedIn(jumps, state);
     if (removed === undefined) return;
-    const { until, time } = removed;
-    if (until > this.#reached.sequence) this.#reached = { sequence: until, time };
-    const sequence = this.#isWhole ? Math.min(until, jumps[0].before - 1) : this.#reached.sequence;
+    const { until } = removed;
+    if (until > this.#reached) this.#reached = until;
+    const sequence = this.#isWhole ? Math.min(until, jumps[0].before - 1) : this.#reached;
     this.#deliver({ sequence, what: removedGap(this.#stream, removed) });
   }
 
@@ -397,7 +390,7 @@ export class SharedConsumer implements ConnectionListener {
   #reportLoss(state: StreamState, { sequence }: ReceivedEvent): void {
     this.#received = undefined;
     const gap = replacedGap(this.#stream, state, formatEventId({ sequence, streamId: this.#stream.id }));
-    this.#deliver({ sequence: this.#reached.sequence, what: gap });
+    this.#deliver({ sequence: this.#reached, what: gap });
   }
 
   #replaced(): BusError {

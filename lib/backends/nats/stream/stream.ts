@@ -37,12 +37,10 @@ export interface StreamChoice {
 export interface StreamState {
   /** The sequence of its first event. If the stream is empty, it is one more than `last`. */
   readonly first: number;
-  /** When the first event was stored; if the stream is empty, the same as `lastTime`. */
+  /** When the first event was stored; if the stream is empty, when the last one was. */
   readonly firstTime: string;
   /** The sequence of its last event; 0 if there never was one. */
   readonly last: number;
-  /** When the last event was stored. */
-  readonly lastTime: string;
 }
 
 /** A stream, and the events that a reader wants of it. */
@@ -268,7 +266,6 @@ export class Stream {
       first: Math.max(first_seq, 1),
       firstTime: normalTime(`${messages === 0 ? last_ts : first_ts}`),
       last: last_seq,
-      lastTime: normalTime(`${last_ts}`),
     };
   }
 

@@ -9,15 +9,16 @@ import type { SubscribeOptions } from "../../../bus/bus.ts";
 import type { GapError } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
 import { withinLimit } from "../../../bus/event/payload.ts";
+import type { Position } from "../../../bus/position/position.ts";
 import { PulledSubscription, queuedBytes, type ReaderOptions } from "../../../bus/subscription/subscription.ts";
 import { compileFilters, isLiteral } from "../../../filter/filter.ts";
 import { Queue } from "../../../internal/async/queue.ts";
-import { parseEventId } from "../event_id.ts";
+import { formatEventId, parseEventId, positionOfEvent } from "../event_id.ts";
 import { storedEvent } from "../message.ts";
 import type { PublishedPosition } from "../publisher.ts";
 import { subjectOf } from "../subject.ts";
 import { type Batch, StreamReplay } from "./replay.ts";
-import type { ConsumerPosition, SharedConsumer, SharedConsumerReader } from "./shared_consumer.ts";
+import type { Arrival, SharedConsumer, SharedConsumerReader } from "./shared_consumer.ts";
 import { sequenceUntilTime, streamStart } from "./start.ts";
 import type { Stream, StreamReader } from "./stream.ts";
 
@@ -58,13 +59,16 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   /** The sequence of the last live event that matches. */
   #newest = 0;
   /**
-   * Position in the shared consumer's memory; infinite if no event there is left to deliver, `undefined` until the
+   * Index in the shared consumer's memory; infinite if no event there is left to deliver, `undefined` until the
    * subscription has caught up.
    */
-  #position: number | undefined;
+  #index: number | undefined;
   /** Events that were read from the stream, and that the subscriber has yet to take. */
-  readonly #ahead = new Queue<BusEvent | GapError>();
+  readonly #ahead = new Queue<Arrival>();
   #aheadBytes = 0;
+  /** The position where the subscription began, and the last event or gap that the subscriber has taken since. */
+  #start: Position | undefined;
+  #taken: Arrival | undefined;
   #replay: BatchReader | undefined;
   #room: (() => void) | undefined;
   /** Whether all events have been read, up to the end of the subscription. */
@@ -85,7 +89,7 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   }
 
   /** Starts to deliver events, when the bus is connected. */
-  async begin(source: StreamSource, { from = "now", windowMs }: SubscribeOptions): Promise<void> {
+  async begin(source: StreamSource, { from = "now" }: SubscribeOptions): Promise<void> {
     if (this.#hasEnded) return;
     this.#source = source;
     const { stream } = source;
@@ -96,40 +100,42 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
       isWanted: () => !this.#hasEnded,
     };
     try {
-      let reached: ConsumerPosition;
+      let reached: number;
       let until: number | undefined;
       if (this.isPast) {
         reached = await this.#lastStored(stream);
         until = typeof this.#until === "object"
-          ? await sequenceUntilTime(stream, this.#until.before, reached.sequence)
-          : reached.sequence;
+          ? await sequenceUntilTime(stream, this.#until.before, reached)
+          : reached;
       } else {
         this.#consumer = source.join(this, this.#filters);
         await this.#consumer.started;
         const { published } = source;
         reached = this.#consumer.reached;
-        if (published?.streamId === stream.id && published.sequence >= reached.sequence) reached = published;
+        if (published?.streamId === stream.id && published.sequence > reached) reached = published.sequence;
       }
       if (from === "latest") {
         // Each event up to here is either the last one of its topic, or has a successor.
-        this.#after = reached.sequence;
+        this.#after = reached;
         this.#read(stream, { reader: await latestEvents(reader, until !== undefined) });
         return this.begun();
       }
       const isRecent = (sequence: number) => {
         return this.#consumer !== undefined && sequence >= this.#consumer.recent.base &&
-          sequence <= this.#consumer.reached.sequence;
+          sequence <= this.#consumer.reached;
       };
       // Pass the end time even if it is in the future. The stream may already hold events dated after it, from a
       // machine whose clock is ahead.
       const end = { before: this.#endTime, sequence: until };
-      const { after, position, gap, isSkipped } = await streamStart(reader, from, { reached, isRecent, end });
+      const { after, gap, isSkipped } = await streamStart(reader, from, { reached, isRecent, end });
       this.#after = after;
       this.#isSkipped = isSkipped;
-      if (gap !== undefined) this.#push(gap);
+      const isResumed = typeof from === "object" && "after" in from;
+      this.#start = isResumed ? from.after : formatEventId({ sequence: after, streamId: stream.id });
+      if (gap !== undefined) this.#push(gap, after);
       if (until !== undefined && after < until) this.#read(stream, { until });
       else this.#continue(stream);
-      this.begun(from === "now" && windowMs === undefined ? undefined : position);
+      this.begun();
     } catch (error) {
       if (!this.#hasEnded) this.fail(error);
     }
@@ -138,6 +144,13 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   /** The time before which the events are dated, if there is one. */
   get #endTime(): string | undefined {
     return typeof this.#until === "object" ? this.#until.before : undefined;
+  }
+
+  override get position(): Position | undefined {
+    if (this.#taken === undefined) return this.#start;
+    const { sequence, what } = this.#taken;
+    if (!(what instanceof Error)) return positionOfEvent(what);
+    return formatEventId({ sequence, streamId: parseEventId(what.until.id).streamId });
   }
 
   protected override get isDrained(): boolean {
@@ -150,43 +163,39 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
     if (this.#consumer !== undefined && !this.#consumer.readers.hasAllEvents) return undefined;
     // A replay may have returned events that the consumer has yet to deliver to the others.
     if (this.#consumer !== undefined && this.#after > this.#consumer.delivered) return false;
-    return super.caughtUp === true && this.#ahead.size === 0 && this.#position !== undefined;
+    return super.caughtUp === true && this.#ahead.size === 0 && this.#index !== undefined;
   }
 
   arrived(position: number, turn: Promise<void> | undefined): void {
     this.#newest = this.#consumer?.recent.at(position).sequence ?? 0;
-    if (this.#position === undefined) return;
-    if (this.#position === Infinity) this.#position = position;
+    if (this.#index === undefined) return;
+    if (this.#index === Infinity) this.#index = position;
     this.wakeIn(turn);
   }
 
   protected take(): BusEvent | undefined {
     const next = this.#ahead.shift();
     if (next !== undefined) {
-      this.#aheadBytes -= queuedBytes(next);
+      this.#aheadBytes -= queuedBytes(next.what);
       if (this.#aheadBytes <= MAX_AHEAD_BYTES) this.#room?.();
       return this.#checked(next);
     }
     const consumer = this.#consumer;
-    if (consumer === undefined || this.#position === undefined) return undefined;
-    while (this.#position < consumer.recent.end) {
-      if (this.#position < consumer.recent.start) {
-        this.#position = undefined;
+    if (consumer === undefined || this.#index === undefined) return undefined;
+    while (this.#index < consumer.recent.end) {
+      if (this.#index < consumer.recent.start) {
+        this.#index = undefined;
         if (this.#source !== undefined) this.#read(this.#source.stream);
         return undefined;
       }
-      const { sequence, what } = consumer.recent.at(this.#position++);
-      if (what instanceof Error) {
-        // A replay has passed the gap already.
-        if (sequence < this.#after) continue;
-        this.#after = sequence;
-        throw what;
-      }
-      if (sequence <= this.#after || !this.#isWanted(what)) continue;
+      const arrival = consumer.recent.at(this.#index++);
+      const { sequence, what } = arrival;
+      // A replay may have passed the event or the gap already.
+      if (what instanceof Error ? sequence < this.#after : sequence <= this.#after || !this.#isWanted(what)) continue;
       this.#after = sequence;
-      return this.#checked(what);
+      return this.#checked(arrival);
     }
-    this.#position = Infinity;
+    this.#index = Infinity;
     if (this.isPast) this.#readRest();
     return undefined;
   }
@@ -195,11 +204,11 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
     return this.#matches(event.topic) && !this.#isSkipped?.(event);
   }
 
-  /** Returns an event. Throws if an error must be reported in its place. */
-  #checked(arrival: BusEvent | GapError): BusEvent {
-    const given = arrival instanceof Error
-      ? arrival
-      : withinLimit(this.#source?.stream.connection.address ?? "NATS", arrival);
+  /** Moves the position past an event, and returns the event. Throws if an error must be reported in its place. */
+  #checked(arrival: Arrival): BusEvent {
+    this.#taken = arrival;
+    const { what } = arrival;
+    const given = what instanceof Error ? what : withinLimit(this.#source?.stream.connection.address ?? "NATS", what);
     if (given instanceof Error) throw given;
     return given;
   }
@@ -220,14 +229,13 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
     this.#onEnd();
   }
 
-  async #lastStored(stream: Stream): Promise<ConsumerPosition> {
-    const { last, lastTime } = await stream.insist(() => stream.info(), () => !this.#hasEnded);
-    return { sequence: last, time: lastTime };
+  async #lastStored(stream: Stream): Promise<number> {
+    return (await stream.insist(() => stream.info(), () => !this.#hasEnded)).last;
   }
 
-  #push(arrival: BusEvent | GapError): void {
-    this.#ahead.push(arrival);
-    this.#aheadBytes += queuedBytes(arrival);
+  #push(what: BusEvent | GapError, sequence: number): void {
+    this.#ahead.push({ sequence, what });
+    this.#aheadBytes += queuedBytes(what);
   }
 
   /**
@@ -236,7 +244,7 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   #continue(stream: Stream): void {
     const consumer = this.#consumer;
     if (consumer === undefined) this.#isWhole = true;
-    else if (this.#after >= consumer.recent.base) this.#position = consumer.recent.positionAfter(this.#after);
+    else if (this.#after >= consumer.recent.base) this.#index = consumer.recent.positionAfter(this.#after);
     else this.#read(stream);
     this.wake();
   }
@@ -245,12 +253,11 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   async #readRest(): Promise<void> {
     const stream = this.#source?.stream;
     if (stream === undefined) return;
-    this.#position = undefined;
+    this.#index = undefined;
     this.#consumer?.leave(this, this.#filters);
     this.#consumer = undefined;
     try {
-      const { sequence } = await this.#lastStored(stream);
-      await this.#read(stream, { until: sequence });
+      await this.#read(stream, { until: await this.#lastStored(stream) });
     } catch (error) {
       if (!this.#hasEnded) this.fail(error);
     }
@@ -264,13 +271,14 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
     this.#replay = replay;
     // The replay returns each event up to here. It may end before later ones: a server stores an event, and counts it
     // for each consumer a moment later.
-    const reached = consumer?.reached.sequence ?? 0;
+    const reached = consumer?.reached ?? 0;
     try {
       for (;;) {
         const { arrivals, last, isLast } = await replay.read(until);
         if (this.#hasEnded) return;
         for (const arrival of arrivals) {
-          if (arrival instanceof Error || this.#isWanted(arrival)) this.#push(arrival);
+          if (arrival instanceof Error) this.#push(arrival, parseEventId(arrival.until.id).sequence);
+          else if (this.#isWanted(arrival)) this.#push(arrival, parseEventId(arrival.id).sequence);
         }
         this.#after = Math.max(this.#after, last, isLast ? reached : 0);
         if (isLast) break;

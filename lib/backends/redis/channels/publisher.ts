@@ -6,6 +6,7 @@
  */
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import { RefusedEventError } from "../../../bus/errors.ts";
+import { unmarkedId } from "../../../bus/event/event.ts";
 import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
 import { channelOf } from "./name.ts";
 import { channelText } from "./text.ts";
@@ -71,7 +72,7 @@ export class ChannelPublisher {
         () => this.#events.has(event),
       );
       const time = formatTime(clock());
-      this.#events.resolve(event, { id: `${time}-unmarked`, time });
+      this.#events.resolve(event, { id: unmarkedId(time), time });
     } catch (error) {
       this.#events.reject(event, error);
     }

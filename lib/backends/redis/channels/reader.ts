@@ -5,7 +5,7 @@
  * @module
  */
 import { BusError, UnreadableEventError } from "../../../bus/errors.ts";
-import { BusEvent } from "../../../bus/event/event.ts";
+import { BusEvent, unmarkedId } from "../../../bus/event/event.ts";
 import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
 import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../bus/event/topic.ts";
 import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
@@ -120,7 +120,7 @@ export class ChannelReader extends LiveSource {
     if (channel.startsWith(RESERVED_PREFIX)) return;
     const topic = topicOfChannel(channel);
     const time = formatTime(clock());
-    const event = { id: `${time}-unmarked`, time, topic };
+    const event = { id: unmarkedId(time), time, topic };
     const fault = faultOf(name, topic);
     if (fault === undefined) return this.deliver(new BusEvent({ ...event, payload: payloadOfMessage(message) }));
     const reason =

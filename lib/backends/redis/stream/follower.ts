@@ -14,7 +14,7 @@ import type { RedisAddress } from "../address.ts";
 import type { Entry } from "./entry.ts";
 import { RedisServer } from "../redis_server.ts";
 import type { StreamKeys } from "./keys.ts";
-import { StreamReader } from "./reader.ts";
+import { positionAfterGap, StreamReader } from "./reader.ts";
 
 /** A subscription that receives new events. */
 export interface FollowerListener {
@@ -76,10 +76,12 @@ export class StreamFollower {
 
   async #run(): Promise<void> {
     while (!this.#hasEnded) {
-      const { entries, gap, after } = await this.#reader.read(this.#reached, { waits: true }, () => !this.#hasEnded);
+      const page = await this.#reader.read(this.#reached, { waits: true }, () => !this.#hasEnded);
       if (this.#hasEnded) return;
-      const before = entries.length === 0 ? after : this.#reached;
-      if (gap !== undefined) { for (const listener of this.#listeners) listener.missed(gap, before); }
+      const { entries, gap, after } = page;
+      if (gap !== undefined) {
+        for (const listener of this.#listeners) listener.missed(gap, positionAfterGap(gap, page));
+      }
       this.#reached = after;
       this.#deliver(entries);
     }

@@ -1,7 +1,7 @@
 /**
  * The ids of entries in a Redis stream, `MILLISECONDS-NUMBER`, which are also the ids of events. The time of an event
  * is that of its id, where the number counts nanoseconds. So the order of ids is that of times, and events are found by
- * time without a search.
+ * time without a search. A position is such an id, too.
  *
  * @see https://redis.io/docs/latest/develop/data-types/streams/#entry-ids
  * @module
@@ -91,11 +91,6 @@ export function readId(bytes: Uint8Array): EventKey | undefined {
   if (Math.max(milliseconds, number) > Number.MAX_SAFE_INTEGER) return undefined;
   const { text, start } = millisecond(milliseconds);
   return { id: `${text}-${number}`, time: timeOf(start, number) };
-}
-
-/** Returns an entry as the position of a subscriber; `undefined` for {@linkcode BEFORE_FIRST}. */
-export function keyOfId(id: string): EventKey | undefined {
-  return id === BEFORE_FIRST ? undefined : { id, time: timeOfId(id) };
 }
 
 /**

@@ -67,6 +67,13 @@ export interface Page {
   readonly isLast: boolean;
 }
 
+/** Returns the position after the gap of a page, and before its entries. */
+export function positionAfterGap({ after: before, until }: GapError, { entries, after }: Page): string {
+  if (entries.length === 0) return after;
+  // Another program may have removed an entry from the middle of the stream.
+  return isAfterId(entries[0].id, until.id) ? until.id : before ?? BEFORE_FIRST;
+}
+
 /** Reads one stream. */
 export class StreamReader {
   readonly #server: RedisServer;
@@ -89,26 +96,6 @@ export class StreamReader {
   /** Returns the state of the stream. */
   async state(isWanted?: () => boolean): Promise<StreamState> {
     return stateIn(await this.#server.run((connection) => connection.send(this.#look("")), isWanted)) ?? EMPTY;
-  }
-
-  /**
-   * Finds out whether the server has lost the last entry that a subscriber has received.
-   *
-   * @param after the position where the subscriber resumes, which may be earlier
-   * @param last the last entry that it has received
-   * @param isWanted whether to try again when the connection is lost
-   * @returns the gap; `undefined` if there is none, or {@linkcode read} finds one after the position
-   */
-  async lossAfter(after: string, last: string, isWanted: () => boolean): Promise<GapError | undefined> {
-    const replies = await this.#server.run((connection) => {
-      return Promise.all([after, last].map((id) => connection.send(this.#look(id))));
-    }, isWanted);
-    const [before, state] = replies.map(stateIn);
-    if (state === undefined || isAfterId(state.removed, last)) return undefined;
-    // The subscriber may know of the removed events after its position, but not of lost ones.
-    const isFound = before !== undefined && !isAfterId(before.removed, after) &&
-      this.#gapAfter(after, before) !== undefined;
-    return isFound ? undefined : this.#gapAfter(last, state);
   }
 
   /**
@@ -203,7 +190,7 @@ export class StreamReader {
    * Returns the gap after an entry that does not exist any more; `undefined` if no other entry was removed after it.
    */
   #gapAfter(after: string, { last, removed, first }: StreamState): GapError | undefined {
-    if (after === removed || after === last) return undefined;
+    if (after === removed || after === last || (first !== "" && after === idBefore(first))) return undefined;
     const known = isAfterId(removed, after) ? removed : undefined;
     if (after === BEFORE_FIRST && known === undefined) return undefined;
     // Another program has removed entries, or the server has lost some. It does not report which ones.

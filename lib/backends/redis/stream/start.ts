@@ -3,9 +3,8 @@
  *
  * @module
  */
-import type { GapError } from "../../../bus/errors.ts";
-import { type Position, type StartPosition, startPosition } from "../../../bus/position/position.ts";
-import { BEFORE_FIRST, checkEventId, idAtTime, idBefore, isAfterId, keyOfId } from "./id.ts";
+import type { Position, StartPosition } from "../../../bus/position/position.ts";
+import { BEFORE_FIRST, idAtTime, idBefore, isAfterId } from "./id.ts";
 import type { StreamReader } from "./reader.ts";
 
 /** Where a subscription begins. */
@@ -14,10 +13,8 @@ export interface StreamStart {
   readonly after: string;
   /** Whether the subscriber knows that entry. If so, it has missed the later entries that are gone. */
   readonly isKnown: boolean;
-  /** The position, for a subscriber that resumes later. */
+  /** The last entry up to that one, even if it was removed. An id that no entry ever had would count as a lost one. */
   readonly position: Position;
-  /** Lost events, to report before all others. */
-  readonly gap?: GapError;
 }
 
 /** The entries that the subscription reads. */
@@ -31,20 +28,6 @@ export interface StreamPart {
 }
 
 /**
- * Checks the ids in a position.
- *
- * @param from as the options of a subscription have it
- * @throws {BusError} If one of them is not the id of an event in a stream.
- */
-export function checkStartPosition(from: StartPosition): void {
-  const position = startPosition(from);
-  if (position === undefined) return;
-  for (const event of [position.after, position.gone, ...position.seen]) {
-    if (event !== undefined) checkEventId(event.id);
-  }
-}
-
-/**
  * Returns the start of a subscription that does not begin now.
  *
  * @param part what it reads
@@ -55,45 +38,30 @@ export async function streamStart(
   from: Exclude<StartPosition, "now" | "latest">,
 ): Promise<StreamStart> {
   const { reader, isWanted } = part;
-  const position = startPosition(from);
-  if (position !== undefined) {
-    const after = position.after?.id ?? BEFORE_FIRST;
-    const last = position.seen.reduce((last, { id }) => isAfterId(id, last) ? id : last, after);
-    const gap = last === after ? undefined : await reader.lossAfter(after, last, isWanted);
-    return { after, isKnown: true, position, gap };
-  }
-  const { last, removed } = await reader.state(isWanted);
-  if (typeof from === "object" && "since" in from) {
-    const first = idAtTime(from.since);
-    const [before] = await reader.readBack(first, 1, isWanted);
-    return startAfter(idBefore(first), before?.id ?? removed);
-  }
-  if (typeof from === "object" && "last" in from) {
-    const after = from.last === 0 ? last : await beforeLast(part, from.last);
-    return startAfter(after, isAfterId(after, removed) ? after : removed);
-  }
-  return startAfter(BEFORE_FIRST, removed);
+  if (typeof from === "object" && "after" in from) return { after: from.after, isKnown: true, position: from.after };
+  const { last, removed, first } = await reader.state(isWanted);
+  // Another program may have removed an entry from the middle of the stream.
+  const beforeAll = first !== "" && isAfterId(removed, first) ? BEFORE_FIRST : removed;
+  if (from === "start") return { after: BEFORE_FIRST, isKnown: false, position: beforeAll };
+  if ("last" in from && from.last === 0) return { after: last, isKnown: false, position: last };
+  const wanted = "since" in from ? idAtTime(from.since) : await firstOfLast(part, from.last);
+  if (wanted === "") return { after: BEFORE_FIRST, isKnown: false, position: beforeAll };
+  const [before] = await reader.readBack(wanted, 1, isWanted);
+  return { after: idBefore(wanted), isKnown: false, position: before?.id ?? beforeAll };
 }
 
 /**
- * Returns the start after an id, which need not be that of an entry.
- *
- * @param after the id
- * @param known the last known entry up to that id, even if it was removed
+ * Returns the first of the last few entries that match; an empty text if the stream is empty. The stream is read
+ * backwards, as far as needed.
  */
-export function startAfter(after: string, known: string): StreamStart {
-  return { after, isKnown: false, position: { after: keyOfId(known), seen: [] } };
-}
-
-/** Returns the entry before the last few that match. The stream is read backwards, as far as needed. */
-async function beforeLast({ reader, matches, before, isWanted }: StreamPart, count: number): Promise<string> {
+async function firstOfLast({ reader, matches, before, isWanted }: StreamPart, count: number): Promise<string> {
   let [found, end] = [0, before];
   for (;;) {
     const entries = await reader.readBack(end, Infinity, isWanted);
-    if (entries.length === 0) return end === "" ? BEFORE_FIRST : idBefore(end);
+    if (entries.length === 0) return end;
     for (const { id, event } of entries) {
       end = id;
-      if (event !== undefined && matches(event.topic) && ++found === count) return idBefore(id);
+      if (event !== undefined && matches(event.topic) && ++found === count) return id;
     }
   }
 }

@@ -9,7 +9,7 @@ import type { SubscribeOptions } from "../../../bus/bus.ts";
 import type { GapError } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
 import { withinLimit } from "../../../bus/event/payload.ts";
-import { isAfter, isKnownGap, type Position } from "../../../bus/position/position.ts";
+import type { Position } from "../../../bus/position/position.ts";
 import { type Arrival, PulledSubscription, queuedBytes } from "../../../bus/subscription/subscription.ts";
 import { compileFilters, isLiteral } from "../../../filter/filter.ts";
 import { Queue } from "../../../internal/async/queue.ts";
@@ -19,8 +19,8 @@ import { eventsById } from "./entry.ts";
 import type { FollowerListener, StreamFollower } from "./follower.ts";
 import { BEFORE_FIRST, idAtTime, idBefore, isAfterId, LAST_ID } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
-import { StreamReader } from "./reader.ts";
-import { startAfter, streamStart } from "./start.ts";
+import { positionAfterGap, StreamReader } from "./reader.ts";
+import { streamStart } from "./start.ts";
 
 /** Maximum bytes of events that wait for the subscriber, besides those of one page. */
 const MAX_AHEAD_BYTES = 1024 * 1024;
@@ -41,7 +41,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
   readonly #options: SubscribeOptions;
   readonly #matches: (topic: string) => boolean;
   readonly #onEnd: () => void;
-  readonly #ahead = new Queue<Arrival>();
+  readonly #ahead = new Queue<{ readonly arrival: Arrival; readonly position: Position }>();
   #aheadBytes = 0;
   #reader: StreamReader | undefined;
   #address = "";
@@ -54,9 +54,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
   #isDoubtful = false;
   /** Whether the follower brings the events after it. */
   #isLive = false;
-  /** The position where the subscription resumes, and the events after it that have been handled, if there are any. */
-  #resumed: Position | undefined;
-  #handled: ReadonlySet<string> | undefined;
+  #position: Position | undefined;
   /** Is called when the subscriber has taken events, so that there is room for more. */
   #room: (() => void) | undefined;
   /** Whether all events up to the end of the subscription have been read. */
@@ -82,7 +80,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
     const { server, keys, published } = source;
     this.#address = server.address.shown;
     const reader = this.#reader = new StreamReader(server, keys);
-    const { from = "now", windowMs, until } = this.#options;
+    const { from = "now", until } = this.#options;
     const isPast = this.isPast;
     if (!isPast) {
       this.#follower = source.follow(this, this.#filters);
@@ -99,7 +97,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
       // live events. A subscription that is not live returns it here, in place of the earlier one.
       const newest = isPast ? LAST_ID : last;
       for await (const event of latestEvents(source, this.#filters, newest, this.#isWanted)) {
-        this.#put(event);
+        this.#put(event, event.id);
         this.wake();
         await this.#hasRoom();
       }
@@ -107,23 +105,24 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
       // A replica that has replaced the server may lack the event that this bus published last.
       const isReached = !isAfterId(published, last) ||
         isAfterId(published, (await reader.state(this.#isWanted)).last);
-      const { after, position } = startAfter(isReached ? last : published, last);
-      this.#after = after;
-      this.begun(windowMs === undefined ? undefined : position);
+      this.#position = this.#after = isReached ? last : published;
+      this.begun();
     } else {
       const part = { reader, matches: this.#matches, before: end, isWanted: this.#isWanted };
-      const { after, isKnown, position, gap } = await streamStart(part, from);
+      const { after, isKnown, position } = await streamStart(part, from);
       this.#after = after;
       this.#isKnown = this.#isDoubtful = isKnown;
-      if (isKnown) this.#resumed = position;
-      if (position.seen.length > 0) this.#handled = new Set(position.seen.map(({ id }) => id));
-      if (gap !== undefined && !(position.gone && !isAfter(gap.until, position.gone))) this.#put(gap);
-      this.begun(position);
+      this.#position = position;
+      this.begun();
     }
     await this.#read(isPast ? end === "" || isAfterId(end, last) ? last : idBefore(end) : undefined);
   }
 
   readonly #isWanted = (): boolean => !this.#hasEnded;
+
+  override get position(): Position | undefined {
+    return this.#position;
+  }
 
   protected override get isDrained(): boolean {
     return this.#isWhole;
@@ -137,7 +136,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
     if (!this.#isLive || !isAfterId(id, this.#after)) return;
     this.#after = id;
     this.#isKnown = true;
-    if (!this.#handled?.has(id)) this.#put(arrival);
+    this.#put(arrival, id);
     if (this.#aheadBytes > MAX_AHEAD_BYTES) this.#readSoon();
     this.wakeIn(turn);
   }
@@ -153,7 +152,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
       return this.#readSoon();
     }
     this.#after = after;
-    this.#put(gap);
+    this.#put(gap, after);
     this.wake();
   }
 
@@ -163,10 +162,12 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
       if (this.#isLive && this.isPast) this.#readRest();
       return undefined;
     }
-    this.#aheadBytes -= queuedBytes(next);
+    const { arrival, position } = next;
+    this.#position = position;
+    this.#aheadBytes -= queuedBytes(arrival);
     if (this.#aheadBytes <= MAX_AHEAD_BYTES / 2) this.#room?.();
-    if (next instanceof Error) throw next;
-    return next;
+    if (arrival instanceof Error) throw arrival;
+    return arrival;
   }
 
   protected release(): void {
@@ -178,8 +179,8 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
     this.#onEnd();
   }
 
-  #put(arrival: Arrival): void {
-    this.#ahead.push(arrival);
+  #put(arrival: Arrival, position: Position): void {
+    this.#ahead.push({ arrival, position });
     this.#aheadBytes += queuedBytes(arrival);
   }
 
@@ -223,14 +224,14 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
       const page = await this.#reader.readOn(this.#after, !this.#isKnown, this.#isWanted);
       if (this.#hasEnded) return;
       const { gap } = page;
-      if (gap !== undefined && !(this.#resumed && isKnownGap(this.#resumed, gap.until))) this.#put(gap);
+      if (gap !== undefined) this.#put(gap, positionAfterGap(gap, page));
       let [topic, isWanted] = ["", false];
       for (const { id, event } of page.entries) {
         if (last !== undefined && isAfterId(id, last)) break;
         if (event === undefined) continue;
         // The next event often has the same topic.
         if (event.topic !== topic) [topic, isWanted] = [event.topic, this.#matches(event.topic)];
-        if (isWanted && !this.#handled?.has(id)) this.#put(withinLimit(this.#address, event));
+        if (isWanted) this.#put(withinLimit(this.#address, event), id);
       }
       this.wake();
       this.#after = page.after;

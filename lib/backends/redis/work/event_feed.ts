@@ -11,7 +11,7 @@ import { REJECT, warn } from "../../../bus/subscription/subscription.ts";
 import type { WorkOptions } from "../../../bus/work.ts";
 import { EventBatches } from "../../../work/event_batches.ts";
 import type { EventFeed } from "../../../work/group_store.ts";
-import { BEFORE_FIRST, keyOfId, timeOfId } from "../stream/id.ts";
+import { BEFORE_FIRST, timeOfId } from "../stream/id.ts";
 
 /**
  * Returns the name of a job: the id and the topic of its event. So a group can handle the events of each topic in order
@@ -30,11 +30,6 @@ export function idOfJob(name: string): string {
 export function headOfJob(name: string): EventHead {
   const id = idOfJob(name);
   return { id, time: timeOfId(id), topic: name.slice(id.length + 1) };
-}
-
-/** Returns where a subscription begins for a stored position. */
-export function startAtPosition(position: string): SubscribeOptions["from"] {
-  return { after: keyOfId(position), seen: [] };
 }
 
 /** The events after a position. */
@@ -56,11 +51,11 @@ export class RedisEventFeed implements EventFeed {
     position: string,
     from: WorkOptions["from"] = "start",
   ) {
-    const start = position === "" ? from : startAtPosition(position);
-    this.#subscription = subscribe({ from: start, windowMs: 0, ...REJECT });
+    const start = position === "" ? from : { after: position };
+    this.#subscription = subscribe({ from: start, resumable: true, ...REJECT });
     this.#batches = new EventBatches(this.#subscription);
-    this.ready = this.#subscription.ready.then((begun) => {
-      this.#last = begun?.after?.id ?? BEFORE_FIRST;
+    this.ready = this.#subscription.ready.then(() => {
+      this.#last = this.#subscription.position ?? BEFORE_FIRST;
     });
   }
 

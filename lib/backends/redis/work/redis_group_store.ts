@@ -17,7 +17,7 @@ import { RedisServer } from "../redis_server.ts";
 import { itemsOf, RedisError, textOf } from "../resp.ts";
 import { isAfterId } from "../stream/id.ts";
 import type { StreamKeys } from "../stream/keys.ts";
-import { headOfJob, idOfJob, jobName, RedisEventFeed, startAtPosition } from "./event_feed.ts";
+import { headOfJob, idOfJob, jobName, RedisEventFeed } from "./event_feed.ts";
 import { deadKeyOf, RedisJournal } from "./journal.ts";
 import { Processes } from "./presence.ts";
 
@@ -213,7 +213,7 @@ export class RedisGroupStore implements GroupStore {
     const { definition, position } = this.#state;
     if (definition === undefined || position === "") return [];
     const heads: EventHead[] = [];
-    const options = { from: startAtPosition(position), until: "now", onGap() {}, onUnreadable() {} } as const;
+    const options = { from: { after: position }, until: "now", onGap() {}, onUnreadable() {} } as const;
     for await (const event of this.#bus.subscribe(definition.filters, options)) {
       heads.push(headOfJob(jobName(event)));
       if (isTurnOver()) await yieldToEventLoop();

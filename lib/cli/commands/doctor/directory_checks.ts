@@ -1,15 +1,17 @@
 /**
- * The checks of `ollie doctor` for a directory. They only read.
+ * The checks of `ollie doctor` for a directory. They change nothing but its index.
  *
  * @module
  */
 import { millisecondsOf } from "../../../bus/event/time.ts";
-import { isLinked, timeOf } from "../../../backends/directory/names/name.ts";
+import { isLinked, timeOf } from "../../../backends/directory/name.ts";
+import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { checkPart, type Part } from "../../../backends/directory/layout.ts";
 import { isBus } from "../../../backends/directory/presence.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { formatDuration } from "../../../internal/text/duration.ts";
+import { ProgressBar } from "../../output/terminal.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 import type { SystemFacts, Usage } from "./system_facts.ts";
 
@@ -60,6 +62,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     checkRights(path, facts),
     checkUmask(path, facts),
     checkLinks(path),
+    await checkIndex(path),
     await checkClock(path),
     isSubset("rx", facts.rights.tmp) ? await checkLeftovers(path) : undefined,
     checkFileSystem(facts),
@@ -152,6 +155,29 @@ function checkLinks(path: string): Finding {
   }
   const users = (mode & GROUP_WRITE) === 0 ? "no other user" : "no user outside the group";
   return ok("links", `${users} can replace a directory of the bus by a link`);
+}
+
+async function checkIndex(path: string): Promise<Finding> {
+  using bar = new ProgressBar();
+  const result = await repairIndex(path, { onProgress: bar.show.bind(bar) });
+  switch (result.state) {
+    case "sound":
+      return ok("index", `it is sound, and has all ${result.events} events`);
+    case "rebuilt":
+      return note(
+        "index",
+        `it was damaged, and has been built anew with ${result.events} events`,
+        "expect each cursor and work group to receive the stored events once more",
+      );
+    case "private":
+      return note(
+        "index",
+        "you cannot use the shared one, so each of your readers lists all events first",
+        "on a local disk, ask the owner of the directory for write access",
+      );
+    case "unusable":
+      return problem("index", result.reason, result.remedy);
+  }
 }
 
 /**

@@ -28,7 +28,8 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }],
   description:
     `Check a bus (default: $OLLIE_BUS, or .), and print a line for each check: ok, note or problem. Notes and problems say
-what to do. The exit status is 1 if there is a problem. ollie doctor changes nothing.
+what to do. The exit status is 1 if there is a problem. ollie doctor changes nothing but the index of a directory:
+it brings that up to date, and builds it anew if it is damaged.
 
 For a directory, it checks your rights and umask, links that other users could plant, clocks, the files of killed
 publishers, the file system and its free space, and how many directories you may watch. For a server, it checks
@@ -63,7 +64,7 @@ async function examine(address: string, given: Parameters<typeof findAnyBus>[1])
     // Start the shell first, and then drop the permission to start programs. Other users may have written the files
     // that the checks read.
     const facts = readSystemFacts(path);
-    keepPermissions("read");
+    keepPermissions("read", "write");
     return await checkDirectory(path, facts);
   }
   const found = await findAnyBus(address, given);

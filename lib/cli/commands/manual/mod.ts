@@ -204,5 +204,6 @@ const FILES: Words = {
   "BUS/work/": "the work groups and their jobs",
   "BUS/handlers/": "programs that ollie work --handlers runs, each with its options in one of its first lines",
   "BUS/later/": "events that ollie pub --in and --at will publish later",
-  "BUS/pruned": "a record of the events that ollie prune and --retain have removed",
+  "BUS/index/": "the order in which the events arrived. If it is removed, each cursor, client and work group " +
+    "receives the stored events again.",
 };

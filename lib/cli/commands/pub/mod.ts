@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
 import { isPath } from "../../../bus/address.ts";
 import { BusError } from "../../../bus/errors.ts";
 import type { Publisher, PublishOptions } from "../../../bus/bus.ts";
@@ -194,7 +195,7 @@ export function headersOf(texts: readonly string[]): EventHeaders | undefined {
 
 /** Opens a directory. Most publishers do not need the modules for headers, keys and copies. */
 async function openDirectory(path: string, isPlain: boolean): Promise<Publisher> {
-  if (isPlain) return new (await import("../../../backends/directory/publish/publisher.ts")).DirectoryPublisher(path);
+  if (isPlain) return new DirectoryPublisher(path);
   const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await import(
     new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url).href
   );

@@ -104,13 +104,13 @@ export class History {
       let first: string | undefined;
       let isFull = false;
       const onReach = (time: string) => {
-        if (first !== undefined) return;
-        first = time;
-        began = performance.now();
+        if (first === undefined) began = performance.now();
+        // The hub selects the events by date, but sends them in the order of their arrival.
+        if (first === undefined || time < first) first = time;
       };
       await this.#readStored({ filters, texts, from: { last: count }, before: this.#start, onReach }, (event) => {
         onReach(event.time);
-        if (matches(event)) isFull = found.push(event) > 0 || isFull;
+        if (matches(event)) isFull = found.insertByDate(event) > 0 || isFull;
         return true;
       }, signal);
       if (signal.aborted) return;
@@ -123,7 +123,7 @@ export class History {
       if (last !== undefined) this.#next = { after: last };
       isComplete = isFull || isEnd;
       show({ events, isEnd, reached: isComplete ? undefined : this.#start });
-      // For each request, the hub lists all events of its bus. That must take a third of the time at most.
+      // For each request, the hub has to find its first event. That must take a third of the time at most.
       if (performance.now() - began < 2 * (began - asked)) count *= 2;
     }
   }

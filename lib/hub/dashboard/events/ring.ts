@@ -46,7 +46,17 @@ export class Ring<Kept extends PageEvent = Received> {
 
   /** Adds an event. Returns how many it dropped to make room. */
   push(event: Kept): number {
-    this.#items.push(event);
+    return this.#add(event, this.#items.length);
+  }
+
+  /** Does the same, but puts the event before those with a later date. */
+  insertByDate(event: Kept): number {
+    const before = this.#items.findLastIndex(({ time }, index) => index < this.#first || time <= event.time);
+    return this.#add(event, before + 1);
+  }
+
+  #add(event: Kept, index: number): number {
+    this.#items.splice(index, 0, event);
     this.#characters += event.line.length;
     let dropped = 0;
     while (this.size > this.#maxItems || (this.#characters > this.#maxCharacters && this.size > 1)) {

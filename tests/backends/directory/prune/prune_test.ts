@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import { formatName } from "../../../../lib/backends/directory/names/name.ts";
+import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { BusError } from "../../../../mod.ts";
 import { textsOf } from "../../../support/reading.ts";
 import { within } from "../../../support/deadline.ts";
-import { exists, temporaryDirectory } from "../../../support/temporary.ts";
-import { make, nameAt, namesIn } from "../bus_files.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { cursorAtStart, make, nameAt, namesIn, readStored } from "../bus_files.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -46,7 +46,6 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
     const expected = { events: 5 - stay, bytes: 10 * (5 - stay), orphans: 0, ahead: 0, unfinished: 0 };
     assert.deepEqual(await prune(directory.path, { ...limits, dryRun: true }), expected, JSON.stringify(limits));
     assert.deepEqual(namesIn(directory.path), all);
-    assert(!exists(`${directory.path}/pruned`));
     assert.deepEqual(await prune(directory.path, limits), expected, JSON.stringify(limits));
     assert.deepEqual(namesIn(directory.path), all.slice(5 - stay), JSON.stringify(limits));
     assert.deepEqual((await prune(directory.path, limits)).events, 0);
@@ -146,16 +145,13 @@ Deno.test("prune fails without creating anything if the directory is not a bus",
     await assert.rejects(prune(bus, { keep: 1 }), new BusError(`cannot prune ${bus}: ${reason}`));
   }
   assert.deepEqual(Array.from(Deno.readDirSync(path), ({ name }) => name), ["file"]);
-  make(path, [nameAt(0), nameAt(1)]);
-  Deno.writeTextFileSync(`${path}/pruned`, "garbage");
-  await assert.rejects(prune(path, { keep: 1 }), /cannot prune .*: cannot read the removed events from .*\/pruned/);
-  assert.equal(namesIn(path).length, 2);
 });
 
 Deno.test("a cancelled prune has recorded the events that it has removed", async () => {
   using directory = temporaryDirectory();
   const names = Array.from({ length: 1000 }, (_, i) => nameAt(i));
   make(directory.path, names);
+  const cursor = await cursorAtStart(directory.path);
   const stop = new AbortController();
   const onProgress = ({ doing, done }: { doing: string; done: number }) => {
     if (doing === "removing" && done === 300) stop.abort();
@@ -163,11 +159,7 @@ Deno.test("a cancelled prune has recorded the events that it has removed", async
   const { events } = await prune(directory.path, { keep: 1, signal: stop.signal, onProgress });
   assert.equal(events, 301);
   assert.deepEqual(namesIn(directory.path), names.slice(events));
-  assert.deepEqual(JSON.parse(Deno.readTextFileSync(`${directory.path}/pruned`)), {
-    format: "ollie pruned 1",
-    going: [],
-    gone: names.slice(0, events),
-  });
+  assert.deepEqual(await readStored(directory.path, { cursor }), [`gap ${names[events - 1]}`, ...names.slice(events)]);
 });
 
 Deno.test("if the disk lists an event twice, prune counts it once", async () => {
@@ -186,25 +178,14 @@ Deno.test("if the disk lists an event twice, prune counts it once", async () => 
   assert.deepEqual(namesIn(directory.path), names.slice(10));
 });
 
-// A process that gives up on a lock still waits for it in a thread, until the other process unlocks the file.
-Deno.test({
-  name: "several prunes at the same time remove each event once",
-  sanitizeOps: false,
-  fn: async () => {
-    using directory = temporaryDirectory();
-    const names = Array.from({ length: 2000 }, (_, i) => nameAt(i));
-    make(directory.path, names);
-    const runs = await Promise.allSettled(Array.from({ length: 4 }, () => prune(directory.path, { keep: 10 })));
-    for (const run of runs) {
-      if (run.status === "fulfilled") continue;
-      assert.match(run.reason.message, /another process is using it/);
-      assert(run.reason.cause instanceof Deno.errors.Busy);
-    }
-    assert(runs.some(({ status }) => status === "fulfilled"));
-    assert.deepEqual(namesIn(directory.path), names.slice(-10));
-    const { gone, going } = JSON.parse(Deno.readTextFileSync(`${directory.path}/pruned`));
-    assert.deepEqual([gone.toSorted(), going], [names.slice(0, -10), []]);
-  },
+Deno.test("several prunes at the same time remove each event once", async () => {
+  using directory = temporaryDirectory();
+  const names = Array.from({ length: 2000 }, (_, i) => nameAt(i));
+  make(directory.path, names);
+  const cursor = await cursorAtStart(directory.path);
+  const runs = await Promise.all(Array.from({ length: 4 }, () => prune(directory.path, { keep: 10 })));
+  assert.equal(runs.reduce((sum, { events }) => sum + events, 0), 1990);
+  assert.deepEqual(await readStored(directory.path, { cursor }), [`gap ${names[1989]}`, ...names.slice(-10)]);
 });
 
 Deno.test("a subscriber that keeps up receives every event during a prune, and no gap error", async () => {

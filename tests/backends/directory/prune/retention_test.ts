@@ -57,7 +57,10 @@ Deno.test("retention removes events as fast as they come, and records them", asy
   }
   assert.deepEqual(namesIn(path), ids.slice(-100));
   await using events = new DirectoryBus(path).subscribe("n", { ...REJECT, from: { after: ids[0] } });
-  await assert.rejects(events.next(), new GapError(path, { after: ids[0], until: keyOf(ids[ids.length - 101]) }));
+  await assert.rejects(
+    events.next(),
+    new GapError(path, { after: ids[0], until: keyOf(ids[ids.length - 101]), topics: ["n"] }),
+  );
   assert.equal((await events.next()).value?.id, ids.at(-100));
 });
 
@@ -104,12 +107,12 @@ Deno.test("retention logs an error once, and continues when it can", async () =>
   const { path } = directory;
   using hurried = hurry();
   make(path, [nameAt(0), nameAt(1)]);
-  Deno.writeTextFileSync(`${path}/pruned`, "garbage");
+  Deno.symlinkSync(path, `${path}/tmp`);
   const said: string[] = [];
   await using _ = retain(path, { keep: 1, log: (message) => said.push(message) });
-  await until("three attempts", () => hurried.waits.filter((wait) => wait === 60_000).length >= 3);
+  await until("three attempts", () => hurried.waits.filter((wait) => wait === 5000).length >= 3);
   assert.equal(said.length, 1);
-  assert.match(said[0], /^cannot prune .*; remove it to continue/);
-  Deno.removeSync(`${path}/pruned`);
+  assert.match(said[0], /^cannot prune .* is a symbolic link/);
+  Deno.removeSync(`${path}/tmp`);
   await until("one event", () => namesIn(path).length === 1);
 });

@@ -65,17 +65,6 @@ Deno.test("a copy with an invalid time is refused", async () => {
   assert(!exists(`${directory.path}/events`));
 });
 
-Deno.test("the names of copies are among the recent names of the minute in which they arrive", async () => {
-  using directory = temporaryDirectory();
-  {
-    await using bus = new DirectoryBus(directory.path, { clock: () => 1_777_777_777_000_000_000n });
-    for (let day = 10; day < 30; day++) await bus.publish("n", "1", { time: `2025-05-${day}T03:09:37Z` });
-  }
-  assert.deepEqual(Array.from(Deno.readDirSync(`${directory.path}/recent`), ({ name }) => name), ["2026-05-03T03:09"]);
-  const names = Deno.readTextFileSync(`${directory.path}/recent/2026-05-03T03:09`).split("\n").filter(Boolean);
-  assert.deepEqual(names, namesIn(directory.path));
-});
-
 Deno.test("a copy replaces the partial file of a killed process", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;

@@ -5,8 +5,9 @@ const [path = ""] = Deno.args;
 await using bus: Bus = await openBus(path);
 const published: Published = await bus.publish("color", "red");
 const stop = new AbortController();
-const colors = bus.subscribe(["color", "session.*.state"], { from: "start", signal: stop.signal });
-const position: Position | undefined = await colors.ready;
+const colors = bus.subscribe(["color", "session.*.state"], { from: "start", signal: stop.signal, resumable: true });
+await colors.ready;
+const position: Position | undefined = colors.position;
 if (position === undefined) throw new Error("a directory keeps its events");
 await bus.publish("session.abc123.state", Uint8Array.of(0, 255));
 

@@ -1,0 +1,419 @@
+/**
+ * Keeps the index of a directory open and up to date, and reports its new rows.
+ *
+ * Watch events name the new files in the order of their arrival, so the follower numbers them at once. If some may have
+ * been dropped, the next one would overtake them. The follower then numbers no more of them until it has listed the
+ * directory. It also lists a changed directory now and then, since a drop can go unnoticed.
+ *
+ * To learn that the watch has reported all changes up to a moment, the follower passes a barrier through it: it creates
+ * a file, and waits for that file's watch event.
+ *
+ * @module
+ */
+import { BusError } from "../../bus/errors.ts";
+import type { Timer } from "../../bus/event/time.ts";
+import { warn } from "../../bus/subscription/subscription.ts";
+import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
+import { unlessMissing } from "../../internal/files/paths.ts";
+import { isSame } from "../../internal/files/plain_file.ts";
+import { isDamaged, isLocked, lacksRoom, LOCKED } from "./index/database.ts";
+import type { EventIndex, Head, Row } from "./index/event_index.ts";
+import { addAll, freshnessNow, isFresh, list, type ListingOptions, refresh, whenUnlocked } from "./index/listing.ts";
+import { isOnNetwork } from "./index/open.ts";
+import { checkPart } from "./layout.ts";
+import { DirectoryWatcher } from "./watcher.ts";
+
+/** Time between two looks at the directory in milliseconds: with a watch, and without one. */
+const LOOK_MS = 250;
+const LOOK_WITHOUT_WATCH_MS = 50;
+
+/** Time between two barriers while the directory changes, in milliseconds. Other readers wait for the next one. */
+const BARRIER_PERIOD_MS = 20;
+
+/** Time without a look after which the process counts as stopped, so that the kernel's queue may have overflowed. */
+const STOPPED_MS = 1000;
+
+/** Time between two listings as a multiple of the time that one takes, with a watch and without one, and at most. */
+const REST_FACTOR = 30;
+const REST_WITHOUT_WATCH_FACTOR = 2;
+const MAX_REST_MS = 120_000;
+const MAX_STALL_REST_MS = 2000;
+
+/** Usual time to list one event, in milliseconds. */
+const LISTING_MS = 0.005;
+
+/** Number of times in a row that the index or the directory may be removed or damaged while it is opened. */
+const MAX_FAILURES = 5;
+
+/** Number of rows that are read at once. */
+export const PAGE = 256;
+
+/** Options of a {@linkcode Follower}. */
+export interface FollowerOptions extends Pick<ListingOptions, "onProgress"> {
+  /** Opens the index. The directory has `events/`. */
+  open(): Promise<EventIndex>;
+  /** Whether a subscription waits for new rows. Otherwise they are not read. */
+  isHeard(): boolean;
+  /** Receives each new row, in order. */
+  arrived(row: Row): void;
+  /** Is called when another index has been opened. */
+  replaced(): void;
+  /** The directory cannot be read any more. */
+  failed(error: BusError): void;
+}
+
+/** Follows one directory. */
+export class Follower {
+  /** The index; `undefined` while the directory is missing, or the index cannot be opened. */
+  index: EventIndex | undefined;
+  /** The last row that has been reported. */
+  head: Head = { epoch: "0", seq: 0 };
+  /** Why new events get no number, if that is so. */
+  stall: string | undefined;
+  readonly #bus: string;
+  readonly #options: FollowerOptions;
+  #stop = new AbortController();
+  #isLive = false;
+  #watcher: DirectoryWatcher | undefined;
+  /** The directory that is watched, or that has no watch since the system provides none. */
+  #watched: Deno.FileInfo | undefined;
+  /** Whether the index may lack events that the watch does not report. */
+  #isInDoubt = true;
+  /** Names from watch events that may be new, and others that may be gone. */
+  #appeared: string[] = [];
+  #vanished: string[] = [];
+  #isFlushDue = false;
+  #flushing: Promise<void> | undefined;
+  /** The present update, and the one after it. */
+  #updating: Promise<unknown> = Promise.resolve();
+  #nextUpdate: Promise<void> | undefined;
+  /** The stamp of the directory at the last listing, and when the next one is due. */
+  #listed = { stamp: "", due: 0 };
+  #checking: Promise<void> | undefined;
+  #timer: Timer | undefined;
+  #timerAt = Infinity;
+
+  constructor(bus: string, options: FollowerOptions) {
+    this.#bus = bus;
+    this.#options = options;
+  }
+
+  /** Whether each event is reported when it arrives, and none waits for that. */
+  get isFollowing(): boolean {
+    if (!this.#isLive || this.index === undefined) return false;
+    return this.stall !== undefined || (!this.#isInDoubt && this.#appeared.length === 0);
+  }
+
+  /** Reports new events from the next {@linkcode update} on, until {@linkcode rest}. */
+  follow(): void {
+    this.#isLive = true;
+  }
+
+  /** Stops watching. The index stays open, and nothing keeps the process running. */
+  rest(): void {
+    this.#isLive = false;
+    this.#stop.abort();
+    this.#stop = new AbortController();
+    this.#nextUpdate = undefined;
+    clearTimeout(this.#timer);
+    this.#timerAt = Infinity;
+    this.#unwatch();
+  }
+
+  /** Stops, and closes the index. */
+  async close(): Promise<void> {
+    this.rest();
+    await Promise.allSettled([this.#updating, this.#flushing, this.#checking]);
+    if (this.#isLive) return;
+    this.index?.database.close();
+    this.index = undefined;
+  }
+
+  /**
+   * Resolves when each event that is in the directory now has been reported, or the index has stalled.
+   *
+   * @throws {BusError} If the directory cannot be read.
+   */
+  update(): Promise<void> {
+    const { signal } = this.#stop;
+    // The present update may have missed events that the caller knows.
+    this.#nextUpdate ??= this.#updating.then(() => {
+      if (signal.aborted) return;
+      this.#nextUpdate = undefined;
+      return this.#update(signal);
+    });
+    this.#updating = this.#nextUpdate.catch(() => {});
+    return this.#nextUpdate;
+  }
+
+  /** Reports an event of this process without waiting for its watch event. */
+  published(name: string): void {
+    if (this.#watcher !== undefined) this.#named(name);
+  }
+
+  /** Handles an error of an index. If a new one does not mend it, the listener learns of it. */
+  broke(index: EventIndex | undefined, error: unknown): void {
+    if (index !== this.index) return;
+    try {
+      this.#recover(error);
+      this.#lookIn(LOOK_MS);
+    } catch (failure) {
+      this.#options.failed(this.#failure(failure));
+    }
+  }
+
+  async #update(signal: AbortSignal): Promise<void> {
+    for (let failures = 0;; failures++) {
+      try {
+        await this.#catchUp(signal);
+        this.#setStall(undefined);
+        break;
+      } catch (error) {
+        if (signal.aborted) return;
+        if (failures === MAX_FAILURES) throw this.#failure(error);
+        try {
+          this.#recover(error);
+          if (this.stall === undefined) continue;
+          await this.#report();
+          break;
+        } catch (failure) {
+          if (!isDamaged(failure)) throw this.#failure(failure);
+        }
+      }
+    }
+    this.#lookIn(this.#watcher === undefined ? LOOK_WITHOUT_WATCH_MS : LOOK_MS);
+  }
+
+  async #catchUp(signal: AbortSignal): Promise<void> {
+    const events = unlessMissing(() => checkPart(this.#bus, "events"));
+    if (events === undefined) return this.#unwatch();
+    const index = await this.#opened();
+    if (this.#isLive) await this.#watch(events, index);
+    const options = { signal, onProgress: this.#options.onProgress };
+    while (this.#isInDoubt || !isFresh(index)) {
+      const watcher = this.#watcher;
+      if (watcher === undefined || this.#isInDoubt) {
+        // A drop from here on needs another listing.
+        watcher?.forgetDrops();
+        await this.#timed(() => refresh(index, options));
+        this.#isInDoubt = watcher?.hasDropped === true;
+        if (this.#isInDoubt) this.#appeared = [];
+        else await this.#flush();
+        break;
+      }
+      const now = freshnessNow(this.#bus);
+      await watcher.barrier();
+      signal.throwIfAborted();
+      if (this.#isInDoubt) continue;
+      await this.#flush();
+      const vanished = this.#vanished.splice(0);
+      for (let at = 0; at < vanished.length; at += PAGE) {
+        await whenUnlocked(index, () => index.remove(vanished.slice(at, at + PAGE)), signal);
+        if (isTurnOver()) await yieldToEventLoop();
+      }
+      if (watcher.isExact) await whenUnlocked(index, () => index.freshness = now, signal);
+      break;
+    }
+    await this.#report();
+    if (this.#isInDoubt) this.#lookIn(0);
+  }
+
+  async #opened(): Promise<EventIndex> {
+    if (this.index !== undefined) return this.index;
+    const index = await this.#options.open();
+    try {
+      this.head = index.head();
+    } catch (error) {
+      if (isDamaged(error)) index.database.discard();
+      else index.database.close();
+      throw error;
+    }
+    this.index = index;
+    this.#options.replaced();
+    return index;
+  }
+
+  /** Prepares the next attempt after an error. Throws the error if there is no remedy. */
+  #recover(error: unknown): void {
+    if (isDamaged(error)) {
+      this.#unwatch();
+      this.index?.database.discard();
+      this.index = undefined;
+      this.#setStall(undefined);
+    } else if (isLocked(error)) {
+      this.#setStall(LOCKED);
+    } else if (lacksRoom(error) && !isOutOfFiles(error)) {
+      this.#setStall("its index cannot be written; if the disk is full, make room with ollie prune");
+    } else if (isOutOfFiles(error)) {
+      this.#setStall("this process has too many open files");
+    } else if (!(error instanceof Deno.errors.NotFound)) throw error;
+    this.#listed.due = Math.min(this.#listed.due, performance.now() + MAX_STALL_REST_MS);
+    this.#isInDoubt = true;
+    this.#appeared = [];
+    this.#vanished = [];
+  }
+
+  #setStall(reason: string | undefined): void {
+    if (reason !== undefined && reason !== this.stall) warn({ message: `new events in ${this.#bus} wait: ${reason}` });
+    this.stall = reason;
+  }
+
+  #failure(error: unknown): BusError {
+    return new BusError(`cannot subscribe to ${this.#bus}: ${reasonOf(error, this.#bus)}`, { cause: error });
+  }
+
+  // The watch.
+
+  /** Watches the directory that the path leads to now. */
+  async #watch(events: Deno.FileInfo, index: EventIndex): Promise<void> {
+    if (this.#watched !== undefined && isSame(events, this.#watched)) return;
+    this.#unwatch();
+    // A watch receives nothing if it begins in the turn in which the previous one was closed.
+    await new Promise<void>(queueMacrotask);
+    if (!this.#isLive) return;
+    // Changes by other machines cause no watch events.
+    if (isOnNetwork(this.#bus, events)) return void (this.#watched = events);
+    try {
+      this.#watcher = new DirectoryWatcher(`${this.#bus}/events`, index.database.directory, {
+        appeared: (name) => this.#named(name),
+        vanished: (name) => this.#vanished.push(name),
+        changed: () => this.#lookIn(BARRIER_PERIOD_MS),
+        dropped: () => this.#doubt(),
+        ended: () => {
+          this.#unwatch();
+          this.#lookIn(LOOK_WITHOUT_WATCH_MS);
+        },
+      });
+    } catch (error) {
+      // The system provides no watch, and frequent looks replace it. After some errors, the next look tries again.
+      if (isOutOfFiles(error) || error instanceof Deno.errors.NotFound) return;
+    }
+    this.#watched = events;
+  }
+
+  #unwatch(): void {
+    this.#watcher?.close();
+    this.#watcher = this.#watched = undefined;
+    this.#listed = { stamp: "", due: 0 };
+    this.#appeared = [];
+    this.#vanished = [];
+    this.#isInDoubt = true;
+  }
+
+  #doubt(): void {
+    this.#isInDoubt = true;
+    this.#appeared = [];
+    this.#vanished = [];
+    this.#lookIn(0);
+  }
+
+  #named(name: string): void {
+    this.#appeared.push(name);
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    // All watch events of this turn share a transaction.
+    queueMacrotask(() => {
+      this.#isFlushDue = false;
+      this.#noticeStop();
+      const [{ signal }, { index }] = [this.#stop, this];
+      if (!this.#isInDoubt) this.#flush().catch((error) => signal.aborted || this.broke(index, error));
+    });
+  }
+
+  /** Numbers the events that the watch has reported, and reports the new rows. */
+  async #flush(): Promise<void> {
+    while (this.#flushing !== undefined) await this.#flushing;
+    const { index } = this;
+    if (index === undefined || this.#isInDoubt || this.#appeared.length === 0) return;
+    await (this.#flushing = this.#number(index, this.#stop.signal).finally(() => this.#flushing = undefined));
+  }
+
+  async #number(index: EventIndex, signal: AbortSignal): Promise<void> {
+    while (this.#appeared.length > 0 && !this.#isInDoubt) {
+      index.database.verify();
+      const names: string[] = [];
+      // A known name was numbered by another process, or has been renamed away.
+      for (const name of this.#appeared.splice(0, PAGE)) (index.has(name) ? this.#vanished : names).push(name);
+      await addAll(index, names, signal);
+      await this.#report();
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+  }
+
+  /** Reports the rows that any process has added. */
+  async #report(): Promise<void> {
+    for (let index; (index = this.index) !== undefined; await yieldToEventLoop()) {
+      const { epoch, seq } = index.head();
+      const query = { filters: [">"], upTo: seq, removedAfter: 0, limit: PAGE };
+      const rows = seq > this.head.seq && this.#options.isHeard() ? index.afterSeq(this.head.seq, query) : [];
+      for (const row of rows) {
+        this.head = { epoch, seq: row.seq };
+        this.#options.arrived(row);
+      }
+      if (rows.length < PAGE) return void (this.head = { epoch, seq });
+    }
+  }
+
+  // Looks and listings.
+
+  #lookIn(milliseconds: number): void {
+    const at = performance.now() + milliseconds;
+    if (!this.#isLive || at >= this.#timerAt) return;
+    clearTimeout(this.#timer);
+    this.#timerAt = at;
+    this.#timer = setTimeout(() => {
+      this.#noticeStop();
+      this.#timerAt = Infinity;
+      this.#look();
+    }, milliseconds);
+  }
+
+  #noticeStop(): void {
+    if (performance.now() - this.#timerAt > STOPPED_MS) this.#watcher?.drop();
+  }
+
+  async #look(): Promise<void> {
+    const { signal } = this.#stop;
+    const isDue = performance.now() >= this.#listed.due;
+    if ((this.#watcher === undefined || this.stall !== undefined) && !isDue) return this.#lookIn(LOOK_WITHOUT_WATCH_MS);
+    try {
+      await this.update();
+    } catch (error) {
+      // `update` throws nothing else.
+      if (!signal.aborted) this.#options.failed(error as BusError);
+      return;
+    }
+    if (isDue && !signal.aborted) this.#checking ??= this.#check(signal).finally(() => this.#checking = undefined);
+  }
+
+  /** Lists the directory if it has changed, in case a watch event was dropped without notice. */
+  async #check(signal: AbortSignal): Promise<void> {
+    const { index } = this;
+    if (index === undefined || this.#watcher === undefined || this.#isInDoubt) return;
+    try {
+      if (this.#listed.stamp !== "" && this.#listed.stamp === freshnessNow(this.#bus).stamp) return;
+      await this.#timed(() => list(index, { signal }));
+      await this.#report();
+    } catch (error) {
+      if (!signal.aborted) this.broke(index, error);
+    }
+  }
+
+  async #timed(listing: () => Promise<void>): Promise<void> {
+    const { stamp } = freshnessNow(this.#bus);
+    const began = performance.now();
+    let factor = REST_WITHOUT_WATCH_FACTOR;
+    let took = 0;
+    try {
+      await listing();
+      if (this.#watcher === undefined) return;
+      factor = REST_FACTOR;
+      // The index may have been fresh, so that nothing was listed.
+      took = (this.index?.totals().events ?? 0) * LISTING_MS;
+    } finally {
+      const ended = performance.now();
+      this.#listed = { stamp, due: ended + Math.min(MAX_REST_MS, Math.max(took, ended - began) * factor) };
+    }
+  }
+}

@@ -1,0 +1,336 @@
+/**
+ * The SQLite database of an index: who may use it, its transactions, and what happens when it is damaged or its disk is
+ * full.
+ *
+ * No code here opens the database's files except through SQLite. To close any descriptor of a file would release all
+ * locks that this process has on it.
+ *
+ * @module
+ */
+import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
+import { isDiskFull } from "../../../internal/errors.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
+import { isSame, setMode } from "../../../internal/files/plain_file.ts";
+import { openLockFile } from "../lock_file.ts";
+
+const FILE = "events.db";
+
+/** The endings of the database and of the files that SQLite keeps beside it. */
+const ENDINGS = ["", "-wal", "-shm"];
+
+/**
+ * Files that hold room on the disk. Once two of them are removed, the side files have their inodes and some blocks.
+ * Prune has its own, since publishers take the room that readers have released.
+ */
+const RESERVES = { readers: ["reserve.1", "reserve.2"], prune: ["reserve.3", "reserve.4"] };
+const RESERVE_BYTES = 64 * 1024;
+
+/**
+ * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
+ *
+ * @see https://sqlite.org/rescode.html
+ */
+function says(error: unknown, messages: RegExp): boolean {
+  return error instanceof Error && "code" in error && error.code === "ERR_SQLITE_ERROR" && messages.test(error.message);
+}
+
+/** The reason and the remedy if an index stays locked. */
+export const LOCKED = "another process holds the lock of its index; if that process is stopped, continue or kill it";
+
+/** Whether another process holds a lock that is needed. */
+export function isLocked(error: unknown): boolean {
+  return says(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
+}
+
+/** Whether the disk has no room. SQLite reports a missing inode and a side file that cannot grow in other ways. */
+export function lacksRoom(error: unknown): boolean {
+  return says(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
+}
+
+/** Whether the files are not those of an index any more. Rows that contradict each other break a constraint. */
+export function isDamaged(error: unknown): boolean {
+  return error instanceof DamagedIndexError ||
+    says(error, /malformed|not a database|unsupported file|constraint failed/);
+}
+
+/** The files of an index were removed or changed by another program. */
+export class DamagedIndexError extends Error {
+  override name = "DamagedIndexError";
+}
+
+/** One of the files of an index is a link, or another kind of file that must not be opened. */
+export class PlantedFileError extends Error {
+  override name = "PlantedFileError";
+}
+
+/** An open database. Each statement is prepared once. */
+export class Database {
+  /** Its directory; `undefined` if it is in memory. */
+  readonly directory: string | undefined;
+  /** Whether it was created in the place of a damaged one. */
+  wasDamaged = false;
+  readonly #sqlite: DatabaseSync;
+  readonly #statements = new Map<string, StatementSync>();
+  /** The database and its side files, as they were last seen. */
+  #files: (Deno.FileInfo | undefined)[] = [];
+  #isClosed = false;
+
+  private constructor(directory: string | undefined, location: string) {
+    this.directory = directory;
+    this.#sqlite = new (globalThis.process.getBuiltinModule("node:sqlite").DatabaseSync)(location);
+  }
+
+  /** Creates a database in memory. */
+  static inMemory(schema: readonly string[]): Database {
+    const database = new Database(undefined, ":memory:");
+    database.exec(schema.join(";"));
+    return database;
+  }
+
+  /**
+   * Opens the database in a directory. Replaces one that is missing, damaged or has another schema.
+   *
+   * @param directory exists, and is not a link
+   * @param schema the statements that create the tables
+   * @param mode permissions of new files
+   * @throws {PlantedFileError} If one of the files is not a plain one.
+   */
+  static async open(directory: string, schema: readonly string[], mode: number): Promise<Database> {
+    const attempt = () => withRoom(directory, () => Database.#openExisting(directory, schema));
+    const existing = attempt();
+    if (existing !== undefined) return existing;
+    using _lock = await openLockFile(`${directory}/lock`);
+    return attempt() ?? Database.#create(directory, schema, mode);
+  }
+
+  static #openExisting(directory: string, schema: readonly string[]): Database | undefined {
+    if (!lookAt(directory)[0]?.size) return undefined;
+    const database = Database.#connect(directory);
+    try {
+      database.#configure();
+      // Another user may have added a trigger or a view that never ends.
+      const found = database.all<{ sql: string }>("SELECT sql FROM sqlite_schema WHERE sql NOT NULL ORDER BY rowid");
+      database.#files = lookAt(directory);
+      if (found.map(({ sql }) => sql).join() === schema.join()) return database;
+    } catch (error) {
+      if (!isDamaged(error)) {
+        database.close();
+        throw error;
+      }
+    }
+    database.close();
+    return undefined;
+  }
+
+  static #create(directory: string, schema: readonly string[], mode: number): Database {
+    const wasDamaged = lookAt(directory)[0] !== undefined;
+    removeDatabase(directory);
+    // Build it under another name, so that no process opens a database without tables.
+    const path = `${directory}/${FILE}.new`;
+    unlessMissing(() => Deno.removeSync(path));
+    const created = createFile(path, mode);
+    const database = Database.#connect(directory, `${FILE}.new`);
+    try {
+      // Small pages, since each event changes several of them.
+      database.exec(`PRAGMA page_size = 2048; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
+        BEGIN; ${schema.join(";")}; COMMIT; PRAGMA journal_mode = WAL`);
+    } finally {
+      database.close();
+    }
+    if (isSame(Deno.lstatSync(path), created)) Deno.renameSync(path, `${directory}/${FILE}`);
+    fillReserve(directory);
+    const opened = withRoom(directory, () => Database.#openExisting(directory, schema));
+    if (opened === undefined) throw new DamagedIndexError("it was changed while it was created");
+    opened.wasDamaged = wasDamaged;
+    return opened;
+  }
+
+  static #connect(directory: string, file = FILE): Database {
+    const parent = Deno.realPathSync(`${directory}/..`);
+    const path = `${parent === "/" ? "" : parent}${directory.slice(directory.lastIndexOf("/"))}/${file}`;
+    const database = new Database(directory, path);
+    // SQLite follows a link that was planted since the last look. It has not read or written anything yet.
+    if (database.get<{ file: string }>("PRAGMA database_list")?.file === path) return database;
+    database.close();
+    throw new PlantedFileError(`${directory}/${file} is behind a symbolic link`);
+  }
+
+  #configure(): void {
+    this.exec("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16000; PRAGMA journal_size_limit = 8000000");
+  }
+
+  /**
+   * Checks that the files are still those that were opened. Call it before each use: to touch the shared memory of a
+   * truncated side file kills the process.
+   *
+   * @throws {DamagedIndexError} If one of them was removed, replaced or truncated.
+   */
+  verify(): void {
+    if (this.#isClosed) throw new DamagedIndexError("it has been closed");
+    this.#files = this.#files.map((before, at) => {
+      const now = unlessMissing(() => Deno.lstatSync(`${this.directory}/${FILE}${ENDINGS[at]}`));
+      // SQLite itself shortens the log, but only a long one.
+      const size = ENDINGS[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
+      if (before === undefined || (now !== undefined && isSame(now, before) && now.size >= size)) return now;
+      throw new DamagedIndexError("its files were removed or changed");
+    });
+  }
+
+  /** Runs statements that return nothing. */
+  exec(sql: string): void {
+    this.#sqlite.exec(sql);
+  }
+
+  /** Runs a statement that changes rows. */
+  run(sql: string, ...values: SQLInputValue[]): void {
+    this.#prepared(sql).run(...values);
+  }
+
+  /** Returns the first row of a query. */
+  get<Row>(sql: string, ...values: SQLInputValue[]): Row | undefined {
+    // The tables are strict, so the query decides the types.
+    return this.#prepared(sql).get(...values) as Row | undefined;
+  }
+
+  /** Returns all rows of a query. */
+  all<Row>(sql: string, ...values: SQLInputValue[]): Row[] {
+    // As above.
+    return this.#prepared(sql).all(...values) as Row[];
+  }
+
+  /**
+   * Runs a transaction that writes. It does not wait for the lock: see {@linkcode isLocked}.
+   *
+   * @param change may be called twice, if the disk is full
+   */
+  write<Result>(change: () => Result): Result {
+    this.verify();
+    return withRoom(this.directory, () => {
+      this.run("BEGIN IMMEDIATE");
+      try {
+        const result = change();
+        this.run("COMMIT");
+        return result;
+      } catch (error) {
+        // After some errors, SQLite has rolled back already.
+        this.#attempt("ROLLBACK");
+        // The log then begins at its start again, and needs no more room.
+        if (lacksRoom(error)) this.#attempt("PRAGMA wal_checkpoint(RESTART)");
+        throw error;
+      }
+    });
+  }
+
+  /** Hides the changes of other processes until the result is disposed. Do not write meanwhile. */
+  snapshot(): Disposable {
+    this.verify();
+    this.run("BEGIN");
+    return { [Symbol.dispose]: () => this.#attempt("ROLLBACK") };
+  }
+
+  #attempt(sql: string): void {
+    try {
+      this.exec(sql);
+    } catch {
+      // The caller reports the error that came first.
+    }
+  }
+
+  #prepared(sql: string): StatementSync {
+    let statement = this.#statements.get(sql);
+    if (statement === undefined) this.#statements.set(sql, statement = this.#sqlite.prepare(sql));
+    return statement;
+  }
+
+  /** Removes the files, unless another process has replaced them already, and closes the database. */
+  discard(): void {
+    const [mine] = this.#files;
+    try {
+      const now = unlessMissing(() => Deno.lstatSync(`${this.directory}/${FILE}`));
+      if (this.directory !== undefined && mine && now && isSame(mine, now)) removeDatabase(this.directory);
+    } finally {
+      this.#files = [];
+      this.close();
+    }
+  }
+
+  /** Closes the database. */
+  close(): void {
+    if (this.#isClosed) return;
+    try {
+      this.verify();
+    } catch {
+      // Otherwise SQLite would write the log into damaged files.
+      return this.discard();
+    }
+    this.#isClosed = true;
+    this.#sqlite.close();
+  }
+}
+
+/** Returns the database and its side files, as far as they exist. */
+function lookAt(directory: string): (Deno.FileInfo | undefined)[] {
+  return ENDINGS.map((ending) => {
+    const path = `${directory}/${FILE}${ending}`;
+    const info = unlessMissing(() => Deno.lstatSync(path));
+    if (info === undefined || (info.isFile && (info.nlink ?? 1) <= 1)) return info;
+    throw new PlantedFileError(`${path} is a link, or not a plain file`);
+  });
+}
+
+/** Removes a database. The processes that use it notice that, and make a new one. */
+export function removeDatabase(directory: string): void {
+  for (const ending of ENDINGS) unlessMissing(() => Deno.removeSync(`${directory}/${FILE}${ending}`));
+}
+
+/** Creates an empty file whose permissions do not depend on the umask. SQLite copies them to the side files. */
+function createFile(path: string, mode: number): Deno.FileInfo {
+  using file = Deno.openSync(path, { write: true, createNew: true, mode });
+  const info = file.statSync();
+  if (((info.mode ?? mode) & 0o777) !== mode) setMode(path, info, mode);
+  return info;
+}
+
+/** Runs an action. If the disk is full, gives up the reserve and runs it again. */
+function withRoom<Result>(directory: string | undefined, action: () => Result): Result {
+  try {
+    return action();
+  } catch (error) {
+    if (directory === undefined || !lacksRoom(error)) throw error;
+    releaseReserve(directory, "readers");
+    return action();
+  }
+}
+
+/** Whether a disk is full indeed. SQLite reports some other errors in the same words. */
+export function isFull(directory: string): boolean {
+  const probe = `${directory}/probe.${crypto.randomUUID()}`;
+  try {
+    Deno.writeFileSync(probe, new Uint8Array(16 * RESERVE_BYTES), { createNew: true });
+    return false;
+  } catch (error) {
+    return isDiskFull(error);
+  } finally {
+    unlessMissing(() => Deno.removeSync(probe));
+  }
+}
+
+/** Gives up room on a full disk. */
+export function releaseReserve(directory: string, whose: keyof typeof RESERVES): void {
+  for (const name of RESERVES[whose]) unlessMissing(() => Deno.removeSync(`${directory}/${name}`));
+}
+
+/** Takes the room that an index needs on a full disk, as far as there is any. */
+export function fillReserve(directory: string): void {
+  for (const name of [...RESERVES.prune, ...RESERVES.readers]) {
+    const path = `${directory}/${name}`;
+    try {
+      if (unlessMissing(() => Deno.lstatSync(path))?.size === RESERVE_BYTES) continue;
+      unlessMissing(() => Deno.removeSync(path));
+      // Some file systems need no room for zeros.
+      Deno.writeFileSync(path, crypto.getRandomValues(new Uint8Array(RESERVE_BYTES)), { createNew: true });
+    } catch {
+      // The next prune tries again.
+    }
+  }
+}

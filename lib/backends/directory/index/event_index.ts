@@ -1,0 +1,420 @@
+/**
+ * The index of a directory: it gives each event a sequence number, and answers questions without a listing.
+ *
+ * - An event is numbered by the first process that sees its file. The file is checked in the same transaction, so a
+ *   late report of a removed file numbers nothing.
+ * - A removed event stays as a tombstone until a later one of its topic is removed. A subscription meets it in its
+ *   place, and reports a gap. Each removal takes a number, too, which shows whether it came before a subscription.
+ * - Each process that writes begins an epoch. After a restored backup or a power cut, numbers are given again, but in
+ *   another epoch. So the index knows which positions belong to its own history.
+ *
+ * @module
+ */
+import type { TopicCount } from "../../../bus/catalog.ts";
+import { decodeTopic, encodeTopic } from "../../../bus/event/topic.ts";
+import { isLiteral } from "../../../filter/filter.ts";
+import { isEventName, keyOf, nameOfKey, timeOf, topicOfName } from "../name.ts";
+import { DamagedIndexError, type Database } from "./database.ts";
+
+/** The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. */
+export const SCHEMA: readonly string[] = [
+  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL) STRICT",
+  "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
+  "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT",
+  "CREATE TABLE events (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, removed INTEGER NOT NULL) STRICT",
+  "CREATE UNIQUE INDEX by_key ON events (key, removed)",
+  "CREATE INDEX by_topic ON events (topic)",
+  "CREATE INDEX by_topic_and_key ON events (topic, key, removed)",
+  "CREATE INDEX tombstones ON events (topic) WHERE removed > 0",
+];
+
+/** With more filters or topics than this, it is faster to read all rows than to look each topic up. */
+const MAX_FILTERS = 100;
+const MAX_TOPICS = 1000;
+
+/** Maximum number of topics that have only a tombstone. Older ones are merged into one tombstone for all topics. */
+const MAX_EMPTY_TOPICS = 100_000;
+
+const ROWS_AT_ONCE = 50;
+const INSERT_ONE = "INSERT OR FAIL INTO events VALUES (?, ?, ?, ?, 0)";
+const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, 0)".repeat(ROWS_AT_ONCE - 1);
+
+/** An event in the index. */
+export interface Row {
+  readonly seq: number;
+  /** The text that orders it by date: {@linkcode keyOf}. */
+  readonly key: string;
+  /** The name of its file. Another user may have written any text here. */
+  readonly name: string;
+  /** `undefined` for the tombstone that stands for all topics. */
+  readonly topic: string | undefined;
+  readonly bytes: number;
+  /** The number that its removal took; 0 if it is stored. */
+  readonly removed: number;
+}
+
+type StoredRow = Pick<Row, "seq" | "key" | "bytes" | "removed"> & { readonly topic: number };
+
+/** The end of an index. */
+export interface Head {
+  readonly epoch: string;
+  /** The last number that was given. */
+  readonly seq: number;
+}
+
+/** The state of `events/` for which an index is complete. */
+export interface Freshness {
+  /** The stamp of the directory; empty if it was too recent to trust. */
+  readonly stamp: string;
+  /** Each event that arrived before this time is numbered, in milliseconds since 1970. */
+  readonly complete: number;
+}
+
+/** The rows that a query selects. It may also return some whose topics do not match. */
+export interface Query {
+  readonly filters: readonly string[];
+  /** The last number to return. */
+  readonly upTo: number;
+  /** Tombstones up to this number are left out. */
+  readonly removedAfter: number;
+  readonly limit: number;
+}
+
+/** The index of one directory. Its methods throw the errors of {@linkcode Database}, and never wait for a lock. */
+export class EventIndex {
+  readonly bus: string;
+  readonly database: Database;
+  #hasEpoch = false;
+  #last = 0;
+
+  constructor(bus: string, database: Database) {
+    this.bus = bus;
+    this.database = database;
+  }
+
+  /** Returns the end of the index. The epoch of an index without numbers is `0`. */
+  head(): Head {
+    this.database.verify();
+    const head = this.database.get<Head>(
+      "SELECT (SELECT id FROM epochs ORDER BY first DESC LIMIT 1) AS epoch, last AS seq FROM state WHERE last > 0",
+    ) ?? { epoch: "0", seq: 0 };
+    if (head.seq < this.#last || !/^\w+$/.test(head.epoch)) throw new DamagedIndexError("it has lost events");
+    this.#last = head.seq;
+    return head;
+  }
+
+  /** Whether the numbers up to one of an epoch mean the same events here. */
+  vouchesFor({ epoch, seq }: Head): boolean {
+    if (epoch === "0") return seq === 0;
+    this.database.verify();
+    const found = this.database.get<{ last: number }>(
+      `SELECT coalesce((SELECT min(first) - 1 FROM epochs WHERE first > own.first), (SELECT last FROM state)) AS last
+       FROM epochs AS own WHERE id = ?`,
+      epoch,
+    );
+    return found !== undefined && seq <= found.last;
+  }
+
+  get freshness(): Freshness {
+    this.database.verify();
+    return this.database.get<Freshness>("SELECT stamp, complete FROM state") ?? { stamp: "", complete: 0 };
+  }
+
+  set freshness({ stamp, complete }: Freshness) {
+    this.database.write(() => {
+      this.database.run(
+        "INSERT INTO state VALUES (1, 0, ?1, ?2) ON CONFLICT DO UPDATE SET stamp = ?1, complete = ?2",
+        stamp,
+        complete,
+      );
+    });
+  }
+
+  /** Whether the tables are intact and agree with each other. It takes seconds for a million events. */
+  isSound(): boolean {
+    const [check] = this.database.all<{ integrity_check: string }>("PRAGMA integrity_check(1)");
+    return check.integrity_check === "ok" && this.database.get(
+          `SELECT 1 WHERE (SELECT max(seq) FROM events) > (SELECT total(last) FROM state)
+       OR (SELECT count(*) FROM events WHERE removed = 0) != (SELECT total(events) FROM topics)`,
+        ) === undefined &&
+      this.names(this.head().seq).every((names) => names.every((name) => this.has(name)));
+  }
+
+  // Changes.
+
+  /** Numbers the events that exist and have no number, in the given order. */
+  add(names: readonly string[]): void {
+    if (names.length === 0) return;
+    this.#change((last) => {
+      const topics = new Map<string, { id: number; events: number; bytes: number }>();
+      const values: (string | number)[] = [];
+      for (const name of this.unnumbered([...new Set(names)])) {
+        const info = this.#file(name);
+        if (info === undefined) continue;
+        const topic = topicOfName(name);
+        let count = topics.get(topic);
+        if (count === undefined) topics.set(topic, count = { id: this.#topicId(topic), events: 0, bytes: 0 });
+        values.push(++last, keyOf(name), count.id, info.size);
+        count.events++;
+        count.bytes += info.size;
+      }
+      while (values.length > 0) {
+        // A statement for many rows takes half of the time for each.
+        const rows = values.length >= 4 * ROWS_AT_ONCE ? ROWS_AT_ONCE : 1;
+        this.database.run(rows === 1 ? INSERT_ONE : INSERT_MANY, ...values.splice(0, 4 * rows));
+      }
+      for (const { id, events, bytes } of topics.values()) this.#count(id, events, bytes);
+      return last;
+    });
+  }
+
+  /** Turns the events whose files are gone into tombstones. */
+  remove(names: readonly string[]): void {
+    const gone = names.filter((name) => this.has(name) && this.#file(name) === undefined);
+    if (gone.length === 0) return;
+    this.#change((last) => {
+      for (const name of gone) {
+        const row = this.database.get<StoredRow>(
+          "UPDATE events SET removed = ? WHERE key = ? AND removed = 0 RETURNING *",
+          last + 1,
+          keyOf(name),
+        );
+        if (row === undefined) continue;
+        this.#count(row.topic, -1, -row.bytes);
+        this.database.run(
+          "DELETE FROM events INDEXED BY tombstones WHERE topic = ? AND seq < ? AND removed > 0",
+          row.topic,
+          row.seq,
+        );
+      }
+      return last + 1;
+    });
+  }
+
+  /** Keeps a bus whose topics come and go from filling its index with tombstones. */
+  forgetOldTopics(): void {
+    const empty = "SELECT id FROM topics WHERE events = 0";
+    const excess = (this.database.get<{ count: number }>(`SELECT count(*) AS count FROM (${empty})`)?.count ?? 0) -
+      MAX_EMPTY_TOPICS;
+    if (excess < MAX_EMPTY_TOPICS / 10) return;
+    const old = `${empty} ORDER BY id LIMIT ${MAX_EMPTY_TOPICS / 10}`;
+    this.database.write(() =>
+      this.database.exec(`
+        UPDATE events SET topic = 0 WHERE topic IN (${old});
+        DELETE FROM topics WHERE id IN (${old});
+        DELETE FROM events WHERE topic = 0 AND seq < (SELECT max(seq) FROM events WHERE topic = 0)`)
+    );
+  }
+
+  /** Runs a transaction that takes numbers. `change` receives the last number, and returns the new one. */
+  #change(change: (last: number) => number): void {
+    this.#hasEpoch = this.database.write(() => {
+      const before = this.database.get<{ last: number }>("SELECT last FROM state")?.last ?? 0;
+      const last = change(before);
+      if (last === before) return this.#hasEpoch;
+      if (!this.#hasEpoch) {
+        const id = crypto.getRandomValues(new BigUint64Array(1))[0] >> 16n;
+        this.database.run("INSERT OR REPLACE INTO epochs VALUES (?, ?)", before + 1, id.toString(36));
+      }
+      this.database.run("INSERT INTO state VALUES (1, ?1, '', 0) ON CONFLICT DO UPDATE SET last = ?1", last);
+      return true;
+    });
+  }
+
+  #file(name: string): Deno.FileInfo | undefined {
+    if (!isEventName(name)) return undefined;
+    try {
+      const info = Deno.lstatSync(`${this.bus}/events/${name}`);
+      return info.isDirectory ? undefined : info;
+    } catch (error) {
+      if (error instanceof Deno.errors.NotFound) return undefined;
+      throw error;
+    }
+  }
+
+  #topicId(decoded: string): number {
+    const topic = encodeTopic(decoded);
+    const row = this.database.get<{ id: number }>("SELECT id FROM topics WHERE name = ?", topic) ??
+      this.database.get<{ id: number }>("INSERT INTO topics VALUES (NULL, ?, 0, 0) RETURNING id", topic);
+    return row?.id ?? 0;
+  }
+
+  #count(topic: number, events: number, bytes: number): void {
+    this.database.run("UPDATE topics SET events = events + ?, bytes = bytes + ? WHERE id = ?", events, bytes, topic);
+  }
+
+  // Questions.
+
+  /** Whether an event is stored and has a number. */
+  has(name: string): boolean {
+    return this.database.get("SELECT 1 FROM events WHERE key = ? AND removed = 0", keyOf(name)) !== undefined;
+  }
+
+  /** Returns the names that {@linkcode has} does not know. */
+  unnumbered(names: readonly string[]): string[] {
+    const known = new Set(
+      this.database.all<{ at: number }>(
+        "SELECT own.key AS at FROM json_each(?) AS own CROSS JOIN events ON events.key = value AND removed = 0",
+        JSON.stringify(names.map(keyOf)),
+      ).map(({ at }) => at),
+    );
+    return names.filter((_, at) => !known.has(at));
+  }
+
+  /** Returns the number of an event, also of a tombstone. */
+  seqOf(name: string): number | undefined {
+    return this.#number("SELECT max(seq) AS number FROM events WHERE key = ?", keyOf(name));
+  }
+
+  /** Returns the lowest number among the events and tombstones whose keys come after a text. */
+  firstAfter(key: string): number | undefined {
+    const first = this.database.get<StoredRow>("SELECT * FROM events ORDER BY seq LIMIT 1");
+    if (first === undefined || first.key > key) return first?.seq;
+    return this.#number("SELECT min(+seq) AS number FROM events INDEXED BY by_key WHERE key > ?", key);
+  }
+
+  /** Returns the rows after a number, in order of arrival. */
+  afterSeq(seq: number, query: Query): Row[] {
+    return this.#rows(query, "by_topic", "seq > ?", seq, "seq");
+  }
+
+  /** Returns the rows after a key, by date. */
+  afterKey(key: string, query: Query): Row[] {
+    return this.#rows(query, "by_topic_and_key", "key > ?", key, "key");
+  }
+
+  /** Returns the rows before a key, the newest first. */
+  beforeKey(key: string, query: Query): Row[] {
+    return this.#rows(query, "by_topic_and_key", "key < ?", key, "key DESC");
+  }
+
+  #rows(query: Query, index: string, condition: string, value: string | number, order: string): Row[] {
+    this.database.verify();
+    const topics = this.#topicsOf(query.filters);
+    // The plus keeps SQLite from searching by number where the order is by date.
+    const range = `${condition} AND ${order === "seq" ? "" : "+"}seq <= ? AND (removed = 0 OR removed > ?)`;
+    const values = [value, query.upTo, query.removedAfter];
+    const rows = topics === undefined
+      ? this.database.all<StoredRow>(
+        `SELECT * FROM events WHERE ${range} ORDER BY ${order} LIMIT ?`,
+        ...values,
+        query.limit,
+      )
+      : this.database.all<StoredRow>(
+        `SELECT * FROM events INDEXED BY ${index}
+         WHERE ${range} AND topic IN (SELECT value FROM json_each(?)) ORDER BY ${order} LIMIT ?`,
+        ...values,
+        JSON.stringify([0, ...topics]),
+        query.limit,
+      );
+    return rows.map(rowOf);
+  }
+
+  /** Returns the ids of the topics that may match; `undefined` if there are too many. */
+  #topicsOf(filters: readonly string[]): number[] | undefined {
+    if (filters.length > MAX_FILTERS || filters.includes(">") || filters.includes("*")) return undefined;
+    const ids: number[] = [];
+    for (const filter of filters) {
+      const encoded = encodeTopic(filter);
+      const found = isLiteral(filter)
+        ? this.database.all<{ id: number }>("SELECT id FROM topics WHERE name = ?", encoded)
+        : this.database.all<{ id: number }>(
+          `SELECT id FROM topics WHERE name GLOB ? LIMIT ${MAX_TOPICS + 1}`,
+          encoded.replace(/[?[]/g, "[$&]").replace(/>$/, "*"),
+        );
+      if (ids.push(...found.map(({ id }) => id)) > MAX_TOPICS) return undefined;
+    }
+    return ids;
+  }
+
+  /** Returns the last stored event of each topic that may match, by date and in pieces. */
+  *latest({ filters, upTo, limit }: Omit<Query, "removedAfter">): Generator<Row[]> {
+    const latest = (topics: string) =>
+      `SELECT events.*, own.id FROM (${topics}) AS own LEFT JOIN events ON seq = (
+         SELECT seq FROM events INDEXED BY by_topic_and_key
+         WHERE topic = own.id AND removed = 0 AND +seq <= ? ORDER BY key DESC LIMIT 1)`;
+    const stored = (rows: StoredRow[]) => rows.filter(({ seq }) => seq !== null).map(rowOf);
+    this.database.verify();
+    const topics = this.#topicsOf(filters);
+    if (topics !== undefined) {
+      const sql = latest("SELECT DISTINCT value AS id FROM json_each(?)");
+      return yield stored(this.database.all(sql, JSON.stringify(topics), upTo));
+    }
+    const sql = latest("SELECT id FROM topics WHERE id > ? AND events > 0 ORDER BY id LIMIT ?");
+    for (let after = 0;; this.database.verify()) {
+      const rows = this.database.all<StoredRow & { id: number }>(sql, after, limit, upTo);
+      yield stored(rows);
+      if (rows.length < limit) return;
+      after = Math.max(...rows.map(({ id }) => id));
+    }
+  }
+
+  /** Returns each topic that has stored events, with their counts. */
+  topics(): TopicCount[] {
+    const edge = (order: string) =>
+      `(SELECT key FROM events INDEXED BY by_topic_and_key WHERE topic = id AND removed = 0 ORDER BY key ${order} LIMIT 1)`;
+    return this.database.all<{ name: string; events: number; bytes: number; first: string; last: string }>(
+      `SELECT name, events, bytes, ${edge("ASC")} AS first, ${edge("DESC")} AS last FROM topics
+       WHERE events > 0 AND first NOT NULL`,
+    ).map(({ name, events, bytes, first, last }) => {
+      return {
+        topic: decodeTopic(name),
+        events,
+        bytes,
+        first: timeOf(nameOfKey(first)),
+        last: timeOf(nameOfKey(last)),
+      };
+    });
+  }
+
+  /** Returns the number and the bytes of the stored events, and the last number that was given. */
+  totals(): { readonly events: number; readonly bytes: number; readonly upTo: number } {
+    this.database.verify();
+    return this.database.get(
+      "SELECT total(events) AS events, total(bytes) AS bytes, (SELECT total(last) FROM state) AS upTo FROM topics",
+    ) ?? { events: 0, bytes: 0, upTo: 0 };
+  }
+
+  /** Whether no stored event of the same topic is dated between an event and a key. */
+  isLatest({ seq, key }: Row, before: string): boolean {
+    return this.database.get(
+      `SELECT 1 FROM events INDEXED BY by_topic_and_key
+       WHERE topic = (SELECT topic FROM events WHERE seq = ?) AND key > ? AND key < ? AND removed = 0`,
+      seq,
+      key,
+      before,
+    ) === undefined;
+  }
+
+  /** Returns the name of the last removed event, by date. */
+  lastRemoved(): string | undefined {
+    const sql = "SELECT key FROM events INDEXED BY tombstones WHERE removed > 0 ORDER BY key DESC LIMIT 1";
+    const row = this.database.get<{ key: string }>(sql);
+    return row && nameOfKey(row.key);
+  }
+
+  /** Returns the names of the stored events up to a number, in pieces. This is several times as fast as rows are. */
+  *names(upTo: number): Generator<string[]> {
+    for (let after = 0; after < upTo;) {
+      this.database.verify();
+      const piece = this.database.get<{ keys: string | null; last: number }>(
+        `SELECT group_concat(key, '//') AS keys, max(seq) AS last
+         FROM (SELECT seq, key FROM events WHERE seq > ? AND seq <= ? AND removed = 0 ORDER BY seq LIMIT 1000)`,
+        after,
+        upTo,
+      );
+      if (!piece?.keys) return;
+      yield piece.keys.split("//").map(nameOfKey);
+      after = piece.last;
+    }
+  }
+
+  #number(sql: string, value: string): number | undefined {
+    return this.database.get<{ number: number | null }>(sql, value)?.number ?? undefined;
+  }
+}
+
+function rowOf({ seq, key, topic, bytes, removed }: StoredRow): Row {
+  const name = nameOfKey(key);
+  return { seq, key, name, topic: topic === 0 ? undefined : topicOfName(name), bytes, removed };
+}

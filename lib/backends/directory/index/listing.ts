@@ -1,0 +1,174 @@
+/**
+ * Brings an index up to date with its directory, by a listing if that is needed.
+ *
+ * @module
+ */
+import { formatTime, systemClock } from "../../../bus/event/time.ts";
+import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
+import { checkPart, SETTLED_MS } from "../layout.ts";
+import { isEventName, keyBefore, keyOf, nameOfKey } from "../name.ts";
+import { isLocked, lacksRoom } from "./database.ts";
+import type { EventIndex, Freshness } from "./event_index.ts";
+import { NameSet } from "./name_set.ts";
+import { SortedKeys } from "./sorted_keys.ts";
+
+/** The same as {@linkcode SETTLED_MS}, on a file system that counts in ticks of the kernel. */
+const TICK_MS = 30;
+
+/** Time after which an index counts as stalled, if it stays locked and gets no new events, in milliseconds. */
+const STALL_MS = 2000;
+
+/** Number of events from which on a reader waits for a process that follows the directory, and for how many ms. */
+const LARGE = 20_000;
+const FOLLOWER_MS = 100;
+
+/**
+ * Number of events in one transaction: while a large index is built, and otherwise. Each transaction writes a page for
+ * each of its topics, but a long one blocks the event loop.
+ */
+const LARGE_BATCH = 20_000;
+const BATCH = 500;
+
+/** Options of {@linkcode refresh} and {@linkcode list}. */
+export interface ListingOptions {
+  /** Ends the work with its reason. */
+  readonly signal?: AbortSignal;
+  /** Receives the number of files that were listed or numbered so far, and their total if it is known. */
+  readonly onProgress?: (doing: "listing" | "indexing", done: number, total: number | undefined) => void;
+}
+
+/** Returns what an index is complete for, once it has all events that are in the directory now. */
+export function freshnessNow(bus: string): Freshness {
+  const complete = Date.now();
+  const { ino, mtime, ctime, size } = checkPart(bus, "events");
+  const changed = mtime?.getTime() ?? complete;
+  const isTrusted = Math.abs(complete - changed) > (changed % 1000 === 0 ? SETTLED_MS : TICK_MS);
+  return { stamp: isTrusted ? `${ino} ${changed} ${ctime?.getTime()} ${size}` : "", complete };
+}
+
+/** Whether the directory has not changed since an index was complete. */
+export function isFresh(index: EventIndex): boolean {
+  const { stamp } = index.freshness;
+  return stamp !== "" && stamp === freshnessNow(index.bus).stamp;
+}
+
+/**
+ * Runs a transaction, and retries it while another process has the lock.
+ *
+ * @throws {Error} If the index stays locked and does not change, or the transaction fails.
+ */
+export async function whenUnlocked(index: EventIndex, write: () => void, signal?: AbortSignal): Promise<void> {
+  let stalled = { seq: -1, at: 0, tries: 0 };
+  for (;;) {
+    signal?.throwIfAborted();
+    try {
+      return write();
+    } catch (error) {
+      if (!isLocked(error)) throw error;
+      const { seq } = index.head();
+      if (seq !== stalled.seq) stalled = { seq, at: performance.now(), tries: 0 };
+      // Count the tries, too. It may be this process that was stopped.
+      if (++stalled.tries > 50 && performance.now() - stalled.at > STALL_MS) throw error;
+      await pause(Math.min(stalled.tries, 20));
+    }
+  }
+}
+
+/** Numbers events in the given order. On a full disk, it numbers as many as there is room for, and then throws. */
+export async function addAll(index: EventIndex, names: readonly string[], signal?: AbortSignal): Promise<void> {
+  try {
+    await whenUnlocked(index, () => index.add(names), signal);
+  } catch (error) {
+    if (!lacksRoom(error) || names.length === 1) throw error;
+    await addAll(index, names.slice(0, names.length >> 1), signal);
+    await addAll(index, names.slice(names.length >> 1), signal);
+  }
+}
+
+/** Resolves when each event that is in the directory now has its number. Lists the directory only if it has to. */
+export async function refresh(index: EventIndex, options: ListingOptions = {}): Promise<void> {
+  if (isFresh(index)) return;
+  const began = Date.now();
+  const isFollowed = () => {
+    const { complete } = index.freshness;
+    return complete > began && complete <= Date.now();
+  };
+  if (index.totals().events >= LARGE) {
+    for (let waited = 0; waited < FOLLOWER_MS; waited += 2) {
+      await pause(2);
+      options.signal?.throwIfAborted();
+      if (isFollowed()) return;
+    }
+  }
+  await list(index, options, isFollowed);
+}
+
+/**
+ * Lists the directory. Numbers the new events by date, and records the removed ones.
+ *
+ * A listing may show an event that arrives meanwhile, and miss the one before it. So it leaves out the events that are
+ * dated since it began. Their publishers had renamed all earlier ones by then.
+ *
+ * @param index the index
+ * @param options of the listing
+ * @param isNeedless whether another process has done the work meanwhile
+ */
+export async function list(index: EventIndex, options: ListingOptions, isNeedless = () => false): Promise<void> {
+  const { signal, onProgress } = options;
+  const before = freshnessNow(index.bus);
+  const began = keyBefore(formatTime(systemClock()));
+  const { seq } = index.head();
+  const turn = async () => {
+    await yieldToEventLoop();
+    signal?.throwIfAborted();
+  };
+
+  const known = new NameSet(index.totals().events);
+  for (const names of index.names(seq)) {
+    for (const name of names) known.add(name);
+    if (isTurnOver()) await turn();
+    if (isNeedless()) return;
+  }
+
+  const found = new SortedKeys();
+  let listed = 0;
+  for await (const { name, isDirectory } of Deno.readDir(`${index.bus}/events`)) {
+    if (!isDirectory && known.mark(name) === "missing" && isEventName(name)) found.add(keyOf(name));
+    if (++listed % 200 !== 0 || !isTurnOver()) continue;
+    await turn();
+    onProgress?.("listing", listed, undefined);
+    if (isNeedless()) return;
+  }
+
+  const hasChanged = before.stamp === "" || before.stamp !== freshnessNow(index.bus).stamp;
+  const ended = keyBefore(formatTime(systemClock()));
+  let done = 0;
+  let reached = seq;
+  let isWhole = true;
+  for (const keys of found.pieces(found.size > 10 * LARGE_BATCH ? LARGE_BATCH : BATCH)) {
+    const settled = hasChanged ? keys.filter((key) => key < began || key > ended) : keys;
+    isWhole &&= settled.length === keys.length;
+    // Other processes may number the same events. Then they need the lock, and this one does not.
+    const names = settled.map(nameOfKey);
+    await addAll(index, index.head().seq === reached ? names : index.unnumbered(names), signal);
+    reached = index.head().seq === reached + names.length ? reached + names.length : -1;
+    onProgress?.("indexing", done += keys.length, found.size);
+    await turn();
+  }
+
+  for (const names of known.unmarked > 0 ? index.names(seq) : []) {
+    const gone = names.filter((name) => known.mark(name) === "unmarked");
+    await whenUnlocked(index, () => index.remove(gone), signal);
+    if (isTurnOver()) await turn();
+  }
+  try {
+    index.freshness = isWhole ? before : { ...before, stamp: "" };
+  } catch (error) {
+    // The record only saves the next listing.
+    if (!isLocked(error) && !lacksRoom(error)) throw error;
+  }
+}
+
+function pause(milliseconds: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, milliseconds));
+}

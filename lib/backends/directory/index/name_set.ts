@@ -1,0 +1,104 @@
+/**
+ * A set of names that takes little memory, so that a listing can be compared with a million numbered events.
+ *
+ * A JavaScript `Set` of a million names takes well over 100 MB. Here a name is 96 bits of a hash. The chance that any
+ * two of a million names have the same hash is less than one in 10^16. A publisher cannot search for such names in
+ * advance, since the hash has a random seed in each process.
+ *
+ * @module
+ */
+
+/** Numbers in an entry. The first is never 0, which marks an empty slot. */
+const ENTRY = 3;
+
+/** Minimum number of slots. It must be a power of two. */
+const MIN_SLOTS = 64;
+
+const SEEDS = crypto.getRandomValues(new Uint32Array(ENTRY));
+
+/** A set of names of events: a hash table with linear probing over one typed array. */
+export class NameSet {
+  #entries: Uint32Array;
+  /** Whether the name in each slot has been marked. */
+  #marks: Uint8Array | undefined;
+  #size = 0;
+  #marked = 0;
+  readonly #key = new Uint32Array(ENTRY);
+
+  /** @param expected number of names, if known: a table that has to grow leaves smaller ones to the garbage collector */
+  constructor(expected = 0) {
+    let slots = MIN_SLOTS;
+    while (isFull(expected, slots)) slots *= 2;
+    this.#entries = new Uint32Array(ENTRY * slots);
+  }
+
+  /** Number of names that have not been marked. */
+  get unmarked(): number {
+    return this.#size - this.#marked;
+  }
+
+  /** Adds a name. Add none after the first call of {@linkcode mark}. */
+  add(name: string): void {
+    this.#read(name);
+    const slot = this.#find();
+    if (this.#entries[slot] !== 0) return;
+    this.#entries.set(this.#key, slot);
+    if (isFull(++this.#size, this.#entries.length / ENTRY)) this.#grow();
+  }
+
+  /** Marks a name, if the set has it. Returns what the name was before. */
+  mark(name: string): "missing" | "unmarked" | "marked" {
+    this.#read(name);
+    const slot = this.#find();
+    if (this.#entries[slot] === 0) return "missing";
+    this.#marks ??= new Uint8Array(this.#entries.length / ENTRY);
+    if (this.#marks[slot / ENTRY] === 1) return "marked";
+    this.#marks[slot / ENTRY] = 1;
+    this.#marked++;
+    return "unmarked";
+  }
+
+  /** Computes the key of a name. */
+  #read(name: string): void {
+    let [a, b, c] = SEEDS;
+    for (let i = 0; i < name.length; i++) {
+      const code = name.charCodeAt(i);
+      a = Math.imul(a ^ code, 0x01000193);
+      a ^= a >>> 15;
+      b = Math.imul(b ^ code, 0x85ebca6b);
+      b ^= b >>> 13;
+      c = Math.imul(c ^ code, 0xc2b2ae35);
+      c ^= c >>> 16;
+    }
+    this.#key[0] = a === 0 ? 1 : a;
+    this.#key[1] = b;
+    this.#key[2] = c;
+  }
+
+  /** Returns the start of the key's entry, or of the empty slot where it belongs. */
+  #find(): number {
+    const [a, b, c] = this.#key;
+    const entries = this.#entries;
+    const slots = entries.length / ENTRY;
+    // The number of slots is a power of two, so the mask wraps around the end of the table.
+    for (let slot = (a ^ b ^ c) & (slots - 1);; slot = (slot + 1) & (slots - 1)) {
+      const at = slot * ENTRY;
+      if (entries[at] === 0 || (entries[at] === a && entries[at + 1] === b && entries[at + 2] === c)) return at;
+    }
+  }
+
+  #grow(): void {
+    const old = this.#entries;
+    this.#entries = new Uint32Array(old.length * 2);
+    for (let at = 0; at < old.length; at += ENTRY) {
+      if (old[at] === 0) continue;
+      this.#key.set(old.subarray(at, at + ENTRY));
+      this.#entries.set(this.#key, this.#find());
+    }
+  }
+}
+
+/** Whether a table has too many names for short searches. */
+function isFull(names: number, slots: number): boolean {
+  return names * 3 > slots * 2;
+}

@@ -1,0 +1,62 @@
+/**
+ * The positions in a directory: `EPOCH.SEQ`, and what is left of the stored events with which a subscription began.
+ *
+ * @module
+ */
+import { BusError } from "../../../bus/errors.ts";
+import type { Position } from "../../../bus/position/position.ts";
+import type { Head } from "./event_index.ts";
+
+/** The stored events with which a subscription begins. */
+export interface Selection {
+  /** The last number when it began. Events that were removed before are not a gap. */
+  readonly upTo: number;
+  /** Whether it has only the last event of each topic. */
+  readonly isLatest?: boolean;
+  /** The date of its first event, as `keyBefore` returns it, and the number of that event. */
+  readonly floor?: { readonly time: string; readonly seq: number };
+}
+
+/** A parsed position. */
+export interface Place extends Head {
+  readonly selection?: Selection;
+}
+
+const POSITION = /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{29}))?)?$/;
+
+/** Formats a position. */
+export function formatPosition({ epoch, seq, selection }: Place): Position {
+  if (selection === undefined || seq >= selection.upTo) return `${epoch}.${seq}`;
+  const { upTo, isLatest, floor } = selection;
+  return `${epoch}.${seq}.${upTo}${isLatest ? ".latest" : floor === undefined ? "" : `.${floor.seq}.${floor.time}`}`;
+}
+
+/**
+ * Parses a position.
+ *
+ * @throws {BusError} If the text is not a position in a directory.
+ */
+export function parsePosition(text: string): Place {
+  const [, epoch, seq, upTo, latest, floorSeq, time] = POSITION.exec(text) ?? [];
+  if (epoch === undefined) {
+    throw new BusError(
+      `${JSON.stringify(text)} is not the id of an event in a directory, or a position there: ` +
+        "such an id looks like 2026-05-08T12:34:56,123456789+00:00_color",
+    );
+  }
+  if (upTo === undefined) return { epoch, seq: Number(seq) };
+  const floor = time === undefined ? undefined : { time, seq: Number(floorSeq) };
+  return { epoch, seq: Number(seq), selection: { upTo: Number(upTo), isLatest: latest !== undefined, floor } };
+}
+
+/** Returns the last number that a position depends on. */
+export function reachOf({ epoch, seq, selection }: Place): Head {
+  return { epoch, seq: Math.max(seq, selection?.upTo ?? 0) };
+}
+
+/** Whether an event is before the first one of a selection. */
+export function isBelowFloor(selection: Selection | undefined, seq: number, key: string): boolean {
+  if (selection?.floor === undefined || seq > selection.upTo) return false;
+  const { floor } = selection;
+  return key < floor.time || (key.startsWith(floor.time) && seq < floor.seq);
+}

@@ -1,0 +1,67 @@
+/**
+ * Checks the shared index of a directory against itself and against the files, for `ollie doctor`.
+ *
+ * @module
+ */
+import { reasonOf } from "../../../internal/errors.ts";
+import { fillReserve, isDamaged, isLocked, lacksRoom, PlantedFileError } from "./database.ts";
+import type { EventIndex } from "./event_index.ts";
+import { list, type ListingOptions, whenUnlocked } from "./listing.ts";
+import { openSharedIndex } from "./open.ts";
+
+/** The state of an index after {@linkcode repairIndex}. */
+export type IndexState =
+  | { readonly state: "sound" | "rebuilt"; readonly events: number }
+  | { readonly state: "private" }
+  | { readonly state: "unusable"; readonly reason: string; readonly remedy: string };
+
+/**
+ * Brings a sound index up to date, which keeps all positions. Builds a damaged one anew.
+ *
+ * @param bus the directory of the bus, which has `events/`
+ * @param options of the listing
+ */
+export async function repairIndex(bus: string, options: ListingOptions): Promise<IndexState> {
+  const open = () =>
+    openSharedIndex(bus, (error) => {
+      throw error;
+    });
+  let index: EventIndex | undefined;
+  try {
+    index = await open();
+    if (index === undefined) return { state: "private" };
+    let state: "sound" | "rebuilt" = index.database.wasDamaged ? "rebuilt" : "sound";
+    if (!isSound(index)) {
+      state = "rebuilt";
+      index.database.discard();
+      index = await open();
+      if (index === undefined) return { state: "private" };
+    }
+    const { database } = index;
+    await list(index, options);
+    await whenUnlocked(index, () => database.write(() => {}));
+    fillReserve(`${bus}/index`);
+    return { state, events: index.totals().events };
+  } catch (error) {
+    if (isLocked(error)) {
+      return { state: "unusable", reason: "another process holds its lock", remedy: "continue or kill that process" };
+    }
+    const remedy = error instanceof PlantedFileError
+      ? "remove it"
+      : lacksRoom(error)
+      ? "if the disk is full, make room with ollie prune"
+      : `remove ${bus}/index`;
+    return { state: "unusable", reason: reasonOf(error, bus), remedy };
+  } finally {
+    index?.database.close();
+  }
+}
+
+function isSound(index: EventIndex): boolean {
+  try {
+    return index.isSound();
+  } catch (error) {
+    if (isDamaged(error)) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * The names of event files in a directory: `<time>_<topic>`, as the shell pair `inotify-pub` and `inotify-sub` writes
+ * them. A name is the event's id.
+ *
+ * @module
+ */
+import { decodeTopic, encodeTopic } from "../../bus/event/topic.ts";
+import { formatTime } from "../../bus/event/time.ts";
+
+/** The parts of a name. */
+export interface EventName {
+  /** Time of publication, such as `2026-05-08T12:34:56.123456789Z`. */
+  readonly time: string;
+  /** The decoded topic. It may break the rules for topics, since scripts can write any. */
+  readonly topic: string;
+}
+
+/**
+ * The output of `date --iso-8601=ns` in UTC, in all versions of coreutils. Other programs write `Z`, `.` or fewer
+ * digits. A `/` does not match: with it, a name that another user has written into a file could lead out of the
+ * directory.
+ */
+const NAME =
+  /^(\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])T(?:[01]\d|2[0-3]):[0-5]\d:(?:[0-5]\d|60))(?:[,.](\d{1,9}))?(?:\+00:?00|Z)_([^/\0]{0,255})$/;
+
+/** Position of the time zone in a name. */
+const ZONE_AT = "2026-05-08T12:34:56,123456789".length;
+
+/**
+ * The spellings of the time zone, which all programs that read names accept. They say which files may accompany an
+ * event. So a reader need not search for files that an event does not have.
+ */
+const ZONES = {
+  /** No other file. */
+  published: "+00:00",
+  /** A file in `headers/`. Old releases of coreutils spell the zone so, too. */
+  headed: "+0000",
+  /** A link has copied the event: a file in `via/`, and one in `headers/`. */
+  linked: "Z",
+} as const;
+
+/** How an event was published, which decides how its name spells the time zone. */
+export type Origin = keyof typeof ZONES;
+
+/**
+ * Formats the name of an event.
+ *
+ * @param moment nanoseconds since 1970-01-01T00:00:00Z
+ * @param topic a topic that keeps the rules
+ * @param origin `"headed"` if the event has headers, and `"linked"` if a link has copied it
+ * @returns such as `2026-05-08T12:34:56,123456789+00:00_color`
+ */
+export function formatName(moment: bigint, topic: string, origin: Origin = "published"): string {
+  return `${formatTime(moment).replace(".", ",").replace("Z", ZONES[origin])}_${encodeTopic(topic)}`;
+}
+
+/** Whether a link may have copied an event, by its name. If so, `via/` may have a file that lists its buses. */
+export function isLinked(name: string): boolean {
+  return name.startsWith("Z_", ZONE_AT);
+}
+
+/** Whether `headers/` may have a file with the headers of an event, by its name. */
+export function mayHaveHeaders(name: string): boolean {
+  return name.startsWith("+0000_", ZONE_AT) || isLinked(name);
+}
+
+/**
+ * Parses a name.
+ *
+ * @param name a file's name, without its directory
+ * @returns `undefined` if it is not the name of an event
+ */
+export function parseName(name: string): EventName | undefined {
+  const match = NAME.exec(name);
+  if (match === null) return undefined;
+  const [, second, fraction = "", topic] = match;
+  return { time: `${second}.${fraction.padEnd(9, "0")}Z`, topic: decodeTopic(topic) };
+}
+
+/** Whether a name is that of an event. */
+export function isEventName(name: string): boolean {
+  return NAME.test(name);
+}
+
+/** Returns the topic in the name of an event. It takes a tenth of the time of {@linkcode parseName}. */
+export function topicOfName(name: string): string {
+  return decodeTopic(name.slice(name.indexOf("_") + 1));
+}
+
+/** Returns the time in the name of an event. */
+export function timeOf(name: string): string {
+  return parseName(name)?.time ?? "";
+}
+
+/** Whether {@linkcode formatName} would spell a name like this. Such names are ordered by their characters. */
+function isCanonical(name: string): boolean {
+  return name[19] === "," && (name.startsWith("+00:00_", ZONE_AT) || mayHaveHeaders(name));
+}
+
+/**
+ * Returns the text that orders an event by date: its time, then the whole name. If all names are spelt alike, that is
+ * the order of `LC_ALL=C ls`.
+ */
+export function keyOf(name: string): string {
+  return isCanonical(name) ? name : `${keyBefore(timeOf(name))}+00:00/${name}`;
+}
+
+/** Returns the name in a key. It has no `/`, so it cannot lead out of a directory. */
+export function nameOfKey(key: string): string {
+  return key.slice(key.lastIndexOf("/") + 1);
+}
+
+/**
+ * Returns a text that comes after the keys of the events dated before a time, and before all others.
+ *
+ * @param time such as `2026-05-08T12:34:56.123456789Z`
+ */
+export function keyBefore(time: string): string {
+  return time.replace(".", ",").slice(0, -1);
+}
+
+/** Sorts the names of events by date, in place. */
+export function sortNames(names: string[]): string[] {
+  return names.every(isCanonical) ? names.sort() : names.sort((a, b) => keyOf(a) < keyOf(b) ? -1 : 1);
+}

@@ -1,0 +1,167 @@
+/**
+ * Watches a directory with `Deno.watchFs`, and reports when that may have dropped watch events.
+ *
+ * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. That takes
+ * a watch that is far behind, which shows in a barrier that takes long or never comes.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../internal/async/timers.ts";
+import { unlessMissing } from "../../internal/files/paths.ts";
+import { watchDirectory } from "../../internal/files/watch_directory.ts";
+import { ownText } from "../../internal/text/own_text.ts";
+import { parseName } from "./name.ts";
+
+/** Time after which a barrier counts as dropped, in milliseconds. */
+const BARRIER_MS = 1000;
+
+/** Time until a watch event has come, in milliseconds, for most events. It replaces a barrier that cannot be made. */
+const WATCH_MS = 10;
+
+/** Callbacks of a {@linkcode DirectoryWatcher}. */
+export interface WatchListener {
+  /** An event's file was renamed into the directory or out of it, or was written there and closed. */
+  appeared(name: string): void;
+  /** An event's file was removed. */
+  vanished(name: string): void;
+  /** Something in the directory has changed. */
+  changed(): void;
+  /** Watch events may have been dropped. */
+  dropped(): void;
+  /** No more watch events follow. */
+  ended(): void;
+}
+
+/** Watches one directory until it is closed. */
+export class DirectoryWatcher {
+  /** Whether watch events may have been dropped since {@linkcode forgetDrops}. */
+  hasDropped = false;
+  /** Whether the last barrier has passed through the watch. Otherwise a short wait has replaced it. */
+  isExact = false;
+  readonly #listener: WatchListener;
+  readonly #watchers: Deno.FsWatcher[] = [];
+  /** The directory of the barriers. All watches of a process share one queue in the kernel. */
+  #barriers: string | undefined;
+  #barrier: { readonly name: string; readonly pass: () => void } | undefined;
+  /** Files that were created in place or linked, and have not been closed. */
+  readonly #created = new Set<string>();
+  #isClosed = false;
+
+  /**
+   * Starts watching.
+   *
+   * @param directory the directory; its subdirectories are not watched
+   * @param index the directory of the index, if it has one
+   * @param listener receives the watch events
+   * @throws {Error} If the system provides no watch. It limits their number for each user.
+   */
+  constructor(directory: string, index: string | undefined, listener: WatchListener) {
+    this.#listener = listener;
+    this.#watch(directory, (event) => this.#take(event));
+    if (index === undefined) return;
+    try {
+      // Deno opens each file that changes in a watched directory. That would release the locks on the database.
+      const barriers = `${index}/barriers`;
+      if (unlessMissing(() => Deno.lstatSync(barriers)) === undefined) {
+        Deno.mkdirSync(barriers);
+        Deno.chmodSync(barriers, (Deno.statSync(index).mode ?? 0o700) & 0o2770);
+      }
+      if (!Deno.lstatSync(barriers).isDirectory) return;
+      this.#watch(
+        barriers,
+        ({ paths }) => paths.some((path) => nameIn(path) === this.#barrier?.name) && this.#barrier?.pass(),
+      );
+      this.#barriers = barriers;
+    } catch {
+      // The disk is full, or there are no more watches.
+    }
+  }
+
+  /** Records that a listing begins, which finds the events of dropped watch events. */
+  forgetDrops(): void {
+    this.hasDropped = false;
+  }
+
+  /** Records that watch events may have been dropped. */
+  drop(): void {
+    this.hasDropped = true;
+    this.#listener.dropped();
+  }
+
+  /** Resolves when all changes up to now have been reported, or reported as dropped. One call at a time. */
+  async barrier(): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    let hasPassed = false;
+    const name = crypto.randomUUID();
+    this.#barrier = { name, pass: () => (hasPassed = true, resolve()) };
+    this.isExact = this.#touch(name);
+    await waitAtMost(this.isExact ? BARRIER_MS : WATCH_MS, promise);
+    // The other watch has a queue of its own in Deno, which may be read later in this turn.
+    await new Promise((resolve) => setTimeout(resolve));
+    if (this.#isClosed) return;
+    if (this.isExact && !hasPassed) this.drop();
+    // A file that is linked into the directory is never closed there.
+    for (const created of this.#created) this.#listener.appeared(created);
+    this.#created.clear();
+  }
+
+  #touch(name: string): boolean {
+    if (this.#barriers === undefined) return false;
+    try {
+      Deno.openSync(`${this.#barriers}/${name}`, { write: true, createNew: true }).close();
+      Deno.removeSync(`${this.#barriers}/${name}`);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Stops watching. No callback follows. */
+  close(): void {
+    this.#isClosed = true;
+    this.#barrier?.pass();
+    for (const watcher of this.#watchers) {
+      try {
+        watcher.close();
+      } catch {
+        // The watcher has already closed itself.
+      }
+    }
+  }
+
+  #watch(directory: string, take: (event: Deno.FsEvent) => void): void {
+    const { watcher, path } = watchDirectory(directory);
+    this.#watchers.push(watcher);
+    this.#follow(watcher, path, take);
+  }
+
+  async #follow(watcher: Deno.FsWatcher, path: string, take: (event: Deno.FsEvent) => void): Promise<void> {
+    const events = watcher[Symbol.asyncIterator]();
+    for (;;) {
+      const { value } = await events.next().catch(() => ({ value: undefined }));
+      // A watch event that was under way still arrives after close().
+      if (this.#isClosed) return;
+      // A new directory with the same name may get the same inode, but this watch does not follow it.
+      if (value === undefined || (value.kind === "remove" && value.paths.includes(path))) return this.#listener.ended();
+      take(value);
+    }
+  }
+
+  #take({ kind, paths, flag }: Deno.FsEvent): void {
+    if (flag === "rescan") return this.drop();
+    for (const name of paths.map(nameIn)) {
+      if (parseName(name) === undefined) continue;
+      // Deno reports "access" when a writer closes a file. A file that was copied in place is complete only then.
+      if (kind === "rename" || kind === "access") this.#listener.appeared(name);
+      else if (kind === "remove") this.#listener.vanished(name);
+      if (kind === "create") this.#created.add(name);
+      else if (kind !== "modify") this.#created.delete(name);
+    }
+    this.#listener.changed();
+  }
+}
+
+/** Returns the name at the end of a path. A part of the path would keep its 4 KB in memory. */
+function nameIn(path: string): string {
+  return ownText(path.slice(path.lastIndexOf("/") + 1));
+}

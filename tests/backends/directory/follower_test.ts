@@ -1,0 +1,150 @@
+/** The order of live events when watch events come late, come twice or are dropped. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { formatName } from "../../../lib/backends/directory/name.ts";
+import { systemClock } from "../../../lib/bus/event/time.ts";
+import { until, within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { nameAt } from "./bus_files.ts";
+import { blockListings, FollowerScene, replace, turn } from "./scripted_watch.ts";
+
+const [A, B, C, D] = [1, 2, 3, 4].map((time) => nameAt(time));
+
+Deno.test("a follower of a missing directory reports all events in it once it exists", async () => {
+  await using scene = new FollowerScene(false);
+  await scene.start();
+  Deno.mkdirSync(`${scene.path}/events`);
+  scene.write(B, A);
+  await scene.expect(A, B);
+});
+
+Deno.test("a follower reports events in the order of their watch events, without a listing", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  using _listing = blockListings();
+  scene.write(A, B, C);
+  scene.watch.appeared(C, A, B);
+  await scene.expect(C, A, B);
+});
+
+Deno.test("a follower reports an event of its own process without a watch event or a listing", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  using _listing = blockListings();
+  await scene.expect((await scene.bus.publish("n", "")).id);
+});
+
+Deno.test("a follower finds an event whose watch event was dropped without notice", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  const ahead = formatName(systemClock() + 3_600_000_000_000n, "n");
+  scene.write(A);
+  await scene.expect(A);
+  scene.write(ahead);
+  await scene.expect(A, ahead);
+});
+
+Deno.test("after watch events were dropped, the next events wait for the listing", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  using listing = blockListings();
+  scene.write(A, B, C, D);
+  scene.watch.appeared(A);
+  await scene.expect(A);
+  scene.watch.dropped();
+  scene.watch.appeared(D);
+  await within(listing.begun, "the listing");
+  const { id } = await scene.bus.publish("n", "");
+  await turn();
+  assert.deepEqual(scene.arrived, [A]);
+  listing[Symbol.dispose]();
+  await scene.expect(A, B, C, D, id);
+});
+
+Deno.test("a listing does not make up for a watch event that is dropped while it runs", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  const { readDir } = Deno;
+  const listed = Promise.withResolvers<void>();
+  using replaced = replace("readDir", async function* (path) {
+    yield* readDir(path);
+    replaced[Symbol.dispose]();
+    scene.write(B, C);
+    scene.watch.dropped();
+    scene.watch.appeared(C);
+    await turn();
+    listed.resolve();
+  });
+  scene.write(A);
+  scene.watch.dropped();
+  await within(listed.promise, "the listing");
+  await scene.expect(A, B, C);
+});
+
+Deno.test("a follower keeps the order when a listing shows an event and misses the one before it", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  const { readDir } = Deno;
+  const names: string[] = [];
+  using replaced = replace("readDir", async function* (path) {
+    replaced[Symbol.dispose]();
+    const moment = systemClock();
+    names.push(formatName(moment, "a"), formatName(moment, "b"));
+    scene.write(...names);
+    scene.watch.appeared(...names);
+    await turn();
+    for await (const entry of readDir(path)) if (entry.name !== names[0]) yield entry;
+  });
+  scene.write(A);
+  scene.watch.dropped();
+  await until("the listing", () => names.length > 0);
+  await scene.expect(A, ...names);
+});
+
+Deno.test("an event that the first listing shows is old, also if a watch event reports it", async () => {
+  await using scene = new FollowerScene();
+  scene.write(A);
+  const { readDir } = Deno;
+  using _readDir = replace("readDir", async function* (path) {
+    scene.watch.appeared(A);
+    await turn();
+    yield* readDir(path);
+  });
+  await scene.start();
+  scene.write(B);
+  scene.watch.appeared(B);
+  await scene.expect(B);
+});
+
+Deno.test("an event that was reported and removed is not reported again by a late watch event", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  scene.write(A);
+  scene.watch.appeared(A);
+  await scene.expect(A);
+  Deno.removeSync(`${scene.path}/events/${A}`);
+  scene.watch.dropped();
+  await until("the removal", async () => (await scene.bus.summary()).pruned !== undefined);
+  scene.write(B);
+  scene.watch.appeared(A, B);
+  await scene.expect(A, B);
+});
+
+Deno.test("a follower continues when the system ends its watch", async () => {
+  await using scene = new FollowerScene();
+  await scene.start();
+  scene.watch.end();
+  scene.write(A);
+  await scene.expect(A);
+});
+
+Deno.test("a file that was copied in place arrives when its writer closes it, without a listing", async () => {
+  using directory = temporaryDirectory();
+  Deno.mkdirSync(`${directory.path}/events`);
+  await using bus = new DirectoryBus(directory.path);
+  await using events = bus.subscribe(">");
+  await events.ready;
+  using _listing = blockListings();
+  Deno.writeTextFileSync(`${directory.path}/events/${A}`, "whole");
+  assert.equal((await within(events.next(), "the event")).value?.text(), "whole");
+});

@@ -1,0 +1,81 @@
+/** Subscriptions that begin with the last events of their topics. */
+import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import type { Subscription } from "../../../lib/bus/bus.ts";
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { countListings, make, nameAt } from "./bus_files.ts";
+
+const [red, blue, newRed, newBlue] = ["red", "blue", "red", "blue"].map((topic, i) => nameAt(i * 1000, topic));
+
+/** Creates a bus that has not changed for an hour, and its index. */
+async function busWith(events: readonly string[]) {
+  const directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, events);
+  const hourAgo = new Date(Date.now() - 3_600_000);
+  Deno.utimeSync(`${path}/events`, hourAgo, hourAgo);
+  await latestIn(path);
+  return directory;
+}
+
+/** Returns the stored last events of a bus, as a new process reads them. */
+async function latestIn(path: string, filter = ">"): Promise<string[]> {
+  await using bus = new DirectoryBus(path);
+  return await latestOf(bus, filter);
+}
+
+async function latestOf(bus: DirectoryBus, filter = ">"): Promise<string[]> {
+  const events = bus.subscribe(filter, { from: "latest", until: "now" });
+  return (await within(Array.fromAsync(events), "the end")).map(({ id }) => id);
+}
+
+async function idsOf(events: Subscription, count: number): Promise<(string | undefined)[]> {
+  const ids = [];
+  while (ids.length < count) ids.push((await within(events.next(), "an event")).value?.id);
+  return ids;
+}
+
+Deno.test("a new process reads the last events without a listing while the directory has not changed", async () => {
+  using bus = await busWith([red, blue, newRed]);
+  using listings = countListings(`${bus.path}/events`);
+  assert.deepEqual(await latestIn(bus.path), [blue, newRed]);
+  assert.deepEqual(await latestIn(bus.path, "red"), [newRed]);
+  assert.equal(listings.count, 0);
+});
+
+Deno.test("the last events are correct after changes that no process has seen", async () => {
+  using bus = await busWith([red, blue, newRed]);
+  make(bus.path, [newBlue]);
+  assert.deepEqual(await latestIn(bus.path), [newRed, newBlue]);
+  Deno.removeSync(`${bus.path}/events/${newRed}`);
+  assert.deepEqual(await latestIn(bus.path), [red, newBlue]);
+});
+
+Deno.test("a running bus returns the last events with those that it has published since", async () => {
+  using directory = await busWith([red, blue, newRed]);
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await using _open = bus.subscribe("other");
+  await _open.ready;
+  assert.deepEqual(await latestOf(bus), [blue, newRed]);
+  const { id } = await bus.publish("blue", "");
+  assert.deepEqual(await latestOf(bus), [newRed, id]);
+  assert.deepEqual(await latestOf(bus, "red"), [newRed]);
+  assert.deepEqual(await latestOf(bus, "green"), []);
+});
+
+Deno.test("when the last event of a topic is removed, a running bus returns the one before it", async () => {
+  using directory = await busWith([red, blue, newRed]);
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await using _open = bus.subscribe("other");
+  await _open.ready;
+  assert.deepEqual(await latestOf(bus), [blue, newRed]);
+  Deno.removeSync(`${path}/events/${newRed}`);
+  assert.deepEqual(await latestOf(bus), [red, blue]);
+  await prune(path, { keep: 1 });
+  assert.deepEqual(await latestOf(bus), [blue]);
+  await using live = bus.subscribe(">", { from: "latest" });
+  assert.deepEqual(await idsOf(live, 1), [blue]);
+});

@@ -1,0 +1,58 @@
+/** The events that each limit of prune selects. */
+import assert from "node:assert/strict";
+import { formatName } from "../../../../lib/backends/directory/name.ts";
+import { prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { make, nameAt, namesIn } from "../bus_files.ts";
+
+const HOUR_MS = 3_600_000;
+
+/** Prunes a new directory with these events, each with a payload of ten bytes. Returns the removed ones. */
+async function removedOf(names: readonly string[], limits: PruneLimits): Promise<string[]> {
+  using bus = temporaryDirectory();
+  make(bus.path, names, "0123456789");
+  await prune(bus.path, limits);
+  const left = namesIn(bus.path);
+  return names.filter((name) => !left.includes(name)).sort();
+}
+
+Deno.test("each limit selects the oldest events beyond it", async () => {
+  const names = Array.from({ length: 10 }, (_, i) => nameAt(i * 700));
+  const table: [PruneLimits, number][] = [
+    [{}, 0],
+    [{ keep: 10 }, 0],
+    [{ keep: 7 }, 3],
+    [{ keep: 0 }, 10],
+    [{ maxBytes: 100 }, 0],
+    [{ maxBytes: 99 }, 1],
+    [{ maxBytes: 9 }, 10],
+    [{ keep: 7, maxBytes: 50 }, 5],
+    [{ keep: 3, maxBytes: 50 }, 7],
+    [{ olderThanMs: HOUR_MS }, 10],
+    [{ olderThanMs: Date.now() }, 0],
+  ];
+  for (const [limits, count] of table) {
+    assert.deepEqual(await removedOf(names, limits), names.slice(0, count), JSON.stringify(limits));
+  }
+});
+
+Deno.test("the last event of each topic stays if the caller asks for it", async () => {
+  const names = ["a", "b", "a", "c", "c", "a"].map((topic, i) => nameAt(i * 700, topic));
+  const [a, , otherA, c, , lastA] = names;
+  const table: [PruneLimits, string[]][] = [
+    [{ keep: 1 }, [a, otherA, c]],
+    [{ keep: 3 }, [a, otherA]],
+    [{ maxBytes: 0 }, [a, otherA, c]],
+    [{ olderThanMs: HOUR_MS }, [a, otherA, c]],
+    [{}, []],
+  ];
+  for (const [limits, removed] of table) {
+    assert.deepEqual(await removedOf(names, { ...limits, keepLatest: true }), removed);
+  }
+  assert.equal((await removedOf(names, { keep: 0 })).at(-1), lastA);
+});
+
+Deno.test("an event dated in the future is neither selected nor regarded as the newest", async () => {
+  const ahead = formatName(BigInt(Date.now() + HOUR_MS) * 1_000_000n, "n");
+  assert.deepEqual(await removedOf([nameAt(0), nameAt(1), ahead], { keep: 1 }), [nameAt(0)]);
+});
