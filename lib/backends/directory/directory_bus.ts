@@ -38,7 +38,7 @@ import { DueSchedule } from "./delayed/due_publisher.ts";
 import { EventFiles, SharedEvents } from "./event_files.ts";
 import { directoryIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
-import { indexInMemory, openPrivateIndex, openSharedIndex } from "./index/open.ts";
+import { indexInMemory, openPrivateIndex, openSharedIndex, trySharedIndex } from "./index/open.ts";
 import { recordCursor } from "./known_cursors.ts";
 import { timeOf } from "./name.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
@@ -123,7 +123,7 @@ export class DirectoryBus extends AbstractBus {
     super();
     this.#path = path;
     this.#onProgress = options.onProgress;
-    this.#reader = this.#newReader(async () => await openSharedIndex(path) ?? indexInMemory(path));
+    this.#reader = this.#newReader(async () => await trySharedIndex(path) ?? indexInMemory(path));
     this.#fallback = this.#newReader(() => Promise.resolve(indexInMemory(path)));
     this.#files = new EventFiles(path);
     this.#events = new SharedEvents((name) => this.#files.read(name));
@@ -227,8 +227,9 @@ export class DirectoryBus extends AbstractBus {
     };
     const { cursor, resumable, from } = options;
     let reader = await join(typeof cursor === "string" ? this.#cursorReader(cursor) : this.#reader);
-    const hasPosition = resumable || (typeof from === "object" && "after" in from);
-    // A subscription without a position does not need the shared numbers, so it need not wait for them.
+    const hasPosition = cursor !== undefined || (typeof from === "object" && "after" in from) ||
+      (resumable && subscription.needsWatch);
+    // The others do not need the shared numbers, so they need not wait for them.
     if (reader.follower.stall !== undefined && !hasPosition && this.#subscriptions.has(subscription)) {
       await reader.delete(subscription);
       if (this.#subscriptions.has(subscription)) reader = await join(this.#fallback);

@@ -17,7 +17,7 @@ import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../internal/asy
 import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import { isSame } from "../../internal/files/plain_file.ts";
-import { isDamaged, isLocked, lacksRoom, LOCKED } from "./index/database.ts";
+import { isDamaged, isLocked, lacksRoom, LOCKED, PlantedFileError } from "./index/database.ts";
 import type { EventIndex, Head, Row } from "./index/event_index.ts";
 import { addAll, freshnessNow, isFresh, list, type ListingOptions, refresh, whenUnlocked } from "./index/listing.ts";
 import { isOnNetwork } from "./index/open.ts";
@@ -260,7 +260,8 @@ export class Follower {
   }
 
   #failure(error: unknown): BusError {
-    return new BusError(`cannot subscribe to ${this.#bus}: ${reasonOf(error, this.#bus)}`, { cause: error });
+    const remedy = error instanceof PlantedFileError ? "; remove it" : "";
+    return new BusError(`cannot subscribe to ${this.#bus}: ${reasonOf(error, this.#bus)}${remedy}`, { cause: error });
   }
 
   // The watch.

@@ -57,6 +57,15 @@ Deno.test("pages follow each other in both directions without missing an event",
   assert.deepEqual(range(await turn(history, "later")), [100, 299, 200]);
 });
 
+Deno.test("a previous page has its events by date, also one that arrived late", async () => {
+  await using hub = await hubWith(300);
+  const history = hub.historyOf("", 299);
+  await turn(history, "later");
+  await hub.bus.publish("late", "n1000.", { time: "2020-01-01T00:00:00.000000000Z" });
+  assert.deepEqual(range(await turn(history, "earlier")), [99, 298, 200]);
+  assert.deepEqual(range(await turn(history, "earlier")), [1000, 98, 100]);
+});
+
 Deno.test("a page has only matching events, however far apart they are", async () => {
   await using hub = await hubWith(700);
   assert.deepEqual(range(await turn(hub.historyOf("n69", 5), "later")), [69, 699, 11]);

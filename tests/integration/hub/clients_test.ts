@@ -107,16 +107,7 @@ Deno.test("npm eventsource resumes after a kill of the hub and misses no event",
   await using bus = new DirectoryBus(directory.path);
   await using source = start(node, "event_source.cjs", hub.url.replace("ws:", "http:") + "sub/color");
   assert.equal(await source.stdout.next(), "open");
-  const known = new Set<string>();
-  // A restarted hub may repeat events of the last seconds.
-  const heard = async () => {
-    for (;;) {
-      const { payload } = JSON.parse(await source.stdout.next() ?? "");
-      if (known.has(payload)) continue;
-      known.add(payload);
-      return payload;
-    }
-  };
+  const heard = async () => JSON.parse(await source.stdout.next() ?? "").payload;
   for (let round = 0; round < 3; round++) {
     await bus.publish("color", `${round} while it runs`);
     assert.equal(await heard(), `${round} while it runs`);

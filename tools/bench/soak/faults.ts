@@ -161,19 +161,24 @@ export class Faults {
   }
 
   /**
-   * Removes events that a killed or stopped subscriber has not received, so that it must report a gap. Prune may overtake
-   * the others, too.
+   * Removes events that a killed or stopped subscriber has not received, so that it must report a gap. Sometimes prune
+   * also races with the others.
    */
   async #removeUnreceived(): Promise<void> {
     const { process, options } = this.#random.pick(this.#scene.subscribers);
     const publisher = this.#random.pick(this.#scene.burstPublishers);
     const count = this.#random.between(500, 2000);
     const limit = ["--keep", `${this.#random.between(100, 500)}`];
+    const isRace = this.#random.chance(0.25);
     await this.#breathe();
     this.#log(`${options.mayBeKilled ? "kill" : "stop"} ${process.name} until events are removed`);
     if (options.mayBeKilled) process.kill(MAX_PRUNE_MS);
     else process.pause();
     await publisher.burst(count);
+    if (!isRace) {
+      await sleep(LAG_MS);
+      await this.#breathe();
+    }
     await this.#prune(limit, MAX_PRUNE_MS);
     process.resume();
     process.startNow();

@@ -15,10 +15,19 @@ function script(name: string, ...args: readonly string[]): string[] {
   return [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-all", "--unstable-net", path, ...args];
 }
 
-/** Returns a free port. */
+/**
+ * Returns a free port below those that the system assigns. Another program could get one of those while the hub is down,
+ * and serve its clients.
+ */
 function freePort(): number {
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  return listener.addr.port;
+  for (;;) {
+    try {
+      using listener = Deno.listen({ hostname: "127.0.0.1", port: 20_000 + Math.floor(Math.random() * 10_000) });
+      return listener.addr.port;
+    } catch (error) {
+      if (!(error instanceof Deno.errors.AddrInUse)) throw error;
+    }
+  }
 }
 
 /** The processes and their bus. Nothing runs before {@linkcode start}. */

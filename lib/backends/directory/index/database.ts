@@ -9,7 +9,7 @@
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { isDiskFull } from "../../../internal/errors.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
+import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame, setMode } from "../../../internal/files/plain_file.ts";
 import { openLockFile } from "../lock_file.ts";
 
@@ -146,8 +146,8 @@ export class Database {
   }
 
   static #connect(directory: string, file = FILE): Database {
-    const parent = Deno.realPathSync(`${directory}/..`);
-    const path = `${parent === "/" ? "" : parent}${directory.slice(directory.lastIndexOf("/"))}/${file}`;
+    const parent = Deno.realPathSync(directoryOf(directory)).replace(/\/$/, "");
+    const path = `${parent}/${directory.slice(directory.lastIndexOf("/") + 1)}/${file}`;
     const database = new Database(directory, path);
     // SQLite follows a link that was planted since the last look. It has not read or written anything yet.
     if (database.get<{ file: string }>("PRAGMA database_list")?.file === path) return database;

@@ -44,7 +44,7 @@ export interface Row {
   readonly seq: number;
   /** The text that orders it by date: {@linkcode keyOf}. */
   readonly key: string;
-  /** The name of its file. Another user may have written any text here. */
+  /** The name of its file, which has been checked. */
   readonly name: string;
   /** `undefined` for the tombstone that stands for all topics. */
   readonly topic: string | undefined;
@@ -416,5 +416,6 @@ export class EventIndex {
 
 function rowOf({ seq, key, topic, bytes, removed }: StoredRow): Row {
   const name = nameOfKey(key);
+  if (!isEventName(name) || keyOf(name) !== key) throw new DamagedIndexError("a row is not that of an event");
   return { seq, key, name, topic: topic === 0 ? undefined : topicOfName(name), bytes, removed };
 }

@@ -30,7 +30,7 @@ export function indexInMemory(bus: string): EventIndex {
  */
 export async function openPrivateIndex(bus: string, directory: string): Promise<EventIndex> {
   makeDirectory(directory, 0o700);
-  if (!Deno.lstatSync(directory).isDirectory) throw new PlantedFileError(`${directory} is not a directory; remove it`);
+  if (!Deno.lstatSync(directory).isDirectory) throw new PlantedFileError(`${directory} is not a directory`);
   return new EventIndex(bus, await Database.open(directory, SCHEMA, 0o600));
 }
 
@@ -38,15 +38,11 @@ export async function openPrivateIndex(bus: string, directory: string): Promise<
  * Opens the shared index, or creates it.
  *
  * @param bus the directory of the bus, which has `events/`
- * @param onPlanted receives the error for a link in the place of the index or of its files
  * @returns `undefined` if this process may not write it, does not trust it, or is on a network file system
+ * @throws {PlantedFileError} If a link is in the place of the index or of its files.
  * @throws {Error} If it is locked, or the disk is full. Another call may succeed.
  */
-export async function openSharedIndex(
-  bus: string,
-  onPlanted: (error: PlantedFileError) => void = (error) =>
-    warn({ message: `cannot use the index of ${bus}: ${error.message}; remove it, since a private index is slow` }),
-): Promise<EventIndex | undefined> {
+export async function openSharedIndex(bus: string): Promise<EventIndex | undefined> {
   const directory = `${bus}/index`;
   // Without this, Deno might ask the user for the permission.
   if (Deno.permissions.querySync({ name: "write", path: directory }).state !== "granted") return undefined;
@@ -71,7 +67,18 @@ export async function openSharedIndex(
     return new EventIndex(bus, database);
   } catch (error) {
     if (isLocked(error) || lacksRoom(error) || isDamaged(error) || isOutOfFiles(error)) throw error;
-    if (error instanceof PlantedFileError) onPlanted(error);
+    if (error instanceof PlantedFileError) throw error;
+    return undefined;
+  }
+}
+
+/** Does what {@linkcode openSharedIndex} does, but only warns of a planted link. */
+export async function trySharedIndex(bus: string): Promise<EventIndex | undefined> {
+  try {
+    return await openSharedIndex(bus);
+  } catch (error) {
+    if (!(error instanceof PlantedFileError)) throw error;
+    warn({ message: `cannot use the index of ${bus}: ${error.message}; remove it, and start this program again` });
     return undefined;
   }
 }

@@ -22,19 +22,15 @@ export type IndexState =
  * @param options of the listing
  */
 export async function repairIndex(bus: string, options: ListingOptions): Promise<IndexState> {
-  const open = () =>
-    openSharedIndex(bus, (error) => {
-      throw error;
-    });
   let index: EventIndex | undefined;
   try {
-    index = await open();
+    index = await openSharedIndex(bus);
     if (index === undefined) return { state: "private" };
     let state: "sound" | "rebuilt" = index.database.wasDamaged ? "rebuilt" : "sound";
     if (!isSound(index)) {
       state = "rebuilt";
       index.database.discard();
-      index = await open();
+      index = await openSharedIndex(bus);
       if (index === undefined) return { state: "private" };
     }
     const { database } = index;

@@ -24,9 +24,9 @@ import {
 } from "../index/database.ts";
 import type { EventIndex, Row } from "../index/event_index.ts";
 import { refresh, whenUnlocked } from "../index/listing.ts";
-import { indexInMemory, openSharedIndex } from "../index/open.ts";
+import { indexInMemory, trySharedIndex } from "../index/open.ts";
 import { checkPart, type Part } from "../layout.ts";
-import { isLinked, keyBefore, mayHaveHeaders, parseName } from "../name.ts";
+import { isLinked, keyBefore, mayHaveHeaders } from "../name.ts";
 import { unfinishedEvents } from "../work/unfinished_events.ts";
 
 /** Limits of a directory. An event over any of them is removed. */
@@ -237,6 +237,10 @@ class Pruning {
       if (this.#shared?.database.directory === undefined || this.#options.dryRun) return;
       fillReserve(this.#shared.database.directory);
       await this.#record((shared) => shared.forgetOldTopics());
+    } catch (error) {
+      if (!isDamaged(error)) throw error;
+      this.#giveUpIndex();
+      throw new Error("its index was damaged, and has been removed; prune again", { cause: error });
     } finally {
       if (index !== this.#shared) index?.database.close();
       if (kept === undefined) this.#shared?.database.close();
@@ -253,7 +257,7 @@ class Pruning {
     };
     for (const attempt of ["first", "with the reserve"]) {
       try {
-        this.#shared ??= await openSharedIndex(this.#bus);
+        this.#shared ??= await trySharedIndex(this.#bus);
         if (this.#shared !== undefined) return await refreshed(this.#shared);
         break;
       } catch (error) {
@@ -343,7 +347,6 @@ class Pruning {
   }
 
   #isWrittenSince(name: string, time: number): boolean {
-    if (parseName(name) === undefined) return false;
     return (unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`))?.mtime?.getTime() ?? 0) >= time;
   }
 
@@ -366,8 +369,7 @@ class Pruning {
       for (const { name, bytes } of slice) {
         signal?.throwIfAborted();
         onProgress?.({ doing: "removing", done: this.removed.events, total });
-        // Another user may have written any name into the index.
-        if (parseName(name) === undefined || !this.#remove("events", name)) continue;
+        if (!this.#remove("events", name)) continue;
         if (isLinked(name)) this.#remove("via", name);
         if (mayHaveHeaders(name)) this.#remove("headers", name);
         this.removed.events++;
@@ -387,7 +389,7 @@ class Pruning {
   /** Changes the shared index. Returns whether there was room for that. */
   async #record(change: (shared: EventIndex) => void): Promise<boolean> {
     try {
-      if (this.#lacksIndex) this.#shared ??= await openSharedIndex(this.#bus);
+      if (this.#lacksIndex) this.#shared ??= await trySharedIndex(this.#bus);
       this.#lacksIndex = false;
       const shared = this.#shared;
       if (shared !== undefined && !this.#options.dryRun) await whenUnlocked(shared, () => change(shared));

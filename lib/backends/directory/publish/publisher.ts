@@ -308,6 +308,13 @@ class FreeNames {
       const existsSync = this.#existsSync ??= globalThis.process.getBuiltinModule("node:fs").existsSync;
       if (existsSync(last) && !existsSync(path)) return true;
     }
-    return unlessMissing(() => Deno.lstatSync(path)) === undefined;
+    // For the stack of the expected error, Deno would parse a source map. That takes the executable over a millisecond.
+    const limit = Error.stackTraceLimit;
+    Error.stackTraceLimit = 0;
+    try {
+      return unlessMissing(() => Deno.lstatSync(path)) === undefined;
+    } finally {
+      Error.stackTraceLimit = limit;
+    }
   }
 }

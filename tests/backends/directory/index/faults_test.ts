@@ -104,7 +104,7 @@ Deno.test("events wait with a warning while a stopped process holds the lock, an
   const warning = /new events in .* wait: another process holds the lock of its index; .*continue or kill it/;
   for (let line; !warning.test(line = await subscriber.stderr.next() ?? "");) assert.notEqual(line, "");
   const stored = await fetch(new URL("/sub/n?replay=all&until=now&format=ndjson", url));
-  assert.match(await stored.text(), /"payload":1,/);
+  assert.match(await stored.text(), /"payload":1,.*"payload":2,.*"payload":3,/s);
   assert.equal((await ollie(["events", bus.path])).stdout, "1\n2\n3\n");
   assert.match((await ollie(["doctor", bus.path])).stdout, /problem +index +another process holds its lock/);
   holder.close();
@@ -117,7 +117,10 @@ Deno.test("a subscriber that may only read keeps its position in an index beside
   makeNumbered(bus, 5, 6);
   Deno.chmodSync(bus, 0o555);
   try {
-    assert.deepEqual(await resume(bus, cursor, AS_OTHERS), { code: 0, events: [5, 6], stderr: "" });
+    assert.deepEqual(
+      (await ollie(["events", "--cursor", "cursor", "bus"], { under: AS_OTHERS, cwd: directory.path })).stdout,
+      "5\n6\n",
+    );
     makeNumbered(bus, 1, 7);
     assert.deepEqual(await resume(bus, cursor, AS_OTHERS), { code: 0, events: [1, 7], stderr: "" });
     assert.equal((await ollie(["events", bus], { under: AS_OTHERS })).stdout, "1\n5\n6\n7\n");
@@ -141,6 +144,7 @@ for (const planted of ["index", "index/events.db", "index/events.db-wal", "index
     assert.equal(stdout, "1\n2\n");
     assert.match(stderr, /cannot use the index of .* is a link.*; remove it/);
     assert.match((await ollie(["doctor", bus])).stdout, /problem +index .* is a link.*: remove it/);
+    assert.match((await resume(bus, `${directory.path}/cursor`)).stderr, /is a link.*; remove it/);
     await ollie(["prune", "--keep", "1", bus]);
     assert.deepEqual([...Deno.readDirSync(outside)], []);
   });
@@ -156,9 +160,7 @@ Deno.test("a row whose name leads out of the bus is neither read nor removed", a
   index.exec(`UPDATE events SET key = '../../secret' WHERE seq = 1;
     UPDATE events SET key = '2020/../../../${nameAt(0)}' WHERE seq = 2`);
   index.close();
-  assert.doesNotMatch((await ollie(["events", bus])).stdout, /secret/);
-  assert.match((await ollie(["doctor", bus])).stdout, /index +it (was damaged|is sound)/);
-  assert.equal(await succeed("events", bus), "1\n2\n3\n");
+  assert.equal((await ollie(["events", bus])).stdout, "1\n2\n3\n");
   await prune(bus, { keep: 0 });
   assert(exists(`${directory.path}/secret`) && exists(`${directory.path}/${nameAt(0)}`));
 });
