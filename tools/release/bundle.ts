@@ -25,7 +25,7 @@ const LATE_IMPORT = /(?<=(?<!typeof )import\(")\.[^"]+/g;
 
 /**
  * The module of `ollie pub`. esbuild puts modules into one chunk only if the same entry points reach them. So every entry
- * point imports this module, and `ollie pub` loads one chunk instead of twenty. That saves a tenth of its time.
+ * point imports this module, and `ollie pub` loads one chunk instead of twenty. That saves it 2 ms.
  */
 const PUB = join(root, "lib/cli/commands/pub/mod.ts");
 

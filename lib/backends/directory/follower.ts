@@ -31,6 +31,9 @@ const LOOK_WITHOUT_WATCH_MS = 50;
 /** Time between two barriers while the directory changes, in milliseconds. Other readers wait for the next one. */
 const BARRIER_PERIOD_MS = 20;
 
+/** Time from the end of a watch to the next one, in milliseconds. */
+const REWATCH_MS = 20;
+
 /** Time without a look after which the process counts as stopped, so that the kernel's queue may have overflowed. */
 const STOPPED_MS = 1000;
 
@@ -78,6 +81,7 @@ export class Follower {
   #watcher: DirectoryWatcher | undefined;
   /** The directory that is watched, or that has no watch since the system provides none. */
   #watched: Deno.FileInfo | undefined;
+  #unwatchedAt = -Infinity;
   /** Whether the index may lack events that the watch does not report. */
   #isInDoubt = true;
   /** Names from watch events that may be new, and others that may be gone. */
@@ -270,8 +274,9 @@ export class Follower {
   async #watch(events: Deno.FileInfo, index: EventIndex): Promise<void> {
     if (this.#watched !== undefined && isSame(events, this.#watched)) return;
     this.#unwatch();
-    // A watch receives nothing if it begins in the turn in which the previous one was closed.
-    await new Promise<void>(queueMacrotask);
+    // A watch receives nothing if it begins before Deno has released the previous one.
+    const rest = this.#unwatchedAt + REWATCH_MS - performance.now();
+    if (rest > 0) await new Promise((resolve) => setTimeout(resolve, rest));
     if (!this.#isLive) return;
     // Changes by other machines cause no watch events.
     if (isOnNetwork(this.#bus, events)) return void (this.#watched = events);
@@ -294,6 +299,7 @@ export class Follower {
   }
 
   #unwatch(): void {
+    if (this.#watcher !== undefined) this.#unwatchedAt = performance.now();
     this.#watcher?.close();
     this.#watcher = this.#watched = undefined;
     this.#listed = { stamp: "", due: 0 };

@@ -17,7 +17,6 @@ export type Part =
   | "via"
   | "headers"
   | "keys"
-  | "index"
   | "cursors"
   | "later"
   | "work"

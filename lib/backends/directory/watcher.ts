@@ -62,10 +62,7 @@ export class DirectoryWatcher {
     try {
       // Deno opens each file that changes in a watched directory. That would release the locks on the database.
       const barriers = `${index}/barriers`;
-      if (unlessMissing(() => Deno.lstatSync(barriers)) === undefined) {
-        Deno.mkdirSync(barriers);
-        Deno.chmodSync(barriers, (Deno.statSync(index).mode ?? 0o700) & 0o2770);
-      }
+      if (unlessMissing(() => Deno.lstatSync(barriers)) === undefined) Deno.mkdirSync(barriers);
       if (!Deno.lstatSync(barriers).isDirectory) return;
       this.#watch(
         barriers,
@@ -99,7 +96,8 @@ export class DirectoryWatcher {
     // The other watch has a queue of its own in Deno, which may be read later in this turn.
     await new Promise((resolve) => setTimeout(resolve));
     if (this.#isClosed) return;
-    if (this.isExact && !hasPassed) this.drop();
+    // The watch has dropped it, or receives nothing at all.
+    if (this.isExact && !hasPassed) return this.#listener.ended();
     // A file that is linked into the directory is never closed there.
     for (const created of this.#created) this.#listener.appeared(created);
     this.#created.clear();

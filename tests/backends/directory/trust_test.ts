@@ -236,8 +236,7 @@ Deno.test("only users who may write to a bus can open the files that processes l
     for (const { name } of Deno.readDirSync(`${path}/keys`)) {
       if (name.length === 32) modes.add(modeOf(`${path}/keys/${name}`));
     }
-    modes.add(modeOf(`${path}/index/lock`));
-    modes.add(modeOf(`${path}/index/events.db`));
+    if (directoryMode === 0o755) assert.equal(modeOf(`${path}/index`), 0o700);
     assert.deepEqual([...modes], [fileMode], directoryMode.toString(8));
     await useCursor(`${directory.path}/cursor`);
     assert.equal(modeOf(`${directory.path}/cursor`), 0o600);

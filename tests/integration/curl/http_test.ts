@@ -17,7 +17,7 @@ Deno.test("curl publishes an event and follows a stream", async () => {
   assert.match(await next.stdout.next() ?? "", /^\{"id":"2","time":"[^"]+"\}$/);
   let line;
   while (!(line = await follower.stdout.next())?.startsWith("data: ")) assert(line !== undefined);
-  assert.equal(line, 'data: {"type":"color","id":"","payload":"blue\\n"}');
+  assert.match(line ?? "", /^data: \{"type":"color","id":"","payload":"blue\\n","at":"2","time":"[^"]+"\}$/);
   follower.signal("SIGTERM");
   await follower.status;
   await hub.untilMetric("streams", 0);

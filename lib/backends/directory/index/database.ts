@@ -10,13 +10,13 @@
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { isDiskFull } from "../../../internal/errors.ts";
 import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
-import { isSame, setMode } from "../../../internal/files/plain_file.ts";
+import { isSame } from "../../../internal/files/plain_file.ts";
 import { openLockFile } from "../lock_file.ts";
 
 const FILE = "events.db";
 
 /** The endings of the database and of the files that SQLite keeps beside it. */
-const ENDINGS = ["", "-wal", "-shm"];
+const ENDINGS = ["", "-wal", "-shm", "-journal"];
 
 /**
  * Files that hold room on the disk. Once two of them are removed, the side files have their inodes and some blocks.
@@ -92,15 +92,14 @@ export class Database {
    *
    * @param directory exists, and is not a link
    * @param schema the statements that create the tables
-   * @param mode permissions of new files
    * @throws {PlantedFileError} If one of the files is not a plain one.
    */
-  static async open(directory: string, schema: readonly string[], mode: number): Promise<Database> {
+  static async open(directory: string, schema: readonly string[]): Promise<Database> {
     const attempt = () => withRoom(directory, () => Database.#openExisting(directory, schema));
     const existing = attempt();
     if (existing !== undefined) return existing;
     using _lock = await openLockFile(`${directory}/lock`);
-    return attempt() ?? Database.#create(directory, schema, mode);
+    return attempt() ?? Database.#create(directory, schema);
   }
 
   static #openExisting(directory: string, schema: readonly string[]): Database | undefined {
@@ -122,13 +121,13 @@ export class Database {
     return undefined;
   }
 
-  static #create(directory: string, schema: readonly string[], mode: number): Database {
+  static #create(directory: string, schema: readonly string[]): Database {
     const wasDamaged = lookAt(directory)[0] !== undefined;
     removeDatabase(directory);
     // Build it under another name, so that no process opens a database without tables.
     const path = `${directory}/${FILE}.new`;
     unlessMissing(() => Deno.removeSync(path));
-    const created = createFile(path, mode);
+    Deno.writeFileSync(path, new Uint8Array(), { createNew: true, mode: 0o600 });
     const database = Database.#connect(directory, `${FILE}.new`);
     try {
       // Small pages, since each event changes several of them.
@@ -137,7 +136,7 @@ export class Database {
     } finally {
       database.close();
     }
-    if (isSame(Deno.lstatSync(path), created)) Deno.renameSync(path, `${directory}/${FILE}`);
+    Deno.renameSync(path, `${directory}/${FILE}`);
     fillReserve(directory);
     const opened = withRoom(directory, () => Database.#openExisting(directory, schema));
     if (opened === undefined) throw new DamagedIndexError("it was changed while it was created");
@@ -167,7 +166,8 @@ export class Database {
    */
   verify(): void {
     if (this.#isClosed) throw new DamagedIndexError("it has been closed");
-    this.#files = this.#files.map((before, at) => {
+    // A journal exists only if it was planted.
+    this.#files = this.#files.slice(0, 3).map((before, at) => {
       const now = unlessMissing(() => Deno.lstatSync(`${this.directory}/${FILE}${ENDINGS[at]}`));
       // SQLite itself shortens the log, but only a long one.
       const size = ENDINGS[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
@@ -283,16 +283,8 @@ export function removeDatabase(directory: string): void {
   for (const ending of ENDINGS) unlessMissing(() => Deno.removeSync(`${directory}/${FILE}${ending}`));
 }
 
-/** Creates an empty file whose permissions do not depend on the umask. SQLite copies them to the side files. */
-function createFile(path: string, mode: number): Deno.FileInfo {
-  using file = Deno.openSync(path, { write: true, createNew: true, mode });
-  const info = file.statSync();
-  if (((info.mode ?? mode) & 0o777) !== mode) setMode(path, info, mode);
-  return info;
-}
-
 /** Runs an action. If the disk is full, gives up the reserve and runs it again. */
-function withRoom<Result>(directory: string | undefined, action: () => Result): Result {
+export function withRoom<Result>(directory: string | undefined, action: () => Result): Result {
   try {
     return action();
   } catch (error) {

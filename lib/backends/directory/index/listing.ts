@@ -40,10 +40,10 @@ export interface ListingOptions {
 /** Returns what an index is complete for, once it has all events that are in the directory now. */
 export function freshnessNow(bus: string): Freshness {
   const complete = Date.now();
-  const { ino, mtime, ctime, size } = checkPart(bus, "events");
+  const { ino, mtime, ctime, size, mode } = checkPart(bus, "events");
   const changed = mtime?.getTime() ?? complete;
   const isTrusted = Math.abs(complete - changed) > (changed % 1000 === 0 ? SETTLED_MS : TICK_MS);
-  return { stamp: isTrusted ? `${ino} ${changed} ${ctime?.getTime()} ${size}` : "", complete };
+  return { stamp: isTrusted ? `${ino} ${changed} ${ctime?.getTime()} ${size} ${mode}` : "", complete };
 }
 
 /** Whether the directory has not changed since an index was complete. */

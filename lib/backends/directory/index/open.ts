@@ -1,18 +1,19 @@
 /**
- * Chooses the index of a directory: the shared one in `DIR/index/`, or a private one.
+ * Chooses the index of a directory: the one that the processes of this user share, or a private one.
+ *
+ * No process opens another user's database. SQLite trusts the files beside it: a forged journal makes it remove any file.
  *
  * @module
  */
 import { isOutOfFiles } from "../../../internal/errors.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { openPlain, setMode } from "../../../internal/files/plain_file.ts";
+import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
+import { isSharedDirectory, NotPlainError, openPlain } from "../../../internal/files/plain_file.ts";
 import { warn } from "../../../bus/subscription/subscription.ts";
 import { checkPart } from "../layout.ts";
-import { Database, isDamaged, isLocked, lacksRoom, PlantedFileError } from "./database.ts";
+import { Database, isDamaged, isLocked, lacksRoom, PlantedFileError, withRoom } from "./database.ts";
 import { EventIndex, SCHEMA } from "./event_index.ts";
 
 const STICKY = 0o1000;
-const GROUP_WRITE = 0o020;
 
 /** The types of NFS, SMB, CIFS, SMB2, 9P, Ceph, AFS, Lustre and FUSE in statfs(2). */
 const NETWORK = [0x6969, 0x517b, 0xff534d42, 0xfe534d42, 0x1021997, 0xc36400, 0x5346414f, 0xbd00bd0, 0x65735546];
@@ -29,13 +30,12 @@ export function indexInMemory(bus: string): EventIndex {
  * @param directory where the index is; it is created if it is missing
  */
 export async function openPrivateIndex(bus: string, directory: string): Promise<EventIndex> {
-  makeDirectory(directory, 0o700);
-  if (!Deno.lstatSync(directory).isDirectory) throw new PlantedFileError(`${directory} is not a directory`);
-  return new EventIndex(bus, await Database.open(directory, SCHEMA, 0o600));
+  makeOwnDirectory(directory, userOf(directoryOf(directory)));
+  return new EventIndex(bus, await Database.open(directory, SCHEMA));
 }
 
 /**
- * Opens the shared index, or creates it.
+ * Opens the shared index, or creates it. That is `DIR/index/` for the owner of `events/`, and `DIR/index.UID/` for others.
  *
  * @param bus the directory of the bus, which has `events/`
  * @returns `undefined` if this process may not write it, does not trust it, or is on a network file system
@@ -43,30 +43,16 @@ export async function openPrivateIndex(bus: string, directory: string): Promise<
  * @throws {Error} If it is locked, or the disk is full. Another call may succeed.
  */
 export async function openSharedIndex(bus: string): Promise<EventIndex | undefined> {
-  const directory = `${bus}/index`;
-  // Without this, Deno might ask the user for the permission.
-  if (Deno.permissions.querySync({ name: "write", path: directory }).state !== "granted") return undefined;
-  const events = checkPart(bus, "events");
-  if (isOnNetwork(bus, events)) return undefined;
-  // A user who can remove events can also change the index. With the sticky bit, only the owner can.
-  const mode = events.mode ?? 0o755;
-  const isOfGroup = (mode & (STICKY | GROUP_WRITE)) === GROUP_WRITE;
   try {
-    const isNew = makeDirectory(directory, isOfGroup ? 0o2770 : 0o700, events);
-    const info = Deno.lstatSync(directory);
-    if (!info.isDirectory) throw new PlantedFileError(`${directory} is a link, or not a directory`);
-    if (info.uid !== events.uid && !(isOfGroup && info.gid === events.gid)) {
-      // The owner of the bus could not use this one.
-      if (isNew) Deno.removeSync(directory);
-      return undefined;
-    }
+    const directory = sharedIndexPath(bus);
+    if (directory === undefined) return undefined;
+    makeOwnDirectory(directory, userOf(bus));
     // SQLite would open a database that it may only read, and fail later.
     unlessMissing(() => openPlain(`${directory}/lock`, { write: true }))?.close();
-    const database = await Database.open(directory, SCHEMA, isOfGroup ? 0o660 : 0o600);
-    if (isNew) giveFiles(directory, events);
-    return new EventIndex(bus, database);
+    return new EventIndex(bus, await Database.open(directory, SCHEMA));
   } catch (error) {
     if (isLocked(error) || lacksRoom(error) || isDamaged(error) || isOutOfFiles(error)) throw error;
+    if (error instanceof NotPlainError) throw new PlantedFileError(`the lock of its index is not a plain file`);
     if (error instanceof PlantedFileError) throw error;
     return undefined;
   }
@@ -83,30 +69,47 @@ export async function trySharedIndex(bus: string): Promise<EventIndex | undefine
   }
 }
 
-/** Creates a directory, with any umask. Returns whether it is new. */
-function makeDirectory(path: string, mode: number, owner?: Deno.FileInfo): boolean {
-  if (unlessMissing(() => Deno.lstatSync(path)) !== undefined) return false;
+/** Returns the directory of the shared index; `undefined` if this process must not have one. */
+export function sharedIndexPath(bus: string): string | undefined {
+  // Without this, Deno might ask the user for the permission.
+  if (Deno.permissions.querySync({ name: "write", path: bus }).state !== "granted") return undefined;
+  const events = checkPart(bus, "events");
+  if (isOnNetwork(bus, events)) return undefined;
+  const user = userOf(bus);
+  const info = Deno.statSync(bus);
+  // Another user could replace the directory of the index right after it was checked, and so attack root.
+  const isReplaceable = info.uid !== 0 || (isSharedDirectory(info) && ((info.mode ?? 0) & STICKY) === 0);
+  if (user === 0 && isReplaceable) return undefined;
+  return user === events.uid ? `${bus}/index` : `${bus}/index.${user}`;
+}
+
+/** The user of this process, once it is known. */
+let knownUser: number | null | undefined;
+
+/** Returns the user of this process, by the owner of a new file. `Deno.uid` would need another permission. */
+function userOf(directory: string): number | null {
+  if (knownUser !== undefined) return knownUser;
+  const index = `${directory}/index`;
+  const probe = () => {
+    const path = `${directory}/probe.${crypto.randomUUID()}`;
+    using file = Deno.openSync(path, { write: true, createNew: true });
+    const { uid } = file.statSync();
+    Deno.removeSync(path);
+    return uid;
+  };
+  return knownUser = withRoom(unlessMissing(() => Deno.lstatSync(index))?.isDirectory ? index : undefined, probe);
+}
+
+/** Creates a directory that only its user can enter, unless it exists. */
+function makeOwnDirectory(path: string, user: number | null): void {
   try {
-    Deno.mkdirSync(path, { mode });
+    if (unlessMissing(() => Deno.lstatSync(path)) === undefined) Deno.mkdirSync(path, { mode: 0o700 });
   } catch (error) {
-    if (error instanceof Deno.errors.AlreadyExists) return false;
-    throw error;
+    if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
   }
   const info = Deno.lstatSync(path);
-  if (owner !== undefined) give(path, owner);
-  if (((info.mode ?? mode) & 0o777) !== (mode & 0o777)) setMode(path, info, mode);
-  return true;
-}
-
-/** Gives the files that root has created to the owner of the bus. */
-function giveFiles(directory: string, owner: Deno.FileInfo): void {
-  for (const { name } of Deno.readDirSync(directory)) give(`${directory}/${name}`, owner);
-}
-
-function give(path: string, { uid, gid }: Deno.FileInfo): void {
-  const info = unlessMissing(() => Deno.lstatSync(path));
-  if (info?.uid !== 0 || !uid || gid === null || (info.isFile && info.nlink !== 1)) return;
-  globalThis.process.getBuiltinModule("node:fs").lchownSync(path, uid, gid);
+  if (!info.isDirectory) throw new PlantedFileError(`${path} is a link, or not a directory`);
+  if (info.uid !== user || isSharedDirectory(info)) throw new PlantedFileError(`another user can write to ${path}`);
 }
 
 /** Whether other machines may change a directory. SQLite cannot share memory with them. */

@@ -36,7 +36,7 @@ export async function repairIndex(bus: string, options: ListingOptions): Promise
     const { database } = index;
     await list(index, options);
     await whenUnlocked(index, () => database.write(() => {}));
-    fillReserve(`${bus}/index`);
+    if (database.directory !== undefined) fillReserve(database.directory);
     return { state, events: index.totals().events };
   } catch (error) {
     if (isLocked(error)) {
@@ -46,7 +46,7 @@ export async function repairIndex(bus: string, options: ListingOptions): Promise
       ? "remove it"
       : lacksRoom(error)
       ? "if the disk is full, make room with ollie prune"
-      : `remove ${bus}/index`;
+      : "remove the directory of the index";
     return { state: "unusable", reason: reasonOf(error, bus), remedy };
   } finally {
     index?.database.close();

@@ -8,6 +8,7 @@
  */
 import { BusError } from "../../../bus/errors.ts";
 import { timeAt } from "../../../bus/event/time.ts";
+import { warn } from "../../../bus/subscription/subscription.ts";
 import { TimeSlice, type Waiting } from "../../../internal/async/event_loop.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
@@ -24,8 +25,8 @@ import {
 } from "../index/database.ts";
 import type { EventIndex, Row } from "../index/event_index.ts";
 import { refresh, whenUnlocked } from "../index/listing.ts";
-import { indexInMemory, trySharedIndex } from "../index/open.ts";
-import { checkPart, type Part } from "../layout.ts";
+import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
+import { checkPart, fewFilesIn, type Part } from "../layout.ts";
 import { isLinked, keyBefore, mayHaveHeaders } from "../name.ts";
 import { unfinishedEvents } from "../work/unfinished_events.ts";
 
@@ -127,6 +128,8 @@ export async function prune(directory: string, options: PruneOptions): Promise<P
 /** The shared index, while no run uses it. */
 export interface KeptIndex {
   index?: EventIndex;
+  /** Whether the warnings of a first run have been given. */
+  hasRun?: boolean;
 }
 
 /** The result of a run, and its cost. */
@@ -233,6 +236,8 @@ class Pruning {
     let index: EventIndex | undefined;
     try {
       index = await this.#timeSlice.waiting(this.#freshIndex());
+      if (!kept?.hasRun) this.#warnOfOthers();
+      if (kept !== undefined) kept.hasRun = true;
       await this.#removeFrom(index);
       if (this.#shared?.database.directory === undefined || this.#options.dryRun) return;
       fillReserve(this.#shared.database.directory);
@@ -273,15 +278,41 @@ class Pruning {
     return await refreshed(indexInMemory(this.#bus));
   }
 
+  /** The directory of the shared index, if there is one. */
+  get #indexPath(): string | undefined {
+    try {
+      const path = sharedIndexPath(this.#bus);
+      return path !== undefined && Deno.lstatSync(path).isDirectory ? path : undefined;
+    } catch {
+      // It is missing, or the disk is too full to find out which one is this user's.
+      return undefined;
+    }
+  }
+
   #releaseReserve(): void {
-    if (unlessMissing(() => checkPart(this.#bus, "index")) !== undefined) releaseReserve(`${this.#bus}/index`, "prune");
+    const path = this.#indexPath ?? `${this.#bus}/index`;
+    if (unlessMissing(() => Deno.lstatSync(path))?.isDirectory) releaseReserve(path, "prune");
+  }
+
+  /** Warns if the bus has an index that does not learn of the removals. */
+  #warnOfOthers(): void {
+    const own = this.#shared?.database.directory ?? this.#indexPath;
+    const other = fewFilesIn(this.#bus).find(({ name }) =>
+      /^index(?:\.\d+)?$/.test(name) && own !== `${this.#bus}/${name}`
+    );
+    if (other === undefined || this.#options.dryRun) return;
+    warn({
+      message: `${this.#bus}/${other.name} is another user's index, whose subscribers get no gap error for removed ` +
+        "events that they had not seen; prune as that user",
+    });
   }
 
   /** Removes a shared index that cannot record the removals. Subscribers then learn that their positions are lost. */
   #giveUpIndex(): void {
     if (this.#options.dryRun) return;
+    const path = this.#indexPath;
     if (this.#shared !== undefined) this.#shared.database.discard();
-    else if (unlessMissing(() => checkPart(this.#bus, "index")) !== undefined) removeDatabase(`${this.#bus}/index`);
+    else if (path !== undefined) removeDatabase(path);
     this.#shared = undefined;
     this.#lacksIndex = true;
   }

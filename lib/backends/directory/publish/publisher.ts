@@ -214,7 +214,7 @@ function writeTemporary(directory: string, path: string, bytes: Uint8Array, sync
 /** Writes a new file completely, or leaves none. Returns `false` if the file exists. */
 function writeNew(path: string, bytes: Uint8Array, sync: boolean): boolean {
   try {
-    // One call into Deno instead of three saves a sixth of the time of an event.
+    // One call into Deno instead of three saves 4 µs, of 50 for an event.
     if (sync) writeSynced(path, bytes);
     else Deno.writeFileSync(path, bytes, { createNew: true });
     return true;

@@ -173,7 +173,7 @@ async function checkIndex(path: string): Promise<Finding> {
       return note(
         "index",
         "you cannot use the shared one, so each of your readers lists all events first",
-        "on a local disk, ask the owner of the directory for write access",
+        "on a local disk, run ollie as a user other than root who may write to the directory",
       );
     case "unusable":
       return problem("index", result.reason, result.remedy);
