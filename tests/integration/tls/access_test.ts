@@ -28,7 +28,7 @@ Deno.test("a hub with a certificate accepts https and wss, and neither http nor 
   await events.read();
   await (await get("/pub/color", { method: "POST", body: "red" })).text();
   const { value } = await within(events.read(), "an event");
-  assert(value?.includes('data: {"type":"color","id":"","payload":"red"}\n\n'), value);
+  assert.match(value ?? "", /data: \{"type":"color","id":"","payload":"red","at":"[^"]+","time":"[^"]+"\}\n\n/);
   await events.cancel();
   assert.equal(await socket.next(), '{"type":"color","id":"","payload":"red"}');
   socket.close();

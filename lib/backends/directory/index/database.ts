@@ -78,6 +78,8 @@ export class Database {
   private constructor(directory: string | undefined, location: string) {
     this.directory = directory;
     this.#sqlite = new (globalThis.process.getBuiltinModule("node:sqlite").DatabaseSync)(location);
+    // Some versions of Deno would block the event loop while they wait for a lock.
+    this.exec("PRAGMA busy_timeout = 0");
   }
 
   /** Creates a database in memory. */

@@ -123,7 +123,7 @@ export class EventIndex {
   set freshness({ stamp, complete }: Freshness) {
     this.database.write(() => {
       this.database.run(
-        "INSERT INTO state VALUES (1, 0, ?1, ?2) ON CONFLICT DO UPDATE SET stamp = ?1, complete = ?2",
+        "INSERT INTO state VALUES (1, 0, ?, ?) ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
         stamp,
         complete,
       );
@@ -216,7 +216,7 @@ export class EventIndex {
         const id = crypto.getRandomValues(new BigUint64Array(1))[0] >> 16n;
         this.database.run("INSERT OR REPLACE INTO epochs VALUES (?, ?)", before + 1, id.toString(36));
       }
-      this.database.run("INSERT INTO state VALUES (1, ?1, '', 0) ON CONFLICT DO UPDATE SET last = ?1", last);
+      this.database.run("INSERT INTO state VALUES (1, ?, '', 0) ON CONFLICT DO UPDATE SET last = excluded.last", last);
       return true;
     });
   }
