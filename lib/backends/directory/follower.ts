@@ -34,6 +34,9 @@ const BARRIER_PERIOD_MS = 20;
 /** Time from the end of a watch to the next one, in milliseconds. */
 const REWATCH_MS = 20;
 
+/** Time without an event after which the next one is numbered at once, in milliseconds. */
+const QUIET_MS = 4;
+
 /** Time without a look after which the process counts as stopped, so that the kernel's queue may have overflowed. */
 const STOPPED_MS = 1000;
 
@@ -88,6 +91,7 @@ export class Follower {
   #appeared: string[] = [];
   #vanished: string[] = [];
   #isFlushDue = false;
+  #flushedAt = -Infinity;
   #flushing: Promise<void> | undefined;
   /** The present update, and the one after it. */
   #updating: Promise<unknown> = Promise.resolve();
@@ -319,9 +323,11 @@ export class Follower {
     this.#appeared.push(name);
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
-    // All watch events of this turn share a transaction.
-    queueMacrotask(() => {
+    // In a burst, all watch events of a turn share a transaction.
+    const queue = performance.now() - this.#flushedAt > QUIET_MS ? queueMicrotask : queueMacrotask;
+    queue(() => {
       this.#isFlushDue = false;
+      this.#flushedAt = performance.now();
       this.#noticeStop();
       const [{ signal }, { index }] = [this.#stop, this];
       if (!this.#isInDoubt) this.#flush().catch((error) => signal.aborted || this.broke(index, error));

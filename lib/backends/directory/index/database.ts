@@ -15,6 +15,9 @@ import { openLockFile } from "../lock_file.ts";
 
 const FILE = "events.db";
 
+/** Time for which a check of the files holds, in milliseconds. One event takes several statements. */
+const VERIFY_MS = 0.5;
+
 /** The endings of the database and of the files that SQLite keeps beside it. */
 const ENDINGS = ["", "-wal", "-shm", "-journal"];
 
@@ -73,6 +76,7 @@ export class Database {
   readonly #statements = new Map<string, StatementSync>();
   /** The database and its side files, as they were last seen. */
   #files: (Deno.FileInfo | undefined)[] = [];
+  #verifiedAt = -Infinity;
   #isClosed = false;
 
   private constructor(directory: string | undefined, location: string) {
@@ -157,7 +161,9 @@ export class Database {
   }
 
   #configure(): void {
-    this.exec("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16000; PRAGMA journal_size_limit = 8000000");
+    this.exec("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16000; PRAGMA journal_size_limit = 16000000");
+    // Each checkpoint waits for the disk twice.
+    this.exec("PRAGMA wal_autocheckpoint = 4000");
   }
 
   /**
@@ -168,14 +174,17 @@ export class Database {
    */
   verify(): void {
     if (this.#isClosed) throw new DamagedIndexError("it has been closed");
+    const now = performance.now();
+    if (now - this.#verifiedAt < VERIFY_MS) return;
     // A journal exists only if it was planted.
     this.#files = this.#files.slice(0, 3).map((before, at) => {
-      const now = unlessMissing(() => Deno.lstatSync(`${this.directory}/${FILE}${ENDINGS[at]}`));
+      const info = unlessMissing(() => Deno.lstatSync(`${this.directory}/${FILE}${ENDINGS[at]}`));
       // SQLite itself shortens the log, but only a long one.
       const size = ENDINGS[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
-      if (before === undefined || (now !== undefined && isSame(now, before) && now.size >= size)) return now;
+      if (before === undefined || (info !== undefined && isSame(info, before) && info.size >= size)) return info;
       throw new DamagedIndexError("its files were removed or changed");
     });
+    this.#verifiedAt = now;
   }
 
   /** Runs statements that return nothing. */
@@ -260,6 +269,7 @@ export class Database {
   close(): void {
     if (this.#isClosed) return;
     try {
+      this.#verifiedAt = -Infinity;
       this.verify();
     } catch {
       // Otherwise SQLite would write the log into damaged files.

@@ -252,6 +252,7 @@ export class EventIndex {
 
   /** Returns the names that {@linkcode has} does not know. */
   unnumbered(names: readonly string[]): string[] {
+    if (names.length === 1) return names.filter((name) => !this.has(name));
     const known = new Set(
       this.database.all<{ at: number }>(
         "SELECT own.key AS at FROM json_each(?) AS own CROSS JOIN events ON events.key = value AND removed = 0",
