@@ -296,6 +296,8 @@ class Pruning {
 
   /** Warns if the bus has an index that does not learn of the removals. */
   #warnOfOthers(): void {
+    // The first removal reports that this permission is missing.
+    if (Deno.permissions.querySync({ name: "write", path: this.#bus }).state !== "granted") return;
     const own = this.#shared?.database.directory ?? this.#indexPath;
     const other = fewFilesIn(this.#bus).find(({ name }) =>
       /^index(?:\.\d+)?$/.test(name) && own !== `${this.#bus}/${name}`
