@@ -20,7 +20,10 @@ const SUBCOMMANDS: Subcommands = {
     summary: "publish a request, and print the answer",
     load: () => import(beside("./lib/cli/commands/request.ts")),
   },
-  later: { summary: "list and cancel delayed events", load: () => import(beside("./lib/cli/commands/later.ts")) },
+  later: {
+    summary: "list and cancel delayed and recurring events",
+    load: () => import(beside("./lib/cli/commands/later.ts")),
+  },
   tick: {
     summary: "publish the delayed events that are due",
     load: () => import(beside("./lib/cli/commands/tick.ts")),
@@ -53,7 +56,10 @@ const SUBCOMMANDS: Subcommands = {
     summary: "run a command for each event, as a job",
     load: () => import(beside("./lib/cli/commands/work/mod.ts")),
   },
-  jobs: { summary: "list jobs, and retry or drop dead ones", load: () => import(beside("./lib/cli/commands/jobs.ts")) },
+  jobs: {
+    summary: "look up jobs and their output; cancel, retry or pause them",
+    load: () => import(beside("./lib/cli/commands/jobs/mod.ts")),
+  },
   "9p": { summary: "read and write files of a 9P server", load: () => import(beside("./lib/cli/commands/ninep.ts")) },
   completions: {
     summary: "print what a shell needs to complete ollie's command lines",
@@ -152,7 +158,13 @@ async function answer(text: string): Promise<number> {
 }
 
 if (import.meta.main) {
-  // A signal ends process 1 only if the process listens for it.
-  if (Deno.pid === 1) (await import("./lib/cli/signals.ts")).endOnSignals();
+  // `ollie pub -d` waits for no input, and loading the C library would make it take a millisecond longer.
+  const isBrief = Deno.args[0] === "pub" && Deno.args.includes("-d");
+  if (!isBrief || Deno.pid === 1) {
+    const { endOnSignals, keepIgnoringHangUp } = await import("./lib/cli/signals.ts");
+    keepIgnoringHangUp();
+    // A signal ends process 1 only if the process listens for it.
+    if (Deno.pid === 1) endOnSignals();
+  }
   Deno.exit(await main(Deno.args));
 }

@@ -53,7 +53,7 @@ export type {
   SubscribeOptions,
   Subscription,
 } from "./lib/bus/bus.ts";
-export type { DelayedEvents } from "./lib/bus/delayed.ts";
+export type { DelayedEvent, DelayedEvents } from "./lib/bus/delayed.ts";
 export { AbstractBus } from "./lib/bus/abstract_bus.ts";
 export type { CatalogEntry, EventCatalog } from "./lib/bus/catalog.ts";
 export type { CursorStore } from "./lib/bus/position/cursor_store.ts";
@@ -74,8 +74,21 @@ export {
   UnreadableEventError,
 } from "./lib/bus/errors.ts";
 export { reply, REPLY_ERROR, REPLY_TO, RequestError } from "./lib/bus/request.ts";
-export { Job, type JobAnswer, type JobOwner } from "./lib/bus/job.ts";
-export type { GroupStatus, Jobs, JobState, JobStatus, WorkGroups, WorkOptions, WorkOrder } from "./lib/bus/work.ts";
+export { Job, type JobAnswer, JobCancelledError, type JobOutput, type JobOwner } from "./lib/bus/job.ts";
+export type {
+  Attempt,
+  GroupSettings,
+  GroupStatus,
+  JobDetails,
+  Jobs,
+  JobState,
+  JobStatus,
+  OpenJobState,
+  Rate,
+  WorkGroups,
+  WorkOptions,
+  WorkOrder,
+} from "./lib/bus/work.ts";
 export type { Position, StartPosition } from "./lib/bus/position/position.ts";
 export { type Clock, formatTime, systemClock } from "./lib/bus/event/time.ts";
 export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX, TopicError } from "./lib/bus/event/topic.ts";

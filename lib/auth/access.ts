@@ -7,7 +7,7 @@
 import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
 import { topicOf } from "../bus/event/type_and_id.ts";
 import type { Job } from "../bus/job.ts";
-import type { Jobs } from "../bus/work.ts";
+import type { GroupSettings, Jobs } from "../bus/work.ts";
 import { compileFilters, filterCovers, filterList } from "../filter/filter.ts";
 
 /** Options of {@linkcode Access}. */
@@ -45,6 +45,13 @@ export interface AccessOptions {
    * @default never
    */
   readonly expires?: number;
+  /**
+   * Secrets of a sender of webhooks. With one, the client can only publish by `POST /pub/TOPIC`, and must sign each
+   * request with one of them.
+   *
+   * @default {[]}
+   */
+  readonly secrets?: readonly string[];
 }
 
 /** Maximum number of filters that an error names. */
@@ -57,7 +64,7 @@ const DIRECT = /^direct:([^.]+)/;
  * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
  * not for a single client.
  */
-export function recipientOf(topic: string): string | undefined {
+function recipientOf(topic: string): string | undefined {
   return DIRECT.exec(topic)?.[1];
 }
 
@@ -88,6 +95,7 @@ export class Access {
   readonly #subscribe: readonly string[];
   readonly #maySubscribeTo: (topic: string) => boolean;
   readonly #groups: readonly string[];
+  readonly #secrets: readonly string[];
 
   /**
    * Checks and compiles the filters.
@@ -96,7 +104,8 @@ export class Access {
    * link buses, and it may not see which others are connected
    * @throws {FilterError} If one of the filters is invalid.
    */
-  constructor({ name, publish = [">"], subscribe = [">"], work = ["*"], link = false, expires }: AccessOptions) {
+  constructor(options: AccessOptions) {
+    const { name, publish = [">"], subscribe = [">"], work = ["*"], link = false, expires, secrets = [] } = options;
     this.name = name;
     this.recipient = name === undefined ? undefined : recipientOf(topicOf({ type: "direct", id: name }));
     this.mayLink = link;
@@ -105,11 +114,32 @@ export class Access {
     this.#subscribe = filterList(subscribe);
     this.#maySubscribeTo = compileFilters(subscribe);
     this.#groups = work;
+    this.#secrets = secrets;
   }
 
-  /** Whether the client may publish on a topic. */
-  mayPublish(topic: string): boolean {
-    return this.#mayPublish(topic);
+  /** The secrets with which the client signs its webhooks. A getter keeps them out of JSON and logs. */
+  get secrets(): readonly string[] {
+    return this.#secrets;
+  }
+
+  /** Whether the client must sign each event. */
+  get mustSign(): boolean {
+    return this.#secrets.length > 0;
+  }
+
+  /**
+   * Whether the client may publish on a topic.
+   *
+   * @param topic of the event
+   * @param isVerified whether the event is signed with one of the {@linkcode Access.secrets}
+   */
+  mayPublish(topic: string, isVerified = false): boolean {
+    return (isVerified || !this.mustSign) && this.#mayPublish(topic);
+  }
+
+  /** Whether the client has no filter to subscribe to, no work group, and may not link buses. */
+  get mayOnlyPublish(): boolean {
+    return this.#subscribe.length === 0 && this.#groups.length === 0 && !this.mayLink;
   }
 
   /**
@@ -238,15 +268,20 @@ const FORBIDDEN_MS = { first: 10, most: 10_000 };
  * @param access the permissions of the client; everything if it is `undefined`
  * @param group name of the group
  * @param filters that the client names; `undefined` stands for those that the group has
+ * @param settings that the client names
  * @returns the reason, in words that can follow the client's name; `undefined` if the client may join
  */
 export function joinRefusal(
   access: Access | undefined,
   group: string,
   filters: readonly string[] | undefined,
+  { announce }: GroupSettings,
 ): string | undefined {
   if (access === undefined) return undefined;
   if (!access.mayWork(group)) return `may not work in the group ${JSON.stringify(group)}`;
+  if (announce && !["done", "dead", "cancelled"].every((end) => access.mayPublish(`ollie.job.${group}.${end}`))) {
+    return `may not announce the ends of jobs: its token needs pub=ollie.job.${group}.*`;
+  }
   if (filters === undefined && !access.maySubscribe(">")) {
     return "may not read every event: name the filter of the group";
   }

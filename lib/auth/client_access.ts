@@ -8,7 +8,7 @@ import { MAX_TIMER_MS, type Timer } from "../bus/event/time.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { Access, type TokenVerifier } from "./access.ts";
-import { cookieOf, tokenOf } from "./credentials.ts";
+import { cookieOf, tokenOf, urlTokenOf } from "./credentials.ts";
 
 /**
  * Receives the new permissions of a client, and ends what the client may not keep open.
@@ -35,6 +35,10 @@ interface Kept {
   timer: Timer | undefined;
 }
 
+const AS_BEARER = "as Authorization: Bearer TOKEN";
+const ONLY_SIGNED =
+  "the token is only for signed webhooks; send them to POST /pub/TOPIC of a hub, or use another token";
+
 /** Finds the permissions of clients, and follows those of clients that keep something open. */
 export class ClientAccess {
   #verifier: TokenVerifier | undefined;
@@ -56,15 +60,40 @@ export class ClientAccess {
    * hours, and the permissions may have changed since. If they have not, the second call takes no time.
    *
    * @returns `undefined` stands for all
-   * @throws {HttpError} If the client needs a token and has none, or the hub does not know it.
+   * @throws {HttpError} If the client needs a token and has none, the hub does not know it, or it is for signed
+   * webhooks.
    * @throws {BusError} If the token cannot be checked now.
    */
   async of(request: Request): Promise<Access | undefined> {
+    const access = await this.#find(request, undefined, AS_BEARER);
+    if (access?.mustSign) throw new HttpError(401, ONLY_SIGNED, { "www-authenticate": "Bearer" });
+    return access;
+  }
+
+  /**
+   * Does the same for a request that may be a webhook. Its token may be in the URL, and may need a signature.
+   *
+   * @throws {HttpError} If the client has no valid token, or a token in the URL can do more than publish.
+   * @throws {BusError} If the token cannot be checked now.
+   */
+  async ofPublisher(request: Request): Promise<Access | undefined> {
+    if (this.#verifier === undefined) return undefined;
+    const inUrl = urlTokenOf(request);
+    const access = await this.#find(request, inUrl, `${AS_BEARER}, or for a webhook as ?token=TOKEN`);
+    if (inUrl === undefined || access === undefined || access.mayOnlyPublish) return access;
+    throw new HttpError(
+      403,
+      `cannot accept the token of ${nameOf(access)} in the URL or by Basic authentication: it can do more than ` +
+        `publish; send it ${AS_BEARER}, or create one for URLs with ollie token add FILE NAME --pub FILTER`,
+    );
+  }
+
+  async #find(request: Request, inUrl: string | undefined, howToSend: string): Promise<Access | undefined> {
     const verifier = this.#verifier;
     if (verifier === undefined) return undefined;
     const login = this.#logins.get(request);
     if (login?.verifier === verifier && (login.access.expires ?? Infinity) > Date.now()) return login.access;
-    const sent = tokenOf(request);
+    const sent = inUrl ?? tokenOf(request);
     const token = sent ?? cookieOf(request);
     const access = token === undefined ? undefined : await verifier.accessOf(token);
     if (token !== undefined && access !== undefined) {
@@ -74,7 +103,7 @@ export class ClientAccess {
     // A browser may send the cookie of a token that was revoked long ago.
     if (sent === undefined && this.#anonymous !== undefined) return this.#anonymous;
     const reason = token === undefined
-      ? "this hub requires a token; send it as Authorization: Bearer TOKEN"
+      ? `this hub requires a token; send it ${howToSend}`
       : "this hub does not know that token, or it has expired; ask its operator for one";
     throw new HttpError(401, reason, { "www-authenticate": "Bearer" });
   }
@@ -126,6 +155,7 @@ export class ClientAccess {
     if (access === undefined) return this.#end(kept, "the token is not valid any more");
     // The name decides which `direct:NAME` the client may read, and which jobs and subscriptions belong to it.
     if (access.name !== kept.name) return this.#end(kept, "the token has another name now");
+    if (access.mustSign) return this.#end(kept, ONLY_SIGNED);
     this.#awaitExpiry(kept, access);
     await kept.listener(access);
   }
@@ -154,10 +184,13 @@ export class ClientAccess {
 /**
  * Checks that a client may publish on a topic.
  *
+ * @param access the permissions of the client
+ * @param topic of the event
+ * @param isVerified whether the signature of the event is right
  * @throws {HttpError} If it may not.
  */
-export function checkMayPublish(access: Access | undefined, topic: string): void {
-  if (access?.mayPublish(topic) === false) {
+export function checkMayPublish(access: Access | undefined, topic: string, isVerified = false): void {
+  if (access?.mayPublish(topic, isVerified) === false) {
     throw new HttpError(403, `${nameOf(access)} may not publish ${JSON.stringify(topic)}`);
   }
 }

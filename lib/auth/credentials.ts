@@ -1,5 +1,5 @@
 /**
- * The token in a request: in its `Authorization`, in a subprotocol, or in a cookie.
+ * The token in a request: in its `Authorization`, in a subprotocol, in its URL, or in a cookie.
  *
  * @module
  */
@@ -19,6 +19,27 @@ export function tokenOf(request: Request): string | undefined {
   return protocolsOf(request).find((name) => name.startsWith(TOKEN_PROTOCOL_PREFIX))?.slice(
     TOKEN_PROTOCOL_PREFIX.length,
   );
+}
+
+/**
+ * Reads the token of a sender that takes only a URL: `?token=TOKEN`, or `https://USER:TOKEN@HOST`, which arrives as
+ * Basic authentication. Without a password, the user is the token.
+ *
+ * @returns `undefined` if the request has none
+ */
+export function urlTokenOf({ url, headers }: Request): string | undefined {
+  // In a query, a + means a space, which no token has.
+  const parameter = url.includes("?") ? new URL(url).searchParams.get("token")?.replaceAll(" ", "+") : undefined;
+  // A browser sends by itself the password that its user gave to a proxy.
+  if (parameter !== undefined || headers.has("origin")) return parameter;
+  const [, encoded] = /^Basic +(\S+) *$/i.exec(headers.get("authorization") ?? "") ?? [];
+  if (encoded === undefined) return undefined;
+  try {
+    const [user, password] = atob(encoded).split(":");
+    return password || user;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Reads the subprotocols that a request for a WebSocket offers. */

@@ -51,7 +51,8 @@ export class OriginPolicy {
   refusal(request: Request): string | undefined {
     const { protocol, host, hostname, origin: own } = new URL(request.url);
     if (this.#loopback && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
-      return `this hub is not ${JSON.stringify(host)}: connect to localhost, or allow that name with --allow-origin`;
+      return `this hub is not ${JSON.stringify(host)}: connect to localhost; behind a tunnel or a proxy, ` +
+        `start the hub with --allow-origin https://${host}, and with --tokens FILE to keep strangers out`;
     }
     if (this.#addressesOnly && !isAddress(hostname) && !isLoopback(hostname) && !this.#allowedHosts.has(host)) {
       return "this hub accepts clients without a token, so it refuses unknown host names: " +

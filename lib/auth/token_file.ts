@@ -6,7 +6,7 @@
  */
 import { moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../internal/files/locked_file.ts";
 import { followOwnLink } from "../internal/files/own_link.ts";
-import { directoryOf, syncDirectory } from "../internal/files/paths.ts";
+import { directoryOf, syncPath } from "../internal/files/paths.ts";
 import { hashOf, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */
@@ -20,6 +20,9 @@ const HEADER = "# Tokens for ollie hub --tokens. ollie token adds, lists and rev
  * would keep accepting revoked tokens.
  */
 const KEPT_MODE = 0o664;
+
+/** The permission of all users to read a file. */
+const OTHERS_READ = 0o004;
 
 /**
  * Lists the tokens in a file.
@@ -38,7 +41,7 @@ export function listTokens(text: string): TokenLine[] {
  * @param name the name of the client
  * @param words the permissions, such as `pub=color`
  * @returns the token, which no file contains
- * @throws {TokensError} If the name or a permission is wrong, or the file has an error.
+ * @throws {TokensError} If the name or a permission is wrong, the file has an error, or all users could read a secret.
  */
 export async function addToken(path: string, name: string, words: readonly string[]): Promise<string> {
   const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toBase64({ alphabet: "base64url" });
@@ -46,9 +49,12 @@ export async function addToken(path: string, name: string, words: readonly strin
   // The text after a space would become another permission.
   if (split !== undefined) throw new TokensError(`${JSON.stringify(split)} is not one word; write it without spaces`);
   const line = [`sha256:${hashOf(token)}`, name, ...words].join(" ");
-  parseTokenLine(line);
-  await rewrite(path, (text = HEADER) => {
+  const hasSecret = parseTokenLine(line)?.access.mustSign;
+  await rewrite(path, (text = HEADER, mode = 0) => {
     listTokens(text);
+    if (hasSecret && (mode & OTHERS_READ) !== 0) {
+      throw new TokensError(`cannot add a secret: all users can read the file; run chmod o-r ${path}`);
+    }
     return `${text}${text === "" || text.endsWith("\n") ? "" : "\n"}${line}\n`;
   });
   return token;
@@ -80,12 +86,12 @@ export async function revokeTokens(path: string, which: string): Promise<readonl
   return revoked;
 }
 
-async function rewrite(path: string, change: (text: string | undefined) => string): Promise<void> {
+async function rewrite(path: string, change: (text?: string, mode?: number) => string): Promise<void> {
   const target = followOwnLink(path);
   using file = await openLocked(target);
   const old = file?.statSync();
   const before = file && readLocked(file);
-  const text = change(before);
+  const text = change(before, old?.mode ?? undefined);
   if (text === before) return;
   using _ = replaceLocked(target, text.trim() === "" ? HEADER : text, (from, to) => {
     Deno.chmodSync(from, old === undefined ? 0o600 : (old.mode ?? 0) & KEPT_MODE);
@@ -94,5 +100,5 @@ async function rewrite(path: string, change: (text: string | undefined) => strin
     if (old.uid !== uid || old.gid !== gid) Deno.chownSync(from, old.uid, old.gid);
     Deno.renameSync(from, to);
   });
-  syncDirectory(directoryOf(target));
+  syncPath(directoryOf(target));
 }

@@ -9,6 +9,7 @@ import { millisecondsOf } from "../bus/event/time.ts";
 import { checkGroupName } from "../bus/work.ts";
 import { checkFilter, FilterError } from "../filter/filter.ts";
 import { Access, type AccessOptions, type TokenVerifier } from "./access.ts";
+import { STANDARD_PREFIX, standardKeyOf } from "./webhook_signature.ts";
 
 /**
  * The tokens that a hub knows. It compares their hashes, so the time that this takes reveals nothing about them.
@@ -38,7 +39,8 @@ export class Tokens implements TokenVerifier {
   /**
    * Parses a file of tokens. A line is `TOKEN NAME [pub=FILTER]... [sub=FILTER]... [work=GROUP]... [link]
    * [expires=TIME]`. Without a permission, the token allows everything. `ollie token` writes `sha256:` and a hash for
-   * TOKEN. Empty lines and lines that begin with `#` count as comments.
+   * TOKEN. A line with only `pub=` may have `secret=SECRET`, in percent-encoding, with which its webhooks are signed.
+   * Empty lines and lines that begin with `#` count as comments.
    *
    * @param text the content of the file
    * @throws {TokensError} If a line has another form, or the text is blank, since a program may have failed to write
@@ -90,8 +92,6 @@ const HASHED = /^sha256:([0-9a-f]{64})$/;
 /**
  * A parsed line.
  *
- * [sub=FILTER]... [work=GROUP]... [link] [expires=TIME]`.
- *
  * TOKEN is the token itself, or `sha256:` and its SHA-256 in hexadecimal digits. A plain SHA-256 is enough for the
  * tokens that `ollie token` makes: they have 192 random bits, which cannot be guessed. A slow hash would only protect
  * passwords.
@@ -103,8 +103,8 @@ export interface TokenLine {
   readonly id: string;
   /** The name of the client, and its permissions. */
   readonly access: Access;
-  /** The words after the name. */
-  readonly words: readonly string[];
+  /** The words that are permissions, such as `pub=color`. */
+  readonly permissions: readonly string[];
 }
 
 /**
@@ -152,16 +152,43 @@ export function parseTokenLine(line: string): TokenLine | undefined {
     throw new TokensError(`the name ${JSON.stringify(name)} has one of :*>; use another name`);
   }
   const hash = hashed ?? hashOf(token);
-  return { hash, id: hash.slice(0, 8), access: accessOf(name, words), words };
+  return { hash, id: hash.slice(0, 8), access: accessOf(name, words), permissions: permissionsIn(words) };
 }
 
-/** Reads the words after a name. Without other words than `expires=TIME`, the client may do everything. */
+/** Reads the words after a name. Without a permission, the client may do everything. */
 function accessOf(name: string, words: readonly string[]): Access {
   const times = words.filter((word) => word.startsWith("expires="));
   if (times.length > 1) throw new TokensError("there are two times at which the token expires; remove one");
   const expires = times.map((word) => parseExpiry(word.slice("expires=".length))).at(0);
-  const permissions = words.filter((word) => !times.includes(word));
-  return new Access({ name, expires, ...permissions.length === 0 ? { link: true } : parsePermissions(permissions) });
+  const secrets = valuesOf("secret", words).map(parseSecret);
+  const permissions = permissionsIn(words);
+  const allowed = permissions.length === 0 ? { link: true } : parsePermissions(permissions);
+  const access = new Access({ name, expires, secrets, ...allowed });
+  if (access.mustSign && !access.mayOnlyPublish) {
+    throw new TokensError(
+      "a token with a secret may only publish; give it pub=FILTER (--pub), and no other permission",
+    );
+  }
+  return access;
+}
+
+function permissionsIn(words: readonly string[]): string[] {
+  return words.filter((word) => !/^(expires|secret)=/.test(word));
+}
+
+/** Decodes the secret of a webhook. No error quotes it. */
+function parseSecret(encoded: string): string {
+  let secret;
+  try {
+    secret = decodeURIComponent(encoded);
+  } catch {
+    throw new TokensError("the secret is not in percent-encoding; write a % as %25");
+  }
+  if (secret === "") throw new TokensError("the secret is empty; use the one that the sender signs with");
+  if (secret.startsWith(STANDARD_PREFIX) && standardKeyOf(secret) === undefined) {
+    throw new TokensError(`the secret has no key in base64 after ${STANDARD_PREFIX}; copy it from the sender again`);
+  }
+  return secret;
 }
 
 function parseExpiry(text: string): number {

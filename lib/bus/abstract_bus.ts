@@ -10,7 +10,7 @@ import { BusError } from "./errors.ts";
 import type { BusEvent } from "./event/event.ts";
 import { canonicalTime } from "./event/parse_time.ts";
 import { request } from "./request.ts";
-import { checkGroupName, type Jobs, type WorkOptions } from "./work.ts";
+import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "./work.ts";
 
 /**
  * Maximum number of filters of a work group. A group can outlive its workers, and each of its filters takes about a
@@ -94,6 +94,7 @@ export abstract class AbstractBus implements Bus {
 
   work(group: string, filter?: string | readonly string[], options: WorkOptions = {}): Jobs {
     checkGroupName(group);
+    checkGroupSettings(group, options);
     if (typeof filter === "object" && filter.length > MAX_GROUP_FILTERS) {
       throw new BusError(
         `cannot work on the group ${group}: ${filter.length} filters are too many, a group takes ${MAX_GROUP_FILTERS}; ` +

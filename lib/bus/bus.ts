@@ -105,7 +105,7 @@ export interface Bus extends Publisher {
   /** The work groups, as an operator sees them; `undefined` if the bus has none. */
   readonly groups?: WorkGroups;
 
-  /** The delayed events that wait; `undefined` if the bus cannot list them. */
+  /** The delayed and the recurring events; `undefined` if the bus cannot list them. */
   readonly later?: DelayedEvents;
 
   /**
@@ -148,6 +148,13 @@ export interface PublishOptions {
    */
   readonly deduplicationId?: string;
   /**
+   * How long a directory or Redis remembers the `deduplicationId`: two minutes, or four days. Use the same
+   * window each time. Other backends ignore it, also the clients of a hub or a 9P server.
+   *
+   * @default {"minutes"}
+   */
+  readonly deduplicationWindow?: "minutes" | "days";
+  /**
    * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode Bus.later} has
    * it, under the id that `publish` returns. If the time has come already, the event is published at once. A `mem:` bus
    * publishes it while it is open, a directory while a process subscribes to it or serves it, and a stream on NATS or
@@ -155,6 +162,18 @@ export interface PublishOptions {
    * event.
    */
   readonly due?: string;
+  /**
+   * A cron expression, such as `0 3 * * *`. The event is then published at each of its times, as a delayed event is,
+   * until {@linkcode Bus.later} cancels it. `publish` returns its id there, and its next time. The same event, or one
+   * with the same topic and `deduplicationId`, replaces it at any later time. NATS and Redis refuse such an event.
+   */
+  readonly cron?: string;
+  /**
+   * The time zone of `cron`, such as `Europe/Berlin`. It is stored with the event.
+   *
+   * @default the zone of this process
+   */
+  readonly timeZone?: string;
 }
 
 /** The id and the time that a bus gave to a published event. */

@@ -6,18 +6,35 @@
 import type { EventHead } from "./event/event.ts";
 import { increasing, systemClock, type Timer } from "./event/time.ts";
 
-/** The delayed events of a bus that have not been published yet. */
+/** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
+export interface DelayedEvent extends EventHead {
+  /** The cron expression, if the event recurs. Its id then stays the same from one occurrence to the next. */
+  readonly cron?: string;
+  /** The time zone of the cron expression. */
+  readonly timeZone?: string;
+}
+
+/** Formats an event as `ollie later --json` and a hub do. */
+export function jsonOfDelayed({ id, time, topic, cron, timeZone: tz }: DelayedEvent): string {
+  return JSON.stringify({ id, time, topic, cron, tz });
+}
+
+/** Compares events by the time when they are due, and then by id. */
+export function byDueTime(one: DelayedEvent, other: DelayedEvent): number {
+  return (one.time === other.time ? one.id < other.id : one.time < other.time) ? -1 : 1;
+}
+
+/** The delayed events of a bus that have not been published yet, and its recurring events. */
 export interface DelayedEvents {
   /**
    * Lists them in the order in which they are due.
    *
-   * @returns each with the time when it is due. Its id is that of the delayed event; the published one gets another
    * @throws {BusError} If they cannot be read.
    */
-  list(): Promise<readonly EventHead[]>;
+  list(): Promise<readonly DelayedEvent[]>;
 
   /**
-   * Cancels one of them.
+   * Cancels one of them. Once that has succeeded, no further occurrence of a recurring event is published.
    *
    * @param id of the delayed event, as `publish` returned it
    * @returns `false` if there is none with this id: it may have been published, or cancelled before

@@ -128,6 +128,14 @@ export function checkGroupFilters(
   );
 }
 
+/** @throws {BusError} If a worker names another order than its group has. */
+export function checkGroupOrder(group: string, named: string | undefined, known: string): void {
+  if (named === undefined || named === known) return;
+  throw new BusError(
+    `cannot work on the group ${group} with the order "${named}": the group has "${known}"; use another group`,
+  );
+}
+
 /** Returns the error for a group that a bus does not have. */
 export function missingGroup(group: string): BusError {
   return new BusError(`there is no work group ${JSON.stringify(group)} on this bus; a worker creates it`);

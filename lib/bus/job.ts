@@ -6,6 +6,7 @@
 import { BusError } from "./errors.ts";
 import { ownText } from "../internal/text/own_text.ts";
 import { BusEvent, type EventParts } from "./event/event.ts";
+import type { Timer } from "./event/time.ts";
 
 /** A worker's answer to a job. Each interface and each backend carries these four. */
 export type JobAnswer =
@@ -16,10 +17,62 @@ export type JobAnswer =
   /** No attempt can succeed. The job is dead at once. */
   | { readonly type: "fail"; readonly reason?: string }
   /** The worker has not tried, or could not. The attempt does not count. */
-  | { readonly type: "release"; readonly delayMs?: number };
+  | { readonly type: "release"; readonly delayMs?: number; readonly reason?: string };
 
-/** An action of a client on its job: an answer, or a request for more time. */
-export type JobAction = JobAnswer | { readonly type: "extend" };
+/** Output of an attempt. */
+export interface JobOutput {
+  /** The text. */
+  readonly text: string;
+  /** Number of characters that came before the text, and were left out. */
+  readonly skipped: number;
+}
+
+/** An action of a client on its job: an answer, a request for more time, or more output. */
+export type JobAction = JobAnswer | { readonly type: "extend" } | ({ readonly type: "log" } & JobOutput);
+
+/** Whether an action ends the attempt. */
+export function isAnswer(action: JobAction): action is JobAnswer {
+  return action.type !== "extend" && action.type !== "log";
+}
+
+/** Maximum characters of output that an attempt keeps. These are the last ones. */
+export const MAX_OUTPUT = 65_536;
+
+/** Time for which a job collects output before it passes it to its group, in milliseconds. */
+const LOG_MS = 100;
+
+/** Joins two pieces of output, and keeps the end without a hole in it. */
+export function joinOutput(first: JobOutput, second: JobOutput): JobOutput {
+  const whole = second.skipped > 0 ? second.text : first.text + second.text;
+  const end = whole.slice(-MAX_OUTPUT);
+  // The cut may have split a surrogate pair.
+  const text = end.length < whole.length ? end.replace(/^[\udc00-\udfff]/, "") : end;
+  const total = first.skipped + first.text.length + second.skipped + second.text.length;
+  return { text, skipped: total - text.length };
+}
+
+/** The output of an attempt that has logged nothing. */
+export const NO_OUTPUT: JobOutput = { text: "", skipped: 0 };
+
+/** The reason with which the `signal` of a job is aborted when an operator cancels the job. */
+export class JobCancelledError extends BusError {
+  /** Name of the class. */
+  override name = "JobCancelledError";
+
+  /**
+   * Makes the reason for one job.
+   *
+   * @param id id of its event
+   */
+  constructor(id: string) {
+    super(`the job ${JSON.stringify(id)} was cancelled`);
+  }
+}
+
+/** Whether a job is not its worker's any more. A cancelled job still is, until the worker answers. */
+export function isLost({ signal }: Pick<Job, "signal">): boolean {
+  return signal.aborted && !(signal.reason instanceof JobCancelledError);
+}
 
 /** Maximum characters of the reason in an answer. The end of a long one says more. */
 const MAX_REASON = 4000;
@@ -32,15 +85,21 @@ export interface JobOwner {
   readonly group: string;
   /** Number of this attempt, from 1 on. */
   readonly attempt: number;
-  /** Aborted when the job is not this worker's any more. */
+  /** Aborted when the job is cancelled, or is not this worker's any more. */
   readonly signal: AbortSignal;
   /** Records an answer. Rejects if the group could not record it. */
   answer(answer: JobAnswer): Promise<void>;
   /** Keeps the job for longer, where a worker has a limited time. */
   extend(): Promise<void>;
+  /**
+   * Records more output. Calls of this and of `answer` take effect in their order, although the caller does not wait
+   * between them. A bus that keeps no output lacks this method.
+   */
+  log?(output: JobOutput): Promise<void>;
 }
 
 let ownerOf: (job: Job) => JobOwner;
+let addOutput: (job: Job, output: JobOutput) => void;
 
 /**
  * An event that this worker handles for its group. No other worker of the group has it until this one has answered. A
@@ -66,10 +125,15 @@ let ownerOf: (job: Job) => JobOwner;
 export class Job extends BusEvent {
   static {
     ownerOf = (job) => job.#owner;
+    addOutput = (job, output) => job.#addOutput(output);
   }
 
   readonly #owner: JobOwner;
   #answered: { readonly type: JobAnswer["type"]; readonly recorded: Promise<void> } | undefined;
+  /** The output that the group has yet to get. */
+  #output = NO_OUTPUT;
+  /** Runs from the first such output until the group has recorded it. */
+  #logTimer: Timer | undefined;
 
   /**
    * Makes a job, as a bus of your own delivers it.
@@ -93,8 +157,9 @@ export class Job extends BusEvent {
   }
 
   /**
-   * Aborted when the job is not this worker's any more, for example because its connection has closed. Another worker
-   * may have it then.
+   * Aborted when the worker should stop. If the reason is a {@linkcode JobCancelledError}, an operator has cancelled
+   * the job, and the worker answers once it has stopped. Otherwise, the job is not this worker's any more, for example
+   * because its connection has closed.
    */
   get signal(): AbortSignal {
     return this.#owner.signal;
@@ -136,10 +201,41 @@ export class Job extends BusEvent {
    * Gives the job back without counting the attempt, for example because the worker stops.
    *
    * @param delayMs time until a worker may have it, in milliseconds `@default {0}`
+   * @param reason why, for the operator
    * @throws {BusError} as {@linkcode Job.ack} does
    */
-  release(delayMs?: number): Promise<void> {
-    return this.#answer({ type: "release", delayMs });
+  release(delayMs?: number, reason?: string): Promise<void> {
+    return this.#answer({ type: "release", delayMs, reason: endOf(reason) });
+  }
+
+  /**
+   * Adds text to the output of this attempt, which `ollie jobs logs` prints. The group keeps the last 65,536
+   * characters. NATS and Redis keep none, and no group keeps text that follows the answer.
+   *
+   * @param text the text, with its own newlines
+   */
+  log(text: string): void {
+    this.#addOutput({ text, skipped: 0 });
+  }
+
+  #addOutput(output: JobOutput): void {
+    if (this.#owner.log === undefined || this.#answered !== undefined) return;
+    this.#output = joinOutput(this.#output, output);
+    this.#logTimer ??= setTimeout(() => this.#logInTurn(), LOG_MS);
+  }
+
+  /** Passes on one piece of output at a time, so that a slow bus holds no more than that. */
+  async #logInTurn(): Promise<void> {
+    await this.#flush();
+    this.#logTimer = undefined;
+    if (this.#output !== NO_OUTPUT) this.#addOutput(NO_OUTPUT);
+  }
+
+  #flush(): Promise<void> | undefined {
+    const output = this.#output;
+    this.#output = NO_OUTPUT;
+    // A job must not fail for its output. The answer meets the same error.
+    return output.text === "" ? undefined : this.#owner.log?.(output).catch(() => {});
   }
 
   /**
@@ -164,6 +260,9 @@ export class Job extends BusEvent {
         ),
       );
     }
+    clearTimeout(this.#logTimer);
+    this.#logTimer = undefined;
+    this.#flush();
     const recorded = this.#owner.answer(answer).catch((error) => {
       this.#answered = undefined;
       throw error;
@@ -206,8 +305,10 @@ export function answerJob(job: Job, action: JobAction): Promise<void> {
     case "fail":
       return job.fail(action.reason);
     case "release":
-      return job.release(action.delayMs);
+      return job.release(action.delayMs, action.reason);
     case "extend":
       return job.extend();
+    case "log":
+      return Promise.resolve(addOutput(job, action));
   }
 }

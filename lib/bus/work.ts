@@ -6,14 +6,43 @@
 import { BusError } from "./errors.ts";
 import type { Job } from "./job.ts";
 
-/**
- * Maximum characters of a worker's name that a group keeps. A thousand workers that join at once share a line of a
- * journal, which takes 8 MiB at most.
- */
+/** Maximum characters of a worker's name that a group keeps. */
 export const MAX_WORKER_NAME = 1000;
 
+/** Default number of finished jobs that a group remembers with their attempts. */
+export const HISTORY = 1000;
+
+/** A limit on the attempts that begin. */
+export interface Rate {
+  /** Maximum number of attempts, from 1 on, that begin within any period. */
+  readonly jobs: number;
+  /** Length of the period in milliseconds. */
+  readonly periodMs: number;
+}
+
+/**
+ * The settings of a whole group. A worker that joins changes those that it names. The others stay as they are, also
+ * while the group has no workers.
+ */
+export interface GroupSettings {
+  /** Limits the attempts of all workers together. `null` removes the limit. `@default {null}` */
+  readonly rate?: Rate | null;
+  /** Maximum number of jobs that all workers together have at once. `null` removes the limit. `@default {null}` */
+  readonly limit?: number | null;
+  /**
+   * Whether the end of each job is an event. Its topic is `ollie.job.GROUP.STATE`, where the state is `done`, `dead` or
+   * `cancelled`. Its payload is the job's {@linkcode JobStatus} with its `group`, as JSON. Such an event is a job only
+   * for other groups, and only if their filter begins with `ollie.`.
+   *
+   * @default {false}
+   */
+  readonly announce?: boolean;
+  /** Number of done jobs, and of cancelled ones, that the group remembers with their attempts. `@default {1000}` */
+  readonly history?: number;
+}
+
 /** Options of a worker. */
-export interface WorkOptions {
+export interface WorkOptions extends GroupSettings {
   /**
    * With which events a new group begins: all that the bus keeps, or those published from now on. A group that exists
    * resumes.
@@ -46,6 +75,13 @@ export interface WorkOptions {
    * @default the process id, where there is one
    */
   readonly worker?: string;
+  /**
+   * Time that the worker needs to stop its jobs, in milliseconds. If it vanishes, or leaves without having answered a
+   * job, no other worker gets that job for so long.
+   *
+   * @default {0}
+   */
+  readonly graceMs?: number;
   /** Whether the group's records survive a power cut. Only a directory bus supports this. `@default {false}` */
   readonly sync?: boolean;
   /** Cancels the worker when it is aborted. */
@@ -78,31 +114,39 @@ export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDispos
   [Symbol.asyncIterator](): Jobs;
 }
 
-/** The state of a job: it waits for a worker, has one, waits for its next attempt, or for an operator. */
-export type JobState = "waiting" | "running" | "retrying" | "dead";
+/** The state of a job that has not ended well: it waits for a worker, has one, waits for an attempt, or for an operator. */
+export type OpenJobState = "waiting" | "running" | "retrying" | "dead";
+
+/** The state of a job. */
+export type JobState = OpenJobState | "done" | "cancelled";
+
+/** The states of the jobs that need a worker or an operator. */
+export const OPEN_JOB_STATES: readonly OpenJobState[] = ["waiting", "running", "retrying", "dead"];
 
 /** All states of a job. */
-export const JOB_STATES: readonly JobState[] = ["waiting", "running", "retrying", "dead"];
+export const JOB_STATES: readonly JobState[] = [...OPEN_JOB_STATES, "done", "cancelled"];
 
 /** One work group. */
-export interface GroupStatus {
+export interface GroupStatus extends GroupSettings {
   /** Its name. */
   readonly name: string;
   /** The events that it handles. */
   readonly filters: readonly string[];
   /** Whether it keeps the events of one topic in order. */
   readonly order: WorkOrder;
+  /** Whether an operator has paused it. */
+  readonly paused: boolean;
   /** Number of its workers. */
   readonly workers: number;
   /** Number of jobs in each state. */
-  readonly jobs: Readonly<Record<JobState, number>>;
+  readonly jobs: Readonly<Record<OpenJobState, number>>;
   /** Number of jobs that workers have acknowledged since the group was created. */
   readonly done: number;
   /** Time of the oldest event that is waiting, running or retrying: ISO 8601, UTC. */
   readonly oldest?: string;
 }
 
-/** One job that is not done. */
+/** One job. */
 export interface JobStatus {
   /** Id of its event. */
   readonly id: string;
@@ -116,7 +160,7 @@ export interface JobStatus {
   readonly failures: number;
   /** Name of the worker that has it, if it is running. */
   readonly worker?: string;
-  /** Since when it has been running or dead: ISO 8601, UTC. */
+  /** Since when it has been running, dead, done or cancelled: ISO 8601, UTC. */
   readonly since?: string;
   /** When the next attempt may begin, if it is retrying: ISO 8601, UTC. */
   readonly due?: string;
@@ -124,28 +168,96 @@ export interface JobStatus {
   readonly reason?: string;
 }
 
+/** One attempt of a job. */
+export interface Attempt {
+  /** Its place among all attempts of the job, from 1 on. Unlike `Job.attempt`, this also counts released ones. */
+  readonly number: number;
+  /** Name of its worker. */
+  readonly worker: string;
+  /** When it began: ISO 8601, UTC. */
+  readonly started: string;
+  /** When it ended, unless it is running: ISO 8601, UTC. */
+  readonly ended?: string;
+  /** Its result. A `released` attempt does not count as a failure. */
+  readonly status: "running" | "done" | "failed" | "released" | "cancelled";
+  /** The first line of the reason why it has failed or was released, such as `exit status 1`. */
+  readonly reason?: string;
+  /** The last 65,536 characters that its worker has logged. */
+  readonly output: string;
+  /** Number of characters that the worker has logged before these. */
+  readonly skipped: number;
+}
+
+/** One job with its history. */
+export interface JobDetails extends JobStatus {
+  /** Its last 25 attempts, the oldest first. NATS and Redis keep none. */
+  readonly attempts: readonly Attempt[];
+}
+
 /** Compares two jobs for a list with the oldest event first. */
 export function compareJobs(one: JobStatus, other: JobStatus): number {
   return one.time < other.time || (one.time === other.time && one.id < other.id) ? -1 : 1;
 }
 
-/** The work groups of a bus, as an operator sees them. */
+/** The work groups of a bus, as an operator sees them. A method that a backend lacks rejects with a `BusError`. */
 export interface WorkGroups {
   /** Returns the names of the groups, in order. Missing where that takes as long as {@linkcode WorkGroups.list}. */
   names?(): Promise<readonly string[]>;
   /** Lists the groups by name. */
   list(): Promise<readonly GroupStatus[]>;
   /**
-   * Lists the jobs of a group that are not done, the oldest first.
+   * Lists the jobs of a group, the oldest first.
    *
    * @param group its name
-   * @param states the states to list `@default all`
+   * @param states the states to list `@default all but done and cancelled`
    * @throws {BusError} If there is no such group.
    */
   jobs(group: string, states?: readonly JobState[]): Promise<readonly JobStatus[]>;
   /**
-   * Lets workers try jobs again at once: dead ones and those that wait for their next attempt. Their failures are
-   * forgotten.
+   * Looks a job up.
+   *
+   * @param group its name
+   * @param id id of the event
+   * @returns `undefined` if the group has no such job, or does not remember it any more
+   * @throws {BusError} If there is no such group.
+   */
+  job(group: string, id: string): Promise<JobDetails | undefined>;
+  /**
+   * Reads the payload of a job.
+   *
+   * @param group its name
+   * @param id id of the event
+   * @returns `undefined` if the group has no such job, or the bus has removed its event
+   * @throws {BusError} If there is no such group.
+   */
+  payload(group: string, id: string): Promise<Uint8Array | undefined>;
+  /**
+   * Cancels jobs that are waiting, running or retrying. A running job's `signal` is aborted. That job is cancelled once
+   * its worker answers or vanishes, unless the worker acknowledges it.
+   *
+   * @param group its name
+   * @param ids ids of the events
+   * @returns the number of jobs
+   * @throws {BusError} If there is no such group.
+   */
+  cancel(group: string, ids: readonly string[]): Promise<number>;
+  /**
+   * Lets no attempt begin until {@linkcode WorkGroups.resume}. Running jobs go on.
+   *
+   * @param group its name
+   * @throws {BusError} If there is no such group.
+   */
+  pause(group: string): Promise<void>;
+  /**
+   * Ends a pause.
+   *
+   * @param group its name
+   * @throws {BusError} If there is no such group.
+   */
+  resume(group: string): Promise<void>;
+  /**
+   * Lets workers try jobs again at once: dead ones, cancelled ones and those that wait for their next attempt. Their
+   * count of failures begins anew.
    *
    * @param group its name
    * @param ids ids of the events `@default all dead jobs`
@@ -154,8 +266,7 @@ export interface WorkGroups {
    */
   retry(group: string, ids?: readonly string[]): Promise<number>;
   /**
-   * Drops jobs that no worker has. The events stay on the bus. The group takes its events from the bus in turn. An
-   * event that it has not taken yet is not a job, and cannot be dropped.
+   * Drops jobs that no worker has. The group forgets them, and the events stay on the bus.
    *
    * @param group its name
    * @param ids ids of the events `@default all dead jobs`
@@ -191,6 +302,21 @@ export function checkGroupName(name: string): void {
   throw new BusError(
     `${JSON.stringify(name)} is not the name of a work group: use 1 to 64 letters, digits, "-" and "_"`,
   );
+}
+
+/**
+ * Checks the settings of a group.
+ *
+ * @throws {BusError} If a number is out of its range.
+ */
+export function checkGroupSettings(group: string, { rate, limit, history }: GroupSettings): void {
+  const numbers = [["rate.jobs", rate?.jobs, 1], ["limit", limit, 1], ["history", history, 0]] as const;
+  const refusal = (reason: string) => new BusError(`cannot work on the group ${group}: ${reason}`);
+  for (const [name, value, least] of numbers) {
+    if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= least)) continue;
+    throw refusal(`${name} takes a whole number from ${least} on, not ${value}`);
+  }
+  if (rate && !(rate.periodMs > 0)) throw refusal(`rate.periodMs takes a number above 0, not ${rate.periodMs}`);
 }
 
 /** Default number of further attempts. */

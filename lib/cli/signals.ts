@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { LIBRARY } from "../internal/libc.ts";
 
 /** Exit status after an interrupt, as in shells. */
 export const INTERRUPTED = 130;
@@ -82,6 +83,38 @@ export function onSignal(signal: Deno.Signal, listener: () => void): Disposable 
       taken.set(signal, (taken.get(signal) ?? 0) - 1);
     },
   };
+}
+
+/** The number of SIGHUP, and the two actions of a signal that are not a handler. */
+const SIGHUP = 1;
+const SIG_DFL = 0n;
+const SIG_IGN = 1n;
+
+/**
+ * Keeps SIGHUP from ending a process that was started to ignore it, as by `nohup`. Call it before any signal has a
+ * listener. Deno handles SIGHUP from the first listener on, and `deno run` adds one of its own after half a second.
+ */
+export function keepIgnoringHangUp(): void {
+  if (Deno.build.os === "windows") return;
+  const action = hangUpAction();
+  // If the first action is unknown, go by standard error: `nohup` never leaves it on a terminal.
+  if (action === SIG_IGN || (action !== SIG_DFL && !Deno.stderr.isTerminal())) onSignal("SIGHUP", () => {});
+}
+
+/** Returns the address of the handler of SIGHUP; `undefined` if this process may not load the C library. */
+function hangUpAction(): bigint | undefined {
+  if (Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return undefined;
+  try {
+    const library = Deno.dlopen(LIBRARY, { sigaction: { parameters: ["i32", "pointer", "buffer"], result: "i32" } });
+    // A `struct sigaction`, which begins with the handler.
+    const action = new BigUint64Array(32);
+    library.symbols.sigaction(SIGHUP, null, action);
+    library.close();
+    return action[0];
+  } catch {
+    // The system has another C library.
+    return undefined;
+  }
 }
 
 /**

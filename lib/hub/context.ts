@@ -12,7 +12,6 @@ import type { FrameCache } from "./delivery/frames.ts";
 import type { Scheduler } from "./delivery/scheduler.ts";
 import type { UnreadFrames } from "./delivery/send_queue.ts";
 import type { HubLimits, HubOptions } from "./options.ts";
-import type { OpenGroups } from "./session/open_groups.ts";
 import type { HubCounters } from "./stats.ts";
 
 /** Parts of one hub. */
@@ -37,8 +36,8 @@ export interface HubContext {
   readonly messages: Pick<Quota<unknown>, "add">;
   /** Makes frames that several clients receive. */
   readonly frames: FrameCache;
-  /** The work groups that clients work in. */
-  readonly groups: OpenGroups;
+  /** A promise for each worker that has yet to give back its jobs. The hub waits for them when it closes. */
+  readonly leavingWorkers: Set<Promise<unknown>>;
   /** The number of bytes that a socket may hold. */
   readonly writeBudget: WriteBudget;
   /** The frames that are queued for slow clients. */

@@ -23,10 +23,9 @@
  */
 import type { Access } from "../auth/access.ts";
 import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
-import { BusError, type GapError, type UnreadableEventError } from "../bus/errors.ts";
+import type { GapError, UnreadableEventError } from "../bus/errors.ts";
 import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
 import type { Position } from "../bus/position/position.ts";
-import type { Jobs, WorkOptions } from "../bus/work.ts";
 import { LongWork } from "../internal/async/event_loop.ts";
 import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
 import { messageOf } from "../internal/errors.ts";
@@ -42,7 +41,6 @@ import { UnreadFrames } from "./delivery/send_queue.ts";
 import { guarded } from "./guarded.ts";
 import type { AddConnectionOptions, HubConnection, HubOptions } from "./options.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL, UNAUTHORIZED } from "./protocol/subprotocols.ts";
-import { OpenGroups } from "./session/open_groups.ts";
 import { ClientRequests } from "./session/requests.ts";
 import { ClientSession } from "./session/session.ts";
 import { HubCounters, type HubStats } from "./stats.ts";
@@ -133,7 +131,7 @@ export class Hub {
         drop: (client) => client.dropMessages(),
       }),
       frames: new FrameCache(),
-      groups: new OpenGroups(bus),
+      leavingWorkers: new Set(),
       writeBudget: new WriteBudget(),
       unread,
     };
@@ -266,33 +264,6 @@ export class Hub {
     return this.#fanOut.publish(topic, payload, options);
   }
 
-  /**
-   * Adds a worker to a work group of the bus, as {@linkcode Bus.work} does. The hub keeps the group open for ten
-   * seconds after its last worker, so that workers may come and go.
-   *
-   * @param group name of the group
-   * @param filter the events of the group `@default those that the group has, and ">" if it is new`
-   * @param options of the worker
-   * @throws {FilterError} If one of the filters is invalid.
-   * @throws {BusError} If the name is not one of a group, or the bus has no work groups.
-   */
-  work(group: string, filter?: string | readonly string[], options: WorkOptions = {}): Jobs {
-    return this.#shared.groups.work(group, filter, options);
-  }
-
-  /**
-   * Deletes a work group with all its jobs, also if the hub keeps it open. The events stay on the bus.
-   *
-   * @param group its name
-   * @throws {BusError} If there is no such group, or it has workers.
-   */
-  async deleteGroup(group: string): Promise<void> {
-    const { groups } = this.#shared.bus;
-    if (groups === undefined) throw new BusError(`cannot delete the work group ${group}: this bus has no work groups`);
-    await this.#shared.groups.release(group);
-    await groups.delete(group);
-  }
-
   /** The connections, as `GET /connections` lists them. */
   get connections(): readonly ConnectionStatus[] {
     return Array.from(this.#clients.values(), ({ status }) => status);
@@ -347,7 +318,7 @@ export class Hub {
     this.#closeAll(1001, "the hub is ending");
     // Further clients may have left meanwhile.
     await Promise.all(Array.from(this.#leaving, (client) => client.published()));
-    await this.#shared.groups.close();
+    await Promise.allSettled(this.#shared.leavingWorkers);
     await this.#shared.work.close();
     this.#shared.scheduler.close();
     await this.#fanOut.close();

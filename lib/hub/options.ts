@@ -115,7 +115,7 @@ export interface HubHandlerOptions extends HubOptions {
    * @default {true}
    */
   readonly dashboard?: boolean;
-  /** Called with the reason when the hub refuses a request because of its `Host` or `Origin`. */
+  /** Called with the reason when the hub refuses a `Host`, an `Origin`, or the credentials of a publisher. */
   readonly onRefused?: (reason: string) => void;
 }
 

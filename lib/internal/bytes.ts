@@ -1,5 +1,5 @@
 /**
- * Joins byte strings, converts them, and writes them completely.
+ * Joins byte strings, and writes them completely.
  *
  * @module
  */
@@ -19,27 +19,6 @@ export function concatenated(parts: readonly Uint8Array[]): Uint8Array {
     at += part.length;
   }
   return whole;
-}
-
-/**
- * Adds text to the end of a file, or nothing if there is no room for all of it.
- *
- * @param file the file, at its end
- * @param size its size in bytes
- * @param text the text
- * @returns the new size
- * @throws {Error} If the text cannot be written. The file is then as it was.
- */
-export function appendWhole(file: Deno.FsFile, size: number, text: string): number {
-  const bytes = new TextEncoder().encode(text);
-  try {
-    writeAllSync(file, bytes);
-  } catch (error) {
-    file.truncateSync(size);
-    file.seekSync(size, Deno.SeekMode.Start);
-    throw error;
-  }
-  return size + bytes.length;
 }
 
 /**

@@ -7,7 +7,7 @@
 /**
  * The C library, which is loaded already. The system does not search the working directory for a name without a slash.
  */
-export const LIBRARY = "libc.so.6";
+export const LIBRARY = globalThis.Deno?.build.os === "darwin" ? "/usr/lib/libSystem.B.dylib" : "libc.so.6";
 
 const SYMBOLS = {
   open: { parameters: ["buffer", "i32"], result: "i32" },

@@ -6,7 +6,7 @@
  */
 import { type IncomingMessage, request } from "node:http";
 import type { Duplex } from "node:stream";
-import { text } from "node:stream/consumers";
+import { arrayBuffer } from "node:stream/consumers";
 import { refusalReason } from "../hub/client/connect_error.ts";
 import type { HubResponse } from "../hub/client/http_request.ts";
 import type { OtherWebSocket, Transport } from "../hub/client/transport.ts";
@@ -89,7 +89,8 @@ async function ask(address: IrohAddress, method: string, path: string, body: str
     request(`http://localhost/${path}`, { method, ...optionsFor(address) }, resolve).on("error", reject).end(body);
   });
   try {
-    return { status: response.statusCode ?? 0, text: await text(response) };
+    const bytes = new Uint8Array(await arrayBuffer(response));
+    return { status: response.statusCode ?? 0, bytes, text: new TextDecoder().decode(bytes) };
   } finally {
     response.socket?.destroy();
   }

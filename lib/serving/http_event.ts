@@ -22,6 +22,9 @@ const UNMARKED = /^(?:content-type|traceparent|tracestate|ce-.*)$/;
 /** Content types that `curl -d` and `fetch` add to any body. A client that means one of them marks it. */
 const ADDED_BY_CLIENTS = ["application/x-www-form-urlencoded", "text/plain;charset=UTF-8"];
 
+/** A header of an HTTP message, with its name in lower case. */
+export type HttpHeader = readonly [name: string, value: string];
+
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
@@ -29,7 +32,7 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  *
  * @param headers of the request
  */
-export function eventHeadersOf(headers: Headers): EventHeaders {
+export function eventHeadersOf(headers: Iterable<HttpHeader>): EventHeaders {
   const found: Record<string, string> = {};
   for (const [name, value] of headers) {
     if (name.startsWith(MARK)) found[name.slice(MARK.length)] = decodeHeader(value);
@@ -93,22 +96,30 @@ export interface BodyLimits {
 /**
  * Reads the body of a request, and decodes it if it is compressed with gzip.
  *
+ * @param request with a body
+ * @param limits of the body
+ * @param verify receives the body before it is decoded, and rejects to refuse it
  * @throws {HttpError} If it is too large before or after that, has another encoding, or does not arrive.
  */
-export async function readBody(request: Request, limits: BodyLimits): Promise<Uint8Array> {
+export async function readBody(
+  request: Request,
+  limits: BodyLimits,
+  verify?: (sent: Uint8Array) => Promise<void>,
+): Promise<Uint8Array> {
   const encoding = request.headers.get("content-encoding")?.toLowerCase() || "identity";
-  if (encoding === "identity") return await readBytes(request, limits);
-  if (encoding !== "gzip" && encoding !== "x-gzip") {
+  if (!["identity", "gzip", "x-gzip"].includes(encoding)) {
     const message = `cannot decode a body with Content-Encoding ${JSON.stringify(encoding)}; use gzip, or no encoding`;
     throw new HttpError(415, message, { "accept-encoding": "gzip" });
   }
-  const compressed = await readBytes(request, limits);
+  const sent = await readBytes(request, limits);
+  await verify?.(sent);
+  if (encoding === "identity") return sent;
   const { gunzipSync } = await import("node:zlib");
   // A few kilobytes can take milliseconds to decode.
   await yieldForLongStep();
   try {
     // The result is a part of a larger buffer.
-    return new Uint8Array(gunzipSync(compressed, { maxOutputLength: limits.maxBytes }));
+    return new Uint8Array(gunzipSync(sent, { maxOutputLength: limits.maxBytes }));
   } catch (error) {
     if (error instanceof RangeError) throw tooLarge(limits.maxBytes);
     throw new HttpError(400, `cannot decode the body as gzip: ${messageOf(error)}`);

@@ -1,223 +1,308 @@
 /**
- * The work groups of a bus for an operator: counts, jobs, and actions on them.
+ * The work groups of a bus that keeps them in SQLite, for an operator: counts, jobs, and actions on them.
+ *
+ * An event that no worker has made a job of yet counts as a waiting job.
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { groupInUse, missingGroup } from "../bus/errors.ts";
+import type { EventHead } from "../bus/event/event.ts";
 import { timeAt } from "../bus/event/time.ts";
-import { compareJobs, type GroupStatus, type JobState, type JobStatus, type WorkGroups } from "../bus/work.ts";
-import type { GroupRecord, GroupState, JobEntry } from "./group_state.ts";
-import type { GroupStore } from "./group_store.ts";
+import {
+  type Attempt,
+  compareJobs,
+  type GroupStatus,
+  type JobDetails,
+  type JobState,
+  type JobStatus,
+  OPEN_JOB_STATES,
+  type WorkGroups,
+} from "../bus/work.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { waitAtMost } from "../internal/async/timers.ts";
+import { failureOf, type GroupHost } from "./group_host.ts";
+import { type Group, type JobRow, JobStore, stateOf, statusOf, type StoredState } from "./job_store.ts";
 
-/** Opens and lists the groups of a bus. */
-export interface GroupDirectory {
-  /** Returns the names of the groups, in order. */
-  names(): readonly string[];
-  /** Whether there is a group with this name. */
-  has(name: string): boolean;
-  /** Opens a group without adding a worker. The caller closes it. */
-  open(name: string): Promise<GroupStore>;
-  /** Deletes a group that has no workers. */
-  remove(name: string): Promise<void>;
-}
+/** Number of jobs that are read or changed at once. */
+const PAGE = 256;
 
-/**
- * Maximum number of dead jobs that one change tries again or drops. A directory has a file for each, and no process can
- * change the group meanwhile.
- */
-const MOST_CHANGED = 100;
+/** Maximum time for the work that killed processes have left, in milliseconds. A full disk must not stop an operator. */
+const TIDY_MS = 1000;
+
+/** The states in the table that may stand for each state that an operator sees. */
+const STORED_STATES: Readonly<Record<JobState, readonly StoredState[]>> = {
+  waiting: ["waiting", "blocked", "retrying"],
+  running: ["running", "cancelling"],
+  retrying: ["retrying"],
+  dead: ["dead"],
+  done: ["done"],
+  cancelled: ["cancelled"],
+};
+
+/** Selects jobs with the names of their workers. */
+const JOBS = `SELECT *, (SELECT options ->> 'worker' FROM workers WHERE number = worker) AS workerName FROM jobs`;
+
+type ListedRow = JobRow & { readonly workerName: string | null };
+
+type AttemptRow = Pick<Attempt, "number" | "worker" | "status" | "skipped"> & {
+  readonly started: number;
+  readonly ended: number | null;
+  readonly reason: string;
+  readonly text: string;
+};
+
+/** A running attempt without output. */
+const SILENT = { ended: null, status: "running", reason: "", text: "", skipped: 0 } as const;
 
 /** The groups of one bus. */
 export class StoredGroups implements WorkGroups {
-  readonly #directory: GroupDirectory;
+  readonly #host: GroupHost;
 
-  /** @param directory opens and lists the groups */
-  constructor(directory: GroupDirectory) {
-    this.#directory = directory;
+  constructor(host: GroupHost) {
+    this.#host = host;
   }
 
-  // deno-lint-ignore require-await -- so that an error becomes a rejection
   async names(): Promise<readonly string[]> {
-    return this.#directory.names();
+    return await this.#use((store) => store.groups().map(({ name }) => name)) ?? [];
   }
 
   async list(): Promise<readonly GroupStatus[]> {
-    const groups: GroupStatus[] = [];
-    for (const name of this.#directory.names()) {
-      // A bus can have thousands of groups.
+    return await this.#use(async (store) => {
+      await this.#host.update();
+      const statuses: GroupStatus[] = [];
+      for (const { name } of store.groups()) {
+        // A bus can have thousands of groups, and an operator may delete one meanwhile.
+        if (isTurnOver()) await yieldToEventLoop();
+        if (store.findGroup(name) !== undefined) statuses.push(await this.#status(store, name));
+      }
+      return statuses;
+    }) ?? [];
+  }
+
+  async #status(store: JobStore, name: string): Promise<GroupStatus> {
+    const { group, newest, workers, counts } = atOneMoment(store, () => countJobs(store, name));
+    const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
+    let { done } = group;
+    let oldest: string | undefined;
+    const count = (state: JobState, number: number, time: string) => {
+      if (state === "done") done += number;
+      if (state === "done" || state === "cancelled") return;
+      jobs[state] += number;
+      if (state !== "dead" && (oldest === undefined || time < oldest)) oldest = time;
+    };
+    for (const row of counts) count(stateOf(row), row.jobs, row.oldest);
+    for await (const events of this.#untaken(store, group, newest)) {
+      for (const { time } of events) count("waiting", 1, time);
+    }
+    const { filters, order, paused, settings } = group;
+    return {
+      name,
+      filters,
+      order,
+      paused,
+      ...settings,
+      workers,
+      jobs,
+      done,
+      ...oldest === undefined ? {} : { oldest },
+    };
+  }
+
+  /** Returns the events that have not become jobs, or jobs with a number above `newest`, in pieces. */
+  async *#untaken(store: JobStore, group: Group, newest?: number): AsyncGenerator<EventHead[]> {
+    for (let { position } = group;;) {
+      const page = this.#host.after({ ...group, position });
+      if (page !== undefined) {
+        position = page.position;
+        yield store.unknown(group, page.events, newest);
+      } else if (this.#host.needsUpdate) await this.#host.update();
+      else return;
       if (isTurnOver()) await yieldToEventLoop();
-      try {
-        groups.push(await this.#with(name, (store) => statusOf(name, store)));
-      } catch (error) {
-        // An operator may have deleted the group meanwhile.
-        if (this.#directory.has(name)) throw error;
-      }
     }
-    return groups;
   }
 
-  jobs(group: string, states?: readonly JobState[]): Promise<readonly JobStatus[]> {
-    const isWanted = (state: JobState) => states?.includes(state) ?? true;
-    return this.#with(group, async (store) => (await jobsOf(store, isWanted)).sort(compareJobs));
-  }
-
-  retry(group: string, given?: readonly string[]): Promise<number> {
-    const ids = given && new Set(given);
-    return this.#with(group, async (store) => {
-      const dead = await changeDead(store, ids, (state, id) => state.record(["add", [id]]));
-      const isDelayed = ({ failures, due }: Readonly<JobEntry>) => failures > 0 || due > 0;
-      const delayed = await changeFree(store, ids, isDelayed, (job) => ["wait", job, 0, 0, ""]);
-      store.wake();
-      return dead + delayed;
+  jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
+    return this.#useGroup(name, async (store, group) => {
+      // A job that changes meanwhile may be found twice.
+      const jobs = new Map<string, JobStatus>();
+      if (states.includes("waiting")) {
+        await this.#host.update();
+        for await (const events of this.#untaken(store, group)) {
+          for (const event of events) jobs.set(event.id, { ...event, state: "waiting", failures: 0 });
+        }
+      }
+      for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {
+        for await (const rows of pagesOf(store, name, state)) for (const row of rows) jobs.set(row.id, listed(row));
+      }
+      return [...jobs.values()].filter(({ state }) => states.includes(state)).sort(compareJobs);
     });
   }
 
-  drop(group: string, given?: readonly string[]): Promise<number> {
-    const ids = given && new Set(given);
-    return this.#with(group, async (store) => {
-      return await changeDead(store, ids, () => {}) + await changeFree(store, ids, () => true, (job) => ["drop", job]);
+  job(name: string, id: string): Promise<JobDetails | undefined> {
+    return this.#useGroup(name, async (store) => {
+      if (findJob(store, name, id) === undefined) await this.#host.update();
+      return atOneMoment(store, () => this.#details(store, name, id));
     });
   }
 
-  async delete(group: string): Promise<void> {
-    const keysIn = async (store: GroupStore) => Array.from((await store.refresh()).workers.values(), ({ key }) => key);
-    // A group whose workers were killed still lists them. On a server, it takes seconds to find out that one is gone.
-    const gone = new Set<string>();
-    await this.#with(group, async (store) => {
-      await Promise.all(Array.from(new Set(await keysIn(store)), async (key) => {
-        if (await store.presenceOf(key) === "gone") gone.add(key);
+  #details(store: JobStore, name: string, id: string): JobDetails | undefined {
+    const row = findJob(store, name, id);
+    if (row === undefined) {
+      const event = this.#findUntaken(store, name, id);
+      return event && { ...event, state: "waiting", failures: 0, attempts: [] };
+    }
+    const attempts = store.database.sql.all<AttemptRow>(
+      "SELECT * FROM attempts WHERE job = ? ORDER BY number",
+      row.number,
+    );
+    if (row.workerName !== null && attempts.at(-1)?.number !== row.attempts) {
+      attempts.push({ ...SILENT, number: row.attempts, worker: row.workerName, started: row.at });
+    }
+    return { ...listed(row), attempts: attempts.map(attemptOf) };
+  }
+
+  #findUntaken(store: JobStore, name: string, id: string): EventHead | undefined {
+    const group = store.group(name);
+    const event = this.#host.findAfter(group, id);
+    return event && store.unknown(group, [event]).at(0);
+  }
+
+  async payload(name: string, id: string): Promise<Uint8Array | undefined> {
+    return await this.job(name, id) && this.#host.read(name, id)?.payload;
+  }
+
+  retry(name: string, ids?: readonly string[]): Promise<number> {
+    return this.#change(name, ids, "retry");
+  }
+
+  drop(name: string, ids?: readonly string[]): Promise<number> {
+    return this.#change(name, ids, "drop");
+  }
+
+  cancel(name: string, ids: readonly string[]): Promise<number> {
+    return this.#change(name, ids, "cancel");
+  }
+
+  /** Applies an action to some jobs, or to all dead ones. Returns the number of those to which it applies. */
+  #change(name: string, named: readonly string[] | undefined, action: "retry" | "drop" | "cancel"): Promise<number> {
+    return this.#useGroup(name, async (store) => {
+      const ids = [...new Set(named ?? (await this.jobs(name, ["dead"])).map(({ id }) => id))];
+      if (named !== undefined) await this.#host.update();
+      const apply = (id: string) => {
+        const event = action === "retry" ? undefined : this.#findUntaken(store, name, id);
+        if (event !== undefined) store.add(store.group(name), event);
+        const job = findJob(store, name, id);
+        // Another operator may have retried a dead job meanwhile.
+        return job !== undefined && (named !== undefined || job.state === "dead") && store[action](job);
+      };
+      let count = 0;
+      for (let at = 0; at < ids.length; at += PAGE) {
+        if (isTurnOver()) await yieldToEventLoop();
+        count += await store.write(() => ids.slice(at, at + PAGE).filter(apply).length);
+      }
+      if (action === "cancel") await tidy(store.announce());
+      return count;
+    });
+  }
+
+  pause(name: string): Promise<void> {
+    return this.#useGroup(name, (store) => store.write(() => store.setPaused(name, true)));
+  }
+
+  resume(name: string): Promise<void> {
+    return this.#useGroup(name, (store) => store.write(() => store.setPaused(name, false)));
+  }
+
+  delete(name: string): Promise<void> {
+    return this.#useGroup(name, (store) =>
+      store.write(() => {
+        const workers = countWorkers(store, store.group(name).name);
+        if (workers > 0) throw groupInUse(name, workers);
+        store.deleteGroup(name);
       }));
-    });
-    // Read the group anew, since a supervisor may have started another worker meanwhile.
-    await this.#with(group, async (store) => {
-      const count = (await keysIn(store)).filter((key) => !gone.has(key)).length;
-      if (count > 0) throw groupInUse(group, count);
-      await this.#directory.remove(group);
-    });
   }
 
-  async #with<Result>(group: string, action: (store: GroupStore) => Result | Promise<Result>): Promise<Result> {
-    if (!this.#directory.has(group)) throw missingGroup(group);
-    const store = await this.#directory.open(group);
+  async #useGroup<Result>(name: string, use: (store: JobStore, group: Group) => Promise<Result>): Promise<Result> {
+    const used = await this.#use(async (store) => ({ result: await use(store, store.group(name)) }));
+    if (used === undefined) throw missingGroup(name);
+    return used.result;
+  }
+
+  /** Uses the groups. Returns `undefined` if the bus has never had one. */
+  async #use<Result>(use: (store: JobStore) => Result | Promise<Result>): Promise<Result | undefined> {
     try {
-      return await action(store);
+      const database = await this.#host.open();
+      if (database === undefined) return undefined;
+      const store = JobStore.of(this.#host, database);
+      await tidy(store.removeVanished());
+      return await use(store);
     } catch (error) {
-      // Another operator may have deleted the group meanwhile.
-      throw this.#directory.has(group) ? error : missingGroup(group);
-    } finally {
-      await store.close();
+      throw failureOf(this.#host, error);
     }
   }
 }
 
-/**
- * Takes jobs from the dead ones.
- *
- * @param store the group
- * @param ids of the jobs; `undefined` stands for all dead ones
- * @param onEach is called for each job, within a change
- * @returns the number of jobs
- */
-async function changeDead(
-  store: GroupStore,
-  ids: ReadonlySet<string> | undefined,
-  onEach: (state: GroupState, id: string) => void,
-): Promise<number> {
-  const dead = ids === undefined ? await store.deadIds() : [...ids];
-  let count = 0;
-  for (let at = 0; at < dead.length; at += MOST_CHANGED) {
-    if (isTurnOver()) await yieldToEventLoop();
-    // Others may not be dead, or another operator may have retried or dropped them meanwhile.
-    count += await store.changeDead(dead.slice(at, at + MOST_CHANGED), (state, still) => {
-      for (const id of still) {
-        onEach(state, id);
-        store.forget(id);
-      }
-      return still.length;
-    });
-  }
-  return count;
+/** Waits for work that the next worker does if it fails, as it does on a read-only disk. */
+function tidy(work: Promise<void>): Promise<void> {
+  return waitAtMost(TIDY_MS, work.catch(() => {}));
 }
 
-/**
- * Changes jobs that no worker has, besides the dead ones.
- *
- * @param store the group
- * @param ids of the jobs; `undefined` stands for none
- * @param isWanted selects some of them
- * @param record returns the record of the change
- * @returns the number of changed jobs
- */
-async function changeFree(
-  store: GroupStore,
-  ids: ReadonlySet<string> | undefined,
-  isWanted: (entry: Readonly<JobEntry>) => boolean,
-  record: (job: number) => GroupRecord,
-): Promise<number> {
-  if (ids === undefined) return 0;
-  return await store.change((state) => {
-    const jobs = [...state.jobs].filter(([, job]) => job.worker === undefined && ids.has(job.id) && isWanted(job));
-    for (const [job] of jobs) state.record(record(job));
-    return jobs.length;
-  });
+/** Runs queries that see no change of another process. Node 22 would not parse a `using` declaration. */
+function atOneMoment<Result>({ database }: JobStore, queries: () => Result): Result {
+  const snapshot = database.sql.snapshot();
+  try {
+    return queries();
+  } finally {
+    snapshot[Symbol.dispose]();
+  }
 }
 
-async function statusOf(name: string, store: GroupStore): Promise<GroupStatus> {
-  const state = await store.refresh();
-  const { filters, order } = state.definition ?? { filters: [], order: "none" };
-  const waiting = await store.waiting();
-  const now = Date.now();
-  const jobs = { waiting: waiting.length, running: 0, retrying: 0, dead: await store.countDead() };
-  let oldest = waiting[0]?.time;
-  for (const entry of state.jobs.values()) {
-    jobs[state.stateOf(entry, now)]++;
-    const { time } = store.headOf(entry.id);
-    if (oldest === undefined || time < oldest) oldest = time;
-    // The next step skips jobs that are done meanwhile.
-    if (isTurnOver()) await yieldToEventLoop();
-  }
+function countJobs(store: JobStore, name: string) {
+  const { sql } = store.database;
   return {
-    name,
-    filters,
-    order,
-    workers: state.workers.size,
-    jobs,
-    done: state.done,
-    ...oldest === undefined ? {} : { oldest },
+    group: store.group(name),
+    newest: sql.get<{ seq: number }>("SELECT seq FROM sqlite_sequence WHERE name = 'jobs'")?.seq ?? 0,
+    workers: countWorkers(store, name),
+    counts: sql.all<Pick<JobRow, "state" | "failures" | "at"> & { jobs: number; oldest: string }>(
+      `SELECT state, failures, at, count(*) AS jobs, min(time) AS oldest FROM jobs
+       WHERE name = ? GROUP BY state, failures = 0 AND at <= ?`,
+      name,
+      Date.now(),
+    ),
   };
 }
 
-async function jobsOf(store: GroupStore, isWanted: (state: JobState) => boolean): Promise<JobStatus[]> {
-  const state = await store.refresh();
-  const now = Date.now();
-  const jobs: JobStatus[] = [];
-  for (const entry of state.jobs.values()) {
-    const { id, worker, failures, due, since, reason } = entry;
-    const jobState = state.stateOf(entry, now);
-    if (!isWanted(jobState)) continue;
-    jobs.push({
-      ...store.headOf(id),
-      state: jobState,
-      failures,
-      ...worker === undefined ? {} : { worker: state.workers.get(worker)?.name ?? "", since: timeAt(since) },
-      ...jobState === "retrying" ? { due: timeAt(Math.max(due, now)) } : {},
-      ...reason === "" ? {} : { reason },
-    });
+function countWorkers({ database: { sql } }: JobStore, name: string): number {
+  return sql.get<{ count: number }>("SELECT count(*) AS count FROM workers WHERE name = ?", name)?.count ?? 0;
+}
+
+function findJob({ database: { sql } }: JobStore, name: string, id: string): ListedRow | undefined {
+  return sql.get(`${JOBS} WHERE name = ? AND id = ?`, name, id);
+}
+
+async function* pagesOf(store: JobStore, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
+  const sql = `${JOBS} WHERE name = ? AND state = ? AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE}`;
+  for (let last = { at: Number.MIN_SAFE_INTEGER, number: 0 }; last !== undefined;) {
+    const rows = store.database.sql.all<ListedRow>(sql, name, state, last.at, last.number);
+    yield rows;
+    last = rows[PAGE - 1];
     if (isTurnOver()) await yieldToEventLoop();
   }
-  // These two take long: one reads the names of all events, the other a file for each job.
-  if (isWanted("waiting")) {
-    for (const head of await store.waiting()) {
-      jobs.push({ ...head, state: "waiting", failures: 0 });
-      if (isTurnOver()) await yieldToEventLoop();
-    }
-  }
-  if (isWanted("dead")) {
-    for await (const { id, time, topic, failures, reason, since } of store.dead()) {
-      jobs.push({ id, time, topic, state: "dead", failures, since: timeAt(since), reason });
-      if (isTurnOver()) await yieldToEventLoop();
-    }
-  }
-  return jobs;
+}
+
+function listed(row: ListedRow): JobStatus {
+  return { ...statusOf(row), ...row.workerName === null ? {} : { worker: row.workerName } };
+}
+
+function attemptOf({ number, worker, started, ended, status, reason, text, skipped }: AttemptRow): Attempt {
+  return {
+    number,
+    worker,
+    started: timeAt(started),
+    ...ended === null ? {} : { ended: timeAt(ended) },
+    status,
+    ...reason === "" ? {} : { reason },
+    output: text,
+    skipped,
+  };
 }

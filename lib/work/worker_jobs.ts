@@ -7,11 +7,8 @@ import type { Job } from "../bus/job.ts";
 import type { Timer } from "../bus/event/time.ts";
 import type { Jobs } from "../bus/work.ts";
 
-/**
- * Maximum time between an answer and the call of `next()` that follows it, in milliseconds, for a worker that takes one
- * job after another.
- */
-const STEADY_MS = 10;
+/** Time for which a job waits for a call of `next()`, in milliseconds. */
+const AHEAD_MS = 10;
 
 /** A call of `next()` that waits for a job. */
 interface Reader {
@@ -39,9 +36,6 @@ export class WorkerJobs implements Jobs {
   readonly #abort = (): void => this.#cancel();
   /** A job that came before the call of `next()` that takes it, and the timer that gives the job back. */
   #ahead: { readonly job: Job; readonly timer: Timer } | undefined;
-  /** When the worker answered last, on the clock of `performance.now()`. */
-  #answeredAt = -Infinity;
-  #isSteady = false;
   #failure: { readonly error: unknown } | undefined;
   #left: Promise<void> | undefined;
 
@@ -70,19 +64,6 @@ export class WorkerJobs implements Jobs {
     return this.#cancelled.signal;
   }
 
-  /**
-   * Whether the worker asks for the next job as soon as it has answered one. Then the change that records the answer
-   * also takes the next job for the worker, which saves half of the changes.
-   */
-  get isSteady(): boolean {
-    return this.#isSteady && this.#readers.length === 0 && this.#ahead === undefined;
-  }
-
-  /** Records that the worker has answered a job. */
-  answered(): void {
-    this.#answeredAt = performance.now();
-  }
-
   /** Hands a job to the first call that waits, or to the next one if that comes soon. */
   deliver(job: Job): void {
     // The group gives back the jobs of a worker that leaves.
@@ -92,9 +73,8 @@ export class WorkerJobs implements Jobs {
     if (this.#ahead !== undefined) return this.#release(job);
     const timer = setTimeout(() => {
       this.#ahead = undefined;
-      this.#isSteady = false;
       this.#release(job);
-    }, STEADY_MS);
+    }, AHEAD_MS);
     this.#ahead = { job, timer };
   }
 
@@ -123,7 +103,6 @@ export class WorkerJobs implements Jobs {
       return Promise.reject(error);
     }
     if (this.#left !== undefined) return Promise.resolve({ done: true, value: undefined });
-    this.#isSteady = performance.now() - this.#answeredAt < STEADY_MS;
     if (this.#ahead !== undefined) {
       const { job, timer } = this.#ahead;
       clearTimeout(timer);

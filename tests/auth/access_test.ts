@@ -99,17 +99,21 @@ async function hubWithTokens(directory: string, ...args: readonly string[]): Pro
 Deno.test("the hub accepts a token as Bearer and as a subprotocol, and answers a wrong or missing one with 401", async () => {
   using directory = temporaryDirectory();
   await using hub = await hubWithTokens(directory.path);
-  const needed = "this hub requires a token; send it as Authorization: Bearer TOKEN\n";
   const unknown = "this hub does not know that token, or it has expired; ask its operator for one\n";
   for (const path of ["/pub/color", "/sub/color", "/metrics"]) {
     const method = path.startsWith("/pub") ? "POST" : "GET";
+    const inUrl = method === "POST" ? ", or for a webhook as ?token=TOKEN" : "";
+    const needed = `this hub requires a token; send it as Authorization: Bearer TOKEN${inUrl}\n`;
     assert.deepEqual(await ask(hub.url + path, { method }), [401, needed]);
     for (const token of ["all-2", "all-1x", "all-", "ALL-1", "alice", "#"]) {
       assert.deepEqual(await ask(hub.url + path, { method, headers: bearer(token) }), [401, unknown]);
     }
     assert.deepEqual(await ask(hub.url + path, { method, headers: { Authorization: "Basic all-1" } }), [401, needed]);
     const response = await fetch(hub.url + path, { method });
-    assert.equal(response.headers.get("www-authenticate"), "Bearer");
+    assert.equal(
+      response.headers.get("www-authenticate"),
+      method === "POST" ? 'Basic realm="ollie", Bearer' : "Bearer",
+    );
     await response.body?.cancel();
   }
   // These answers contain no events.

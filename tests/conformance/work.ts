@@ -1,9 +1,12 @@
 /** Work groups: which worker receives which job, and the effect of each answer. */
 import assert from "node:assert/strict";
 import { type Bus, BusError, type WorkGroups } from "../../mod.ts";
+import { JOB_STATES } from "../../lib/bus/work.ts";
 import { takeJob } from "../support/reading.ts";
 import { within } from "../support/deadline.ts";
 import { type Backend, testOn } from "./backend.ts";
+
+const HOUR_MS = 3_600_000;
 
 function test(
   backend: Backend,
@@ -115,6 +118,49 @@ export function testWork(backend: Backend): void {
     assert(since !== undefined && since >= time.slice(0, 23));
   });
 
+  test(backend, "an operator looks up a job in each open state, with its payload", async (bus) => {
+    await using jobs = bus.work("g", "n");
+    await jobs.ready;
+    const states = ["dead", "retrying", "running", "waiting"];
+    const ids: string[] = [];
+    for (const state of states) ids.push((await bus.publish("n", state)).id);
+    const other = await bus.publish("other", "");
+    const [dead, retrying] = await Promise.all([takeJob(jobs), takeJob(jobs), takeJob(jobs)]);
+    await Promise.all([dead.fail("odd"), retrying.retry(HOUR_MS)]);
+    const found = await Promise.all(ids.map((id) => bus.groups.job("g", id)));
+    assert.deepEqual(found.map((job) => job?.state), states);
+    const payloads = await Promise.all(ids.map((id) => bus.groups.payload("g", id)));
+    assert.deepEqual(payloads.map((payload) => new TextDecoder().decode(payload)), states);
+    const unknown = await Promise.all([other.id, "no id"].map((id) => bus.groups.job("g", id)));
+    assert.deepEqual(unknown, [undefined, undefined]);
+    const [{ jobs: counts, paused }] = await bus.groups.list();
+    assert.deepEqual([counts, paused], [{ waiting: 1, running: 1, retrying: 1, dead: 1 }, false]);
+  });
+
+  test(backend, "an operator cancels a job that waits for its next attempt", async (bus) => {
+    await using jobs = bus.work("g", "n");
+    await jobs.ready;
+    const { id } = await bus.publish("n", "x");
+    await (await takeJob(jobs)).retry(HOUR_MS);
+    assert.equal(await bus.groups.cancel("g", [id]), 1);
+    const [{ jobs: counts, done }] = await bus.groups.list();
+    assert.deepEqual([counts, done], [{ waiting: 0, running: 0, retrying: 0, dead: 0 }, 0]);
+  });
+
+  test(backend, "a job that a leaving worker has not answered waits for that worker's time to stop", async (bus) => {
+    const first = bus.work("g", "n", { graceMs: 300 });
+    await first.ready;
+    await bus.publish("n", "x");
+    const job = await takeJob(first);
+    await using second = bus.work("g");
+    await second.ready;
+    const left = Date.now();
+    const [again] = await Promise.all([takeJob(second), first.return()]);
+    // The clocks of a server and of this process round differently.
+    assert(Date.now() - left >= 295);
+    assert.deepEqual([again.id, again.attempt], [job.id, 1]);
+  });
+
   test(backend, "a bus closes while several workers have jobs", async (bus) => {
     const workers = Array.from({ length: 5 }, () => bus.work("g", "n"));
     await Promise.all(workers.map(({ ready }) => ready));
@@ -136,6 +182,37 @@ export function testWork(backend: Backend): void {
       assert.equal((await takeJob(second)).text(), "x");
     },
   );
+}
+
+/** Tests that NATS and Redis refuse the features that they lack. */
+export function testEngineWork(backend: Backend): void {
+  test(backend, "a worker is refused with an option that the engine cannot honour", async (bus) => {
+    for (
+      const options of [{ rate: { jobs: 1, periodMs: 1000 } }, { announce: true }, { history: 10 }, { sync: true }]
+    ) {
+      const refusal = new RegExp(`cannot work on the group g with the option ${Object.keys(options)}: (NATS|Redis) `);
+      assert.throws(() => bus.work("g", "n", options), refusal);
+    }
+    await using jobs = bus.work("g", "n", { rate: null, limit: null, announce: false, history: 0, sync: false });
+    await jobs.ready;
+  });
+
+  test(backend, "an operator who asks for a finished job learns that the engine keeps none", async (bus) => {
+    await using jobs = bus.work("g", "n");
+    const { id } = await bus.publish("n", "x");
+    await (await takeJob(jobs)).ack();
+    await assert.rejects(bus.groups.job("g", id), /keeps no finished jobs/);
+    await assert.rejects(bus.groups.payload("g", id), /keeps no finished jobs/);
+    await assert.rejects(bus.groups.jobs("g", ["dead", "done"]), /list the done jobs .* keeps no finished jobs/);
+    await assert.rejects(bus.groups.jobs("g", ["cancelled"]), /keeps no finished jobs/);
+  });
+
+  test(backend, "a list of all jobs has those that the engine keeps", async (bus) => {
+    await using jobs = bus.work("g", "n");
+    for (const payload of ["1", "2"]) await bus.publish("n", payload);
+    await (await takeJob(jobs)).ack();
+    assert.deepEqual((await bus.groups.jobs("g", JOB_STATES)).map(({ state }) => state), ["waiting"]);
+  });
 }
 
 /** Tests a backend that keeps the order of jobs. */

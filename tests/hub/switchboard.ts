@@ -8,6 +8,8 @@ export class Switchboard implements AsyncDisposable {
   readonly #connections = new Set<Deno.Conn>();
   readonly #isPassed: (sent: string) => boolean;
   readonly #serving: Promise<void>;
+  /** Exists while the network is cut. */
+  #cut: PromiseWithResolvers<void> | undefined;
 
   /**
    * @param target the port of the first server
@@ -36,8 +38,8 @@ export class Switchboard implements AsyncDisposable {
       const onward = await Deno.connect({ hostname: "127.0.0.1", port: this.target });
       this.#connections.add(onward);
       await Promise.all([
-        connection.readable.pipeThrough(this.#filter()).pipeTo(onward.writable),
-        onward.readable.pipeTo(connection.writable),
+        connection.readable.pipeThrough(this.#filter(this.#isPassed)).pipeTo(onward.writable),
+        onward.readable.pipeThrough(this.#filter(() => true)).pipeTo(connection.writable),
       ]);
     } catch {
       // One side has closed, so both close.
@@ -46,11 +48,13 @@ export class Switchboard implements AsyncDisposable {
     }
   }
 
-  #filter(): TransformStream<Uint8Array<ArrayBuffer>, Uint8Array<ArrayBuffer>> {
+  #filter(isPassed: (sent: string) => boolean): TransformStream<Uint8Array<ArrayBuffer>, Uint8Array<ArrayBuffer>> {
     return new TransformStream({
-      transform: (chunk, controller) => {
-        if (this.#isPassed(new TextDecoder().decode(chunk))) controller.enqueue(chunk);
+      transform: async (chunk, controller) => {
+        await this.#cut?.promise;
+        if (isPassed(new TextDecoder().decode(chunk))) controller.enqueue(chunk);
       },
+      flush: () => this.#cut?.promise,
     });
   }
 
@@ -63,9 +67,16 @@ export class Switchboard implements AsyncDisposable {
     }
   }
 
+  /** Passes nothing on until {@linkcode disconnect}, not even that one side has closed. */
+  cut(): void {
+    this.#cut = Promise.withResolvers();
+  }
+
   /** Closes all connections. New ones are forwarded. */
   disconnect(): void {
     for (const connection of this.#connections) this.#end(connection);
+    this.#cut?.resolve();
+    this.#cut = undefined;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

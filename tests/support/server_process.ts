@@ -15,6 +15,15 @@ export abstract class ServerProcess implements AsyncDisposable {
   /** Starts it again with its data, and waits until it answers. */
   abstract restart(): Promise<void>;
 
+  /** Kills it, and starts it again without its data. */
+  async restartEmpty(): Promise<void> {
+    await this.kill();
+    for (const { name, isDirectory } of Deno.readDirSync(this.directory.path)) {
+      if (isDirectory) Deno.removeSync(`${this.directory.path}/${name}`, { recursive: true });
+    }
+    await this.restart();
+  }
+
   /** Kills it. */
   async kill(): Promise<void> {
     this.child.kill("SIGKILL");

@@ -1,6 +1,7 @@
 /** `deno task demo`: the commands that it suggests work, and it leaves no process or file, however it ends. */
 import assert from "node:assert/strict";
-import { openBus } from "../../mod.ts";
+import { MemoryBus, openBus } from "../../mod.ts";
+import { startInvoices } from "../../tools/demo/invoices.ts";
 import { until } from "../support/deadline.ts";
 import { shell } from "../support/ollie.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";
@@ -8,17 +9,29 @@ import { DEMO, startDemo, TASK } from "./running_demo.ts";
 
 Deno.test("each command that the demo suggests works from any directory", async () => {
   await using demo = await startDemo();
-  assert.equal(demo.commands.length, 4);
-  const [sessions, chat, orders, said] = await paste(demo.commands);
+  assert.equal(demo.commands.length, 5);
+  const [sessions, chat, orders, groups, said] = await paste(demo.commands);
   assert.match(sessions, /^session\.\w+\.state (planning|working|idle)\n$/);
   assert.match(chat, /^message\.sent:conv-\d+ .+\n$/);
   assert.match(JSON.parse(orders).topic, /^(order\.(created|shipped))$/);
+  assert.match(groups, /^invoices\t1\t.*\t4 at once\n$/);
   assert.equal(said, "");
   await using bus = await openBus(`${demo.directory}/bus`);
   for await (const { payload } of bus.subscribe("message.sent:conv-123", { from: "start" })) {
     if (new TextDecoder().decode(payload) === "hello\n") break;
   }
   assert.match(await (await fetch(demo.url)).text(), /<title>.*Ollie/);
+});
+
+Deno.test("the first jobs of the demo's group are done, retried and dead, each with its output", async () => {
+  await using bus = new MemoryBus();
+  await startInvoices(bus, 0);
+  const ids: string[] = [];
+  for (const order of ["o-1", "o-2", "o-3"]) ids.push((await bus.publish("payment.settled", order)).id);
+  await until("the end of the jobs", async () => (await bus.groups.jobs("invoices", ["done", "dead"])).length === 3);
+  const jobs = await Promise.all(ids.map((id) => bus.groups.job("invoices", id)));
+  const replies = jobs.map((job) => job?.attempts.map(({ status, output }) => `${status} ${/^\d+/m.exec(output)}`));
+  assert.deepEqual(replies, [["done 250"], ["failed 421", "done 250"], ["failed 550"]]);
 });
 
 /**
@@ -106,7 +119,7 @@ Deno.test("two demos do not disturb each other", async () => {
   assert.equal(second.directory.slice(0, temporary.length), temporary);
   assert.notEqual(first.url, second.url);
   const answers = await paste(second.commands);
-  assert.deepEqual(answers.map((answer) => answer.slice(0, 7)), ["session", "message", '{"id":"', ""]);
+  assert.deepEqual(answers.map((answer) => answer.slice(0, 7)), ["session", "message", '{"id":"', "invoice", ""]);
 });
 
 Deno.test("a demo that cannot start reports the reason and leaves nothing", async () => {

@@ -1,8 +1,12 @@
-/** Work groups in a directory, after a worker was stopped or killed, or a power cut has damaged a file. */
+/** Work groups in a directory, after a worker was stopped or killed, or files were removed or damaged. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { DamagedIndexError } from "../../lib/backends/directory/index/database.ts";
+import { EventIndex } from "../../lib/backends/directory/index/event_index.ts";
 import { readLines } from "../../tools/bench/lines.ts";
 import { within } from "../support/deadline.ts";
+import { takeJob } from "../support/reading.ts";
+import { databasePath, runSql } from "./database.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("a stopped worker keeps its job, and another worker adds the next events", async () => {
@@ -32,42 +36,86 @@ Deno.test("a stopped worker keeps its job, and another worker adds the next even
   }
 });
 
-Deno.test("a group continues after a line that a killed process or a power cut has damaged", async () => {
+Deno.test("a group whose index is removed repeats no job, and misses none", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const journal = `${path}/work/g/jobs`;
-  for (const damage of ['[["done",1', "\0\0\0\n", 'moved\n[["done"']) {
-    await using bus = new DirectoryBus(path);
-    await bus.publish("a", damage);
-    {
-      await using jobs = bus.work("g");
-      const { value: job } = await jobs.next();
-      assert.equal(job?.text(), damage);
-      Deno.writeTextFileSync(journal, damage, { append: true });
-      await job?.ack();
-    }
-    assert.deepEqual((await bus.groups.list())[0].jobs.waiting, 0);
-  }
   await using bus = new DirectoryBus(path);
-  assert.equal((await bus.groups.list())[0].done, 3);
+  await bus.publish("a", "before the group");
+  {
+    await using jobs = bus.work("g", "a", { from: "now", history: 1 });
+    await jobs.ready;
+    for (const payload of "123") await bus.publish("a", payload);
+    for (const _ of "123") await (await takeJob(jobs)).ack();
+  }
+  // A link copies events with their dates.
+  const copy = await bus.publish("a", "waiting", { time: "2001-01-01T00:00:00Z" });
+  Deno.utimeSync(`${path}/events/${copy.id}`, new Date(), new Date(Date.now() + 1000));
+  await bus.close();
+  Deno.removeSync(`${path}/index`, { recursive: true });
+  assert.equal((await bus.groups.list())[0].jobs.waiting, 1);
+  await using jobs = bus.work("g");
+  assert.equal((await takeJob(jobs)).text(), "waiting");
+  Deno.removeSync(`${path}/index`, { recursive: true });
+  await bus.publish("a", "live");
+  assert.equal((await takeJob(jobs)).text(), "live");
 });
 
-Deno.test("a job is retried if its worker was killed before the journal recorded the job as dead", async () => {
+Deno.test("an operator counts all waiting jobs if the index is removed meanwhile", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   await using bus = new DirectoryBus(path);
-  const { id } = await bus.publish("a", "x");
+  await bus.work("g").return();
+  for (const payload of "123") await bus.publish("a", payload);
+  const { afterSeq } = EventIndex.prototype;
+  EventIndex.prototype.afterSeq = () => {
+    EventIndex.prototype.afterSeq = afterSeq;
+    Deno.removeSync(`${path}/index`, { recursive: true });
+    throw new DamagedIndexError("its files were removed");
+  };
+  assert.equal((await bus.groups.list())[0].jobs.waiting, 3);
+});
+
+Deno.test("an answer waits while another process has the lock, and the event loop goes on", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("a", "x");
+  await using jobs = bus.work("g");
+  const job = await takeJob(jobs);
+  let answer;
   {
-    await using jobs = bus.work("g");
-    await jobs.next();
+    using _ = runSql(directory.path, "BEGIN IMMEDIATE");
+    answer = job.ack();
+    assert.equal((await bus.groups.list())[0].jobs.running, 1);
   }
-  // Such a worker leaves a record of the dead job, but the journal still assigns the job to it.
-  Deno.writeTextFileSync(`${path}/work/g/dead/${id}`, "{}");
-  const records = [["join", 9, "killed", "0-killed"], ["take", 9, 0, 1]];
-  Deno.writeTextFileSync(`${path}/work/g/jobs`, `${JSON.stringify(records)}\n`, { append: true });
-  await using jobs = bus.work("g", undefined, { backoffMs: [1, 1] });
-  const { value: job } = await within(jobs.next(), "the job");
-  assert.equal(job?.attempt, 2);
-  await job?.ack();
-  assert.deepEqual(await bus.groups.jobs("g"), []);
+  await within(answer, "the record");
+  assert.equal((await bus.groups.list())[0].done, 1);
+});
+
+Deno.test("a damaged database is reported, and not replaced", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.work("g").return();
+  await bus.close();
+  const path = databasePath(directory.path);
+  Deno.removeSync(`${path}-wal`);
+  Deno.writeTextFileSync(path, "x".repeat(5000));
+  await assert.rejects(bus.work("g").next(), /not a database; restore .*work from a backup, or remove it/);
+  await assert.rejects(bus.groups.list(), /not a database/);
+  assert.equal(Deno.statSync(path).size, 5000);
+});
+
+Deno.test("a job does not wait for a clock that has been set back by a day", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("a", "x");
+  await using jobs = bus.work("g");
+  const job = await takeJob(jobs);
+  const { now } = Date;
+  Date.now = () => now() + 86_400_000;
+  try {
+    await job.retry(10);
+  } finally {
+    Date.now = now;
+  }
+  assert.equal((await takeJob(jobs)).attempt, 2);
 });

@@ -1,5 +1,5 @@
 /**
- * Workers that are killed and stopped while they share jobs. A test runs this briefly, and `tools/bench/work.ts` for longer.
+ * Workers that are killed and stopped while they share jobs.
  */
 import { BusError, type GroupStatus, openBus } from "../../mod.ts";
 import { readLines } from "../../tools/bench/lines.ts";

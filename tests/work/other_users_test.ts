@@ -1,76 +1,70 @@
-/** Other users of a group's files, who may write to them or replace them. */
+/** Other users of a directory's work groups, who may write to their files or replace them. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { until, within } from "../support/deadline.ts";
+import { until } from "../support/deadline.ts";
+import { takeJob } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
+import { databasePath, runSql } from "./database.ts";
 
-/** Creates a group `g` in a bus, then adds lines to its journal. */
-async function writeJournal(path: string, ...lines: string[]): Promise<void> {
+/** Returns a closed bus that has the group `g`. */
+async function busWithGroup(path: string): Promise<DirectoryBus> {
   await using bus = new DirectoryBus(path);
-  {
-    await using jobs = bus.work("g");
-    await jobs.ready;
-  }
-  Deno.writeTextFileSync(`${path}/work/g/jobs`, lines.map((line) => `${line}\n`).join(""), { append: true });
+  await bus.work("g").return();
+  return bus;
 }
 
-Deno.test("names in the journal do not lead a worker to files outside the group", async () => {
+Deno.test("names in the database do not lead a worker to files outside the bus", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;
-  const files = ["event", "taken", "process"].map((name) => `${directory.path}/${name}`);
+  const files = ["event", "lease"].map((name) => `${directory.path}/${name}`);
   for (const file of files) Deno.writeTextFileSync(file, "kept");
-  await writeJournal(
+  await using bus = await busWithGroup(path);
+  using _ = runSql(
     path,
-    JSON.stringify([["add", ["../../../../event", "../../../../taken"]], ["join", 9, "x", "../../../../process"]]),
-    JSON.stringify([["take", 9, 0, 2]]),
+    `INSERT INTO jobs (name, id, time, topic, state) VALUES ('g', '../../event', '', 'a', 'waiting');
+     INSERT INTO workers VALUES (9, 'g', '../../../lease', '{}')`,
   );
-  await using bus = new DirectoryBus(path);
   await using jobs = bus.work("g");
   await bus.publish("a", "x");
-  // When this job comes, the worker has read both lines.
-  assert.equal((await within(jobs.next(), "the job")).value?.text(), "x");
+  assert.equal((await takeJob(jobs)).text(), "x");
   await until("the end of the other worker", async () => (await bus.groups.list())[0].workers === 1);
-  assert.deepEqual(files.map((file) => Deno.readTextFileSync(file)), ["kept", "kept", "kept"]);
+  assert.deepEqual(files.map((file) => Deno.readTextFileSync(file)), ["kept", "kept"]);
 });
 
-Deno.test("a worker writes nothing if another user has put a link in place of the group's directory", async () => {
-  using directory = temporaryDirectory();
-  const path = `${directory.path}/bus`;
-  await using bus = new DirectoryBus(path);
-  const { id } = await bus.publish("a", "x");
-  const jobs = bus.work("g");
-  const { value: job } = await jobs.next();
-  Deno.mkdirSync(`${directory.path}/other`);
-  Deno.writeTextFileSync(`${directory.path}/other/${id}`, "kept");
-  Deno.renameSync(`${path}/work/g/dead`, `${path}/work/g/before`);
-  Deno.symlinkSync(`${directory.path}/other`, `${path}/work/g/dead`);
-  await assert.rejects(job?.fail() ?? Promise.resolve(), /dead is a symbolic link, which is not followed/);
-  assert.equal(Deno.readTextFileSync(`${directory.path}/other/${id}`), "kept");
-  await jobs.return();
-});
-
-Deno.test("a line in the journal that no worker wrote changes nothing", async () => {
-  for (const line of ['[["add",["x"]],["add",5]]', '[["done",1],null]', "{}", '[["group",5]]']) {
+Deno.test("a worker writes nothing behind a link in the place of its files", async () => {
+  for (const ending of ["", "-wal", "-shm"]) {
     using directory = temporaryDirectory();
-    await writeJournal(directory.path, line);
-    await using bus = new DirectoryBus(directory.path);
-    await using jobs = bus.work("g");
-    await bus.publish("a", "x");
-    assert.equal((await within(jobs.next(), "the job")).value?.text(), "x");
-    assert.deepEqual((await bus.groups.list())[0].done, 0);
+    const [path, victim] = [`${directory.path}/bus`, `${directory.path}/victim`];
+    await using bus = await busWithGroup(path);
+    const file = databasePath(path) + ending;
+    Deno.writeTextFileSync(victim, "");
+    Deno.removeSync(file);
+    Deno.symlinkSync(victim, file);
+    await assert.rejects(bus.work("g").next(), /their database is a link/);
+    assert.equal(Deno.readTextFileSync(victim), "");
   }
 });
 
-Deno.test("a removed journal ends the workers with an error, not the process", async () => {
+Deno.test("no user can plant a rollback journal, with which SQLite would remove any file", async () => {
   using directory = temporaryDirectory();
-  const { path } = directory;
-  await using bus = new DirectoryBus(path);
-  await using jobs = bus.work("g");
-  await jobs.ready;
-  const next = jobs.next();
-  Deno.writeTextFileSync(`${path}/work/g/jobs`, "moved\n", { append: true });
-  Deno.removeSync(`${path}/work/g/jobs`);
-  // The workers look at the journal when this file changes.
-  Deno.utimeSync(`${path}/work/g/wake`, new Date(), new Date());
-  await assert.rejects(within(next, "the error"), /cannot use .* no such file or directory/);
+  await busWithGroup(directory.path);
+  assert.throws(() => Deno.writeTextFileSync(`${databasePath(directory.path)}-journal`, ""), /name too long/i);
+});
+
+Deno.test("a worker refuses a database to which another user has added a trigger", async () => {
+  using directory = temporaryDirectory();
+  await using bus = await busWithGroup(directory.path);
+  using _ = runSql(directory.path, "CREATE TRIGGER odd AFTER INSERT ON workers BEGIN SELECT 1; END");
+  await assert.rejects(bus.work("g").next(), /other tables than Ollie writes/);
+});
+
+Deno.test("only the users who may write to work/ can open the database", async () => {
+  for (const [mode, expected] of [[0o755, 0o600], [0o2775, 0o660]]) {
+    using directory = temporaryDirectory();
+    Deno.mkdirSync(`${directory.path}/work`);
+    Deno.chmodSync(`${directory.path}/work`, mode);
+    await busWithGroup(directory.path);
+    const modes = ["", "-wal", "-shm"].map((ending) => Deno.statSync(databasePath(directory.path) + ending).mode ?? 0);
+    assert.deepEqual(modes.map((mode) => mode & 0o777), [expected, expected, expected]);
+  }
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
-import { pruneOnce } from "../../lib/backends/directory/prune/prune.ts";
+import { databasePath } from "./database.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("prune keeps the events that a work group has not finished", async () => {
@@ -41,41 +41,25 @@ Deno.test("prune removes nothing if it cannot read which events a work group has
     await jobs.ready;
   }
   await bus.publish("a", "x");
-  Deno.renameSync(`${path}/work/g/jobs`, `${path}/jobs`);
-  Deno.symlinkSync(`${path}/jobs`, `${path}/work/g/jobs`);
-  await assert.rejects(prune(path, { keep: 0 }), /symbolic link/);
+  await bus.close();
+  const database = databasePath(path);
+  Deno.renameSync(database, `${path}/moved`);
+  Deno.symlinkSync(`${path}/moved`, database);
+  await assert.rejects(prune(path, { keep: 0 }), /cannot read its work groups: their database is a link/);
   assert.equal((await prune(path, { keep: 0, force: true })).events, 1);
 });
 
-Deno.test("prune measures only the time of its own work, not that of the system", async () => {
+Deno.test("prune knows the finished jobs of a group without the index that the group has used", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   {
     await using bus = new DirectoryBus(path);
-    await bus.publish("a", "x");
-    for (const group of ["g", "h"]) {
-      await using jobs = bus.work(group, "a");
-      await jobs.ready;
-    }
+    for (const payload of "123") await bus.publish("a", payload);
+    await using jobs = bus.work("g", "a", { history: 1 });
+    for (const _ of "123") await (await jobs.next()).value?.ack();
+    await bus.publish("a", "waiting");
   }
-  const { readDir, readDirSync } = Deno;
-  const { now } = performance;
-  let time = 0;
-  performance.now = () => time;
-  Deno.readDir = async function* (part) {
-    await undefined;
-    if (`${part}`.endsWith("/dead")) time += 1000;
-    yield* readDir(part);
-  };
-  Deno.readDirSync = (part) => {
-    if (`${part}`.endsWith("/work")) time += 7;
-    return readDirSync(part);
-  };
-  try {
-    const { looked, unfinished } = await pruneOnce(path, { keep: 0 });
-    assert.deepEqual([looked, unfinished, time], [7, 1, 4007]);
-  } finally {
-    Object.assign(Deno, { readDir, readDirSync });
-    performance.now = now;
-  }
+  Deno.removeSync(`${path}/index`, { recursive: true });
+  const { events, unfinished } = await prune(path, { keep: 0 });
+  assert.deepEqual([events, unfinished], [3, 1]);
 });

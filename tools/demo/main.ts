@@ -10,6 +10,7 @@ import { printError } from "../../lib/cli/output/failure.ts";
 import { firstSignal } from "../../lib/cli/signals.ts";
 import { openBus } from "../../mod.ts";
 import { ENTRY, PERMISSIONS, ROOT } from "../release/program.ts";
+import { startInvoices } from "./invoices.ts";
 import { perform, type Publish } from "./services.ts";
 import { quoted, Stage } from "./stage.ts";
 
@@ -18,6 +19,9 @@ const PORT = "8080";
 
 /** Limits for stored events, since a demo may run for days. */
 const RETAINED = "keep=5000";
+
+/** Time between two lines of a job's output, in milliseconds. A visitor should see them appear. */
+const STEP_MS = 600;
 
 /** The command line of ollie from its source, with the permissions of the executable. */
 const FROM_SOURCE = [
@@ -47,12 +51,13 @@ async function show(stage: Stage): Promise<Deno.Signal> {
   const socket = await stage.start("serve9p", "--listen", `unix:${stage.directory}/9p`, path);
   const hub = (port: string) => stage.start("hub", "--listen", port, "--retain", RETAINED, path);
   const url = await hub(PORT).catch(() => hub("0"));
-  console.log(invitation(stage, path, socket, url));
   await using bus = await openBus(path);
+  const { working } = await startInvoices(bus, STEP_MS);
+  console.log(invitation(stage, path, socket, url));
   const publish: Publish = async (topic, payload) => {
     await bus.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload));
   };
-  return await Promise.race([stage.fell, perform(publish)]);
+  return await Promise.race([stage.fell, perform(publish), working.then(() => stage.fell)]);
 }
 
 function invitation(stage: Stage, path: string, socket: string, url: string): string {
@@ -68,6 +73,9 @@ echo 'message.sent:*' | ${ollie} 9p -a ${quoted(socket)} rdwrs event
 
 # what becomes of orders, over WebSocket
 ${ollie} sub -m -n -f json -e 'order.>' ${quoted(url.replace("http:", "ws:"))}
+
+# the group that sends invoices; "jobs list", "jobs show" and "jobs logs -f" look up its jobs
+${ollie} jobs ${quoted(path)}
 
 # say something yourself: clients that watch the chat receive it
 echo hello | ${ollie} pub ${quoted(path)} message.sent:conv-123

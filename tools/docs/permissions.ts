@@ -125,8 +125,8 @@ export const USES: readonly Use[] = [
   },
   {
     args: "work -g all /tmp/a -- cat",
-    may: "start programs; its worker: read and write `/tmp/a`",
-    flags: { read: "lib,/tmp/a", write: "/tmp/a", run: "" },
+    may: "start programs, and call the C library; its worker: read and write `/tmp/a`",
+    flags: { read: "lib,/tmp/a", write: "/tmp/a", run: "", ffi: "" },
   },
   {
     args: "prune --keep 1 /tmp/a",

@@ -8,8 +8,8 @@
  * DIR/id        the identity of the bus
  * DIR/via/      the buses that an event has been on, if a link has copied it
  * DIR/headers/  the headers of an event, if it has some
- * DIR/keys/     the deduplication ids of the last minutes
- * DIR/later/    the delayed events
+ * DIR/keys/     the deduplication ids of the last minutes; `deliveries/` has those that last for days
+ * DIR/later/    the delayed and the recurring events
  * DIR/work/     the work groups
  * DIR/cursors/  the paths of the subscribers' cursors
  * ```
@@ -33,6 +33,7 @@ import { RETRY_MS } from "../../internal/async/timers.ts";
 import { followOwnLink } from "../../internal/files/own_link.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import { StoredGroups } from "../../work/groups.ts";
+import { Workers } from "../../work/workers.ts";
 import { type Ask, DirectoryCatalog } from "./catalog.ts";
 import { DueSchedule } from "./delayed/due_publisher.ts";
 import { EventFiles, SharedEvents } from "./event_files.ts";
@@ -44,7 +45,7 @@ import { timeOf } from "./name.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
 import { DirectorySubscription } from "./subscription.ts";
-import { DirectoryGroups } from "./work/directory_groups.ts";
+import { DirectoryHost } from "./work/directory_host.ts";
 
 /** Options of a {@linkcode DirectoryBus}. */
 export interface DirectoryBusOptions {
@@ -96,7 +97,8 @@ export class DirectoryBus extends AbstractBus {
   readonly #publisher: CompletePublisher;
   readonly #files: EventFiles;
   readonly #events: SharedEvents;
-  readonly #groups: DirectoryGroups;
+  readonly #host: DirectoryHost;
+  readonly #workers: Workers;
   readonly #path: string;
   readonly #onProgress: DirectoryBusOptions["onProgress"];
   readonly #subscriptions = new Set<DirectorySubscription>();
@@ -130,12 +132,18 @@ export class DirectoryBus extends AbstractBus {
     this.catalog = new DirectoryCatalog(path, this.#files, this.#ask);
     this.#publisher = new CompletePublisher(path, options.clock);
     this.later = this.#publisher.delayed;
-    this.#groups = new DirectoryGroups({
+    const isStalled = () => this.#reader.follower.stall !== undefined;
+    this.#host = new DirectoryHost({
       path,
+      isStalled,
+      follower: () => (isStalled() ? this.#fallback : this.#reader).follower,
+      update: () => this.#ask((index) => index),
       read: (name) => this.#files.read(name),
+      publish: (topic, payload, options) => this.publish(topic, payload, options),
       subscribe: (filters, options) => this.#subscribe(filters, options, (name) => this.#files.readHead(name)),
     });
-    this.groups = new StoredGroups(this.#groups);
+    this.#workers = new Workers(this.#host);
+    this.groups = new StoredGroups(this.#host);
   }
 
   /**
@@ -153,7 +161,7 @@ export class DirectoryBus extends AbstractBus {
       this.#reader.follower.published(id);
       for (const subscription of this.#beginning) subscription.firstPublished ??= id;
     }
-    if (options?.due !== undefined) this.#dueSchedule?.look();
+    if (options?.due !== undefined || options?.cron !== undefined) this.#dueSchedule?.look();
     return { id, time };
   }
 
@@ -188,13 +196,9 @@ export class DirectoryBus extends AbstractBus {
     });
   }
 
-  /**
-   * Adds a worker to a work group. The directory is created if it is missing.
-   *
-   * @throws {BusError} If the files of the group cannot be used.
-   */
+  /** Adds a worker to a work group. The directory is created if it is missing. */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    return this.#groups.work(group, filters, options);
+    return this.#workers.work(group, filters, { worker: `process ${Deno.pid}`, ...options });
   }
 
   #subscribe(filters: readonly string[], options: SubscribeOptions, read: EventFiles["read"]): Subscription {
@@ -292,7 +296,8 @@ export class DirectoryBus extends AbstractBus {
 
   /** Cancels all subscriptions. Published events stay. */
   override async close(): Promise<void> {
-    await this.#groups.close();
+    await this.#workers.close();
+    await this.#host.close();
     this.#closing.abort();
     // The bus can be used again.
     this.#closing = new AbortController();

@@ -17,7 +17,8 @@ import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../internal/asy
 import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import { isSame } from "../../internal/files/plain_file.ts";
-import { isDamaged, isLocked, lacksRoom, LOCKED, PlantedFileError } from "./index/database.ts";
+import { isLocked, lacksRoom } from "../../internal/sqlite.ts";
+import { isDamaged, LOCKED, PlantedFileError } from "./index/database.ts";
 import type { EventIndex, Head, Row } from "./index/event_index.ts";
 import { addAll, freshnessNow, isFresh, list, type ListingOptions, refresh, whenUnlocked } from "./index/listing.ts";
 import { isOnNetwork } from "./index/open.ts";

@@ -17,10 +17,16 @@ export type Part =
   | "via"
   | "headers"
   | "keys"
+  | "deliveries"
   | "cursors"
   | "later"
+  | "recurring"
+  | `recurring/${string}`
   | "work"
-  | `work/${string}`;
+  | "work/workers";
+
+/** The beginning of a name in `recurring/` while an event is added or cancelled. A killed process leaves it there. */
+export const UNFINISHED = "unfinished-";
 
 /**
  * Size of a directory that {@linkcode fewFilesIn} reads, in bytes: some thousand files, which depends on the file
@@ -37,9 +43,6 @@ export const SETTLED_MS = 2000;
 /** The set-group-ID bit of a directory, and the permission bits of the group. */
 const SET_GROUP = 0o2000;
 const GROUP_BITS = 0o070;
-
-/** The permissions that a file copies from `events/`. */
-const SHARED_BITS = 0o664;
 
 /**
  * Checks a part of a bus.
@@ -133,22 +136,4 @@ function inheritGroup(path: string, parent: string): void {
 
 function isDirectory(path: string): boolean {
   return unlessMissing(() => Deno.statSync(path))?.isDirectory === true;
-}
-
-/**
- * Gives a new file the read and write permissions of `events/`, with any umask. Every user who can read the events must
- * be able to read the file.
- *
- * @param bus the bus's directory
- * @param created the file and its path
- */
-export function shareAsEvents(
-  bus: string,
-  { path, file }: { readonly path: string; readonly file: Deno.FsFile },
-): void {
-  const { mode } = checkPart(bus, "events");
-  const info = file.statSync();
-  if (mode === null || info.mode === null) return;
-  const wanted = mode & SHARED_BITS;
-  if ((info.mode & 0o777) !== wanted) setMode(path, info, wanted);
 }

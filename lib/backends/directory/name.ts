@@ -118,8 +118,3 @@ export function nameOfKey(key: string): string {
 export function keyBefore(time: string): string {
   return time.replace(".", ",").slice(0, -1);
 }
-
-/** Sorts the names of events by date, in place. */
-export function sortNames(names: string[]): string[] {
-  return names.every(isCanonical) ? names.sort() : names.sort((a, b) => keyOf(a) < keyOf(b) ? -1 : 1);
-}

@@ -6,9 +6,9 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { DelayedEvents } from "../../bus/delayed.ts";
+import type { DelayedEvent, DelayedEvents } from "../../bus/delayed.ts";
 import { BusError } from "../../bus/errors.ts";
-import { BusEvent, type EventHead, type EventParts } from "../../bus/event/event.ts";
+import { BusEvent, type EventParts } from "../../bus/event/event.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { dueTime } from "../../bus/event/parse_time.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
@@ -19,17 +19,20 @@ import {
   MAX_TIMER_MS,
   millisecondsOf,
   systemClock,
+  timeAt,
   type Timer,
 } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { newIdentity } from "../../bus/identity.ts";
+import { cannotRepeat, recurrenceOf, recurringIdOf, scheduleOf } from "../../bus/recurrence.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { FilterTree } from "../../filter/filter.ts";
 import { notifyInTurns, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { StoredGroups } from "../../work/groups.ts";
-import { MemoryGroups } from "./memory_groups.ts";
+import { Workers } from "../../work/workers.ts";
+import { MemoryHost } from "./memory_host.ts";
 
 /** Options of a {@linkcode MemoryBus}. */
 export interface MemoryBusOptions {
@@ -70,13 +73,15 @@ export class MemoryBus extends AbstractBus {
   readonly #backlog: Backlog;
   readonly #clock: Clock;
   readonly #identity = newIdentity();
-  readonly #groups: MemoryGroups;
-  /** The work groups. They exist as long as the bus, also without workers. */
+  readonly #host: MemoryHost;
+  readonly #workers: Workers;
+  /** The work groups. They exist as long as the bus, also without workers. They need `node:sqlite`. */
   readonly groups: WorkGroups;
   /** The delayed events. They are cancelled when the bus closes. */
   readonly later: DelayedEvents;
   readonly #delayed: MemoryDelayedEvents;
   #published = 0;
+  #delayedCount = 0;
 
   /**
    * Makes a bus that is separate from all others.
@@ -86,8 +91,9 @@ export class MemoryBus extends AbstractBus {
   constructor(options: MemoryBusOptions = {}) {
     super();
     this.#backlog = new Backlog(options.maxQueueBytes);
-    this.#groups = new MemoryGroups(this.#backlog, (filters) => this.subscribe(filters));
-    this.groups = new StoredGroups(this.#groups);
+    this.#host = new MemoryHost(this.#backlog, (topic, payload) => this.publish(topic, payload));
+    this.#workers = new Workers(this.#host);
+    this.groups = new StoredGroups(this.#host);
     this.#clock = increasing(options.clock ?? systemClock);
     this.later = this.#delayed = new MemoryDelayedEvents(this.#backlog.maxQueueBytes);
   }
@@ -102,6 +108,14 @@ export class MemoryBus extends AbstractBus {
       via: options?.via,
       headers: checkedHeaders(topic, options?.headers),
     };
+    const recurrence = options && recurrenceOf(topic, options);
+    if (recurrence !== undefined) {
+      const schedule = await scheduleOf(topic, recurrence);
+      const next = (after: string) => timeAt(schedule.next(millisecondsOf(after)));
+      const id = await recurringIdOf(topic, parts.payload, { ...options, headers: parts.headers, ...recurrence });
+      const event = { id, time: next(formatTime(this.#clock())), topic, ...recurrence };
+      return this.#delayed.add(event, bytes.length, () => this.#deliver(parts), next);
+    }
     const due = options === undefined ? undefined : dueTime(topic, options);
     if (due === undefined) {
       const published = this.#deliver(parts);
@@ -109,14 +123,15 @@ export class MemoryBus extends AbstractBus {
       if (this.#backlog.isLong) await yieldToEventLoop();
       return published;
     }
-    const { id, time } = this.#delayed.add(topic, bytes.length, due, () => this.#deliver(parts));
-    return { id, time };
+    const event = { id: `later-${++this.#delayedCount}`, time: due, topic };
+    return this.#delayed.add(event, bytes.length, () => this.#deliver(parts));
   }
 
   #deliver(parts: Omit<EventParts, "id" | "time">): Published {
     const event = new BusEvent({ ...parts, id: String(++this.#published), time: formatTime(this.#clock()) });
     const queued = new QueuedEvent(event);
     notifyInTurns(this.#matching.match(event.topic), (subscription, turn) => subscription.deliver(queued, turn));
+    this.#host.deliver(queued);
     return { id: event.id, time: event.time };
   }
 
@@ -150,7 +165,8 @@ export class MemoryBus extends AbstractBus {
         `cannot begin the group ${group} with stored events: a mem: bus keeps none; begin from now, or use a directory`,
       );
     }
-    return this.#groups.work(group, filters, options);
+    this.#host.collect({ name: group, filters: filters ?? [">"] });
+    return this.#workers.work(group, filters, options);
   }
 
   /** Returns the identity, which each bus of this class has for itself. */
@@ -161,15 +177,18 @@ export class MemoryBus extends AbstractBus {
   /** Cancels every subscription and every worker. */
   override async close(): Promise<void> {
     this.#delayed.close();
-    await this.#groups.close();
+    await this.#workers.close();
+    this.#host.close();
     for (const subscription of this.#open) subscription.end();
   }
 }
 
 interface Waiting {
-  readonly event: EventHead;
+  event: DelayedEvent;
   readonly bytes: number;
-  timer: Timer | undefined;
+  readonly publish: () => void;
+  readonly next: ((after: string) => string) | undefined;
+  timer?: Timer;
 }
 
 /** The delayed events of one bus. */
@@ -177,7 +196,7 @@ class MemoryDelayedEvents implements DelayedEvents {
   readonly #waiting = new Map<string, Waiting>();
   readonly #maxBytes: number;
   #bytes = 0;
-  #count = 0;
+  #isClosed = false;
 
   /** @param maxBytes maximum bytes of all events together. Each counts as its payload and 256 bytes */
   constructor(maxBytes: number) {
@@ -185,17 +204,18 @@ class MemoryDelayedEvents implements DelayedEvents {
   }
 
   /**
-   * Adds an event.
+   * Adds an event, or replaces the one with the same id.
    *
-   * @param topic of the event
+   * @param event with the time when it is due, in the form of `formatTime`
    * @param length of its payload in bytes
-   * @param time when it is due, in the form of `formatTime`
    * @param publish publishes it
+   * @param next returns the first occurrence after a time, if the event recurs
    * @throws {BusError} If too many bytes wait.
    */
-  add(topic: string, length: number, time: string, publish: () => void): EventHead {
+  add(event: DelayedEvent, length: number, publish: () => void, next?: Waiting["next"]): Published {
+    const { id, time, topic } = event;
     const bytes = length + EVENT_BYTES;
-    if (this.#bytes + bytes > this.#maxBytes) {
+    if (this.#bytes + bytes - (this.#waiting.get(id)?.bytes ?? 0) > this.#maxBytes) {
       throw new BusError(
         `cannot publish ${
           JSON.stringify(topic)
@@ -203,15 +223,17 @@ class MemoryDelayedEvents implements DelayedEvents {
           "use a directory, or raise maxQueueBytes",
       );
     }
-    const event = { id: `later-${++this.#count}`, time, topic };
-    const waiting: Waiting = { event, bytes, timer: undefined };
-    this.#waiting.set(event.id, waiting);
+    // The bus may have closed while `croner` loaded. A timer would then keep the process alive for ever.
+    if (this.#isClosed && next !== undefined) throw cannotRepeat(topic, "the bus was closed");
+    this.#remove(id);
+    const waiting = { event, bytes, publish, next };
+    this.#waiting.set(id, waiting);
     this.#bytes += bytes;
-    this.#await(waiting, publish);
-    return event;
+    this.#await(waiting);
+    return { id, time };
   }
 
-  list(): Promise<readonly EventHead[]> {
+  list(): Promise<readonly DelayedEvent[]> {
     const events = Array.from(this.#waiting.values(), ({ event }) => event);
     return Promise.resolve(events.sort((a, b) => a.time < b.time ? -1 : a.time > b.time ? 1 : 0));
   }
@@ -222,20 +244,26 @@ class MemoryDelayedEvents implements DelayedEvents {
 
   /** Cancels all of them. */
   close(): void {
+    this.#isClosed = true;
     for (const id of this.#waiting.keys()) this.#remove(id);
   }
 
-  #await(waiting: Waiting, publish: () => void): void {
-    const { id, time } = waiting.event;
+  #await(waiting: Waiting): void {
+    const { event, publish, next } = waiting;
     // The system's clock may have been set back while the timer ran. If so, the event is not due yet, and waits for
     // another timer.
-    const rest = millisecondsOf(time) - Date.now();
-    if (rest <= 0) {
-      this.#remove(id);
-      publish();
-    } else {
-      waiting.timer = setTimeout(() => this.#await(waiting, publish), Math.min(rest, MAX_TIMER_MS));
+    const rest = millisecondsOf(event.time) - Date.now();
+    if (rest > 0) {
+      waiting.timer = setTimeout(() => this.#await(waiting), Math.min(rest, MAX_TIMER_MS));
+      return;
     }
+    if (next === undefined) {
+      this.#remove(event.id);
+    } else {
+      waiting.event = { ...event, time: next(timeAt(Date.now())) };
+      this.#await(waiting);
+    }
+    publish();
   }
 
   #remove(id: string): boolean {

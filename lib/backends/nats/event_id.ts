@@ -27,6 +27,11 @@ export function formatEventId({ sequence, streamId }: EventIdParts): string {
   return `${sequence}-${streamId}`;
 }
 
+/** Whether a text has the form of an event's id. */
+export function isEventId(text: string): boolean {
+  return EVENT_ID.test(text);
+}
+
 /**
  * Parses the id of an event.
  *

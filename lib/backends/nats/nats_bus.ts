@@ -13,6 +13,7 @@ import type { DelayedEvents } from "../../bus/delayed.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
+import { refuseRecurrence } from "../../bus/recurrence.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
 import { LiveSelection } from "../../bus/subscription/live_source.ts";
@@ -32,7 +33,7 @@ import { SharedConsumer, type SharedConsumerReader } from "./stream/shared_consu
 import { Stream } from "./stream/stream.ts";
 import { StreamSubscription } from "./stream/subscription.ts";
 import { subjectOf } from "./subject.ts";
-import { GroupConsumer } from "./work/group_consumer.ts";
+import { checkNatsOptions, GroupConsumer } from "./work/group_consumer.ts";
 import { JobRecords } from "./work/job_records.ts";
 import { type GroupSource, NatsGroups } from "./work/nats_groups.ts";
 import { NatsWorker } from "./work/nats_worker.ts";
@@ -147,6 +148,7 @@ export class NatsBus extends AbstractBus {
     try {
       checkTopic(topic);
       const bytes = checkedPayload(topic, payload);
+      refuseRecurrence(topic, options, "NATS");
       const checked = options && checkedPublishOptions(topic, options);
       const due = checked?.due;
       if (due !== undefined && this.#options.stream === undefined) {
@@ -181,7 +183,7 @@ export class NatsBus extends AbstractBus {
   /**
    * Adds a worker to a work group. A consumer of the stream hands out the jobs.
    *
-   * @throws {BusError} If there is no stream, or the group must keep topics in order.
+   * @throws {BusError} If there is no stream, or NATS cannot honour an option.
    */
   protected override workOn(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     if (this.#options.stream === undefined) {
@@ -190,16 +192,11 @@ export class NatsBus extends AbstractBus {
           "lost; name a JetStream stream, with --stream",
       );
     }
-    if (options.order === "topic") {
-      throw new BusError(
-        `cannot work on the group ${name} in the order of topics: JetStream hands the events of one topic to several workers ` +
-          "at a time; leave the order out, or use a directory",
-      );
-    }
+    checkNatsOptions(name, options);
     const worker = new NatsWorker(
       async () => {
         const { stream, records } = await this.#connectToStream(`work on the group ${name}`);
-        return { group: await GroupConsumer.join(stream, name, filters, options.from), records };
+        return { group: await GroupConsumer.join(stream, name, filters, options), records };
       },
       options,
       () => this.#workers.delete(worker),

@@ -9,6 +9,7 @@ import type { DelayedEvents } from "../../bus/delayed.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
+import { refuseRecurrence } from "../../bus/recurrence.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf, newIdentity } from "../../bus/identity.ts";
 import { LiveSelection } from "../../bus/subscription/live_source.ts";
@@ -137,6 +138,7 @@ export class RedisBus extends AbstractBus {
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     checkTopic(topic);
     const bytes = checkedPayload(topic, payload);
+    refuseRecurrence(topic, options, "Redis");
     const checked = options && checkedPublishOptions(topic, options);
     if (this.#stream === undefined && checked?.due !== undefined) {
       throw new RefusedEventError(
@@ -168,7 +170,7 @@ export class RedisBus extends AbstractBus {
   /**
    * Adds a worker to a work group.
    *
-   * @throws {BusError} If there is no stream.
+   * @throws {BusError} If there is no stream, or Redis cannot honour an option.
    */
   protected override workOn(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     if (this.#stream !== undefined) return this.#stream.groups.work(name, filters, options);

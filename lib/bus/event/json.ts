@@ -71,10 +71,10 @@ function escaped(character: string): string {
  *
  * @param payload any bytes
  * @param isKept whether the reader returns each byte of a payload that is JSON; it receives the payload as text and as
- * a value
+ * a value `@default for the reader of jsonOf`
  * @returns the members, without braces around them
  */
-export function payloadMembers(payload: Uint8Array, isKept: (text: string, value: unknown) => boolean): string {
+export function payloadMembers(payload: Uint8Array, isKept = isKeptByLine): string {
   const read = readPayload(payload);
   if (read === undefined) return `"payload":null,${base64Member(payload)}`;
   const { text, json } = read;

@@ -14,7 +14,8 @@ import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./publish_optio
 import { payloadOfJson } from "./readable_payload.ts";
 
 /** An event that is to be published. */
-export interface EventLine extends Pick<PublishOptions, "via" | "headers" | "time" | "deduplicationId" | "due"> {
+export interface EventLine
+  extends Pick<PublishOptions, "via" | "headers" | "time" | "deduplicationId" | "due" | "cron" | "timeZone"> {
   readonly topic: string;
   readonly payload: Uint8Array | string;
 }
@@ -66,6 +67,8 @@ export function parseEventLine(line: string): EventLine {
       : { time: timeIn(original_time, original_time === time ? "time" : "original_time") },
     ...deduplication_id === undefined ? {} : { deduplicationId: deduplication_id },
     ...due === undefined ? {} : { due: dueIn(due) },
+    ...members.cron === undefined ? {} : { cron: textIn(members.cron, "cron", "0 3 * * *") },
+    ...members.tz === undefined ? {} : { timeZone: textIn(members.tz, "tz", "Europe/Berlin") },
   };
 }
 
@@ -90,6 +93,11 @@ function timeIn(text: unknown, name: string): string {
   const time = typeof text === "string" ? canonicalTime(text) : undefined;
   if (time !== undefined) return time;
   throw new EventLineError(`${name} takes a time such as 2026-12-01T08:00:00Z, not ${JSON.stringify(text)}`);
+}
+
+function textIn(value: unknown, name: string, example: string): string {
+  if (typeof value === "string") return value;
+  throw new EventLineError(`${name} takes a text such as "${example}", not ${JSON.stringify(value)}`);
 }
 
 function dueIn(text: unknown): string {

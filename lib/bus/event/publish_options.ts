@@ -27,6 +27,12 @@ export function checkedPublishOptions(topic: string, options: PublishOptions): P
   return { ...options, headers: checkedHeaders(topic, headers), time: originalTime, due: dueTime(topic, options) };
 }
 
+/**
+ * Time in which an event with a deduplication id is published once, in seconds. Two minutes are the default of
+ * JetStream, too. Senders of webhooks retry for a little more than three days.
+ */
+export const WINDOW_SECONDS = { minutes: 120, days: 4 * 24 * 60 * 60 } as const;
+
 /** Maximum characters. A bus may keep the text for minutes, or as a header of the event. */
 export const MAX_DEDUPLICATION_CHARACTERS = 1000;
 

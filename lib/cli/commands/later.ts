@@ -1,9 +1,9 @@
 /**
- * `ollie later`: lists the delayed events of a bus, and cancels them.
+ * `ollie later`: lists the delayed and the recurring events of a bus, and cancels them.
  *
  * @module
  */
-import type { EventHead } from "../../bus/event/event.ts";
+import { type DelayedEvent, jsonOfDelayed } from "../../bus/delayed.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { HELP_OPTION, printHelp } from "../options/args.ts";
@@ -17,25 +17,32 @@ import { keepPermissions } from "../sandbox/permissions.ts";
 import { type Columns, tableInColumns, tableWithTabs } from "../output/terminal.ts";
 
 const options = {
-  json: { help: "print each event as an object with id, time and topic" },
+  json: { help: "print each event as an object with id, time and topic, and cron and tz if it recurs" },
   ...HELP_OPTION,
 } as const;
 
+const LIST = "list";
 const CANCEL = "cancel";
 
 const COLUMNS: Columns = { DUE: "text", TOPIC: "text", ID: "text" };
+const RECURRING_COLUMNS: Columns = { ...COLUMNS, CRON: "text", ZONE: "text" };
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "later",
   operands: [
-    { value: "ACTION", words: { [CANCEL]: "cancel each event that an ID names" }, skippable: true },
-    { value: "BUS", backends: ["directory", "nats", "redis"], optional: true },
+    {
+      value: "ACTION",
+      words: { [LIST]: "list the events (default)", [CANCEL]: "cancel each event that an ID names" },
+      skippable: true,
+    },
+    { value: "BUS", backends: ["directory", "hub", "iroh", "nats", "redis"], optional: true },
     { value: "ID...", optional: true },
   ],
   description:
-    `List the delayed events of BUS (default: $OLLIE_BUS, or .), which ollie pub --in and --at have added. Each line has the time
-when the event is due, its topic and its id. If the output is not a terminal, tabs separate them.`,
+    `List the events of BUS (default: $OLLIE_BUS, or .) that ollie pub --in, --at and --cron have added. Each line has the time
+when the event is due next, its topic and its id. A recurring event keeps its id, and also has its expression and its time
+zone. If the output is not a terminal, tabs separate them.`,
   options,
   examples: [
     ["ollie later /tmp/a", "list the events that wait"],
@@ -54,14 +61,14 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
   const isCancelling = operands[0] === CANCEL;
-  const [address = defaultBus(), ...ids] = isCancelling ? operands.slice(1) : operands;
+  const [address = defaultBus(), ...ids] = isCancelling || operands[0] === LIST ? operands.slice(1) : operands;
   if (isCancelling && ids.length === 0) throw new UsageError("name the events to cancel: cancel BUS ID...");
   if (!isCancelling && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
   const found = await findBus(address, given);
   await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
   if (bus.later === undefined) {
     throw new UsageError(
-      `cannot list the delayed events of ${address}: it is neither a directory nor a stream; ` +
+      `cannot list the delayed events of ${address}: it is not a directory, a stream or a hub; ` +
         "name the bus that this server serves",
     );
   }
@@ -76,17 +83,23 @@ export async function run(args: readonly string[]): Promise<number> {
   let status = 0;
   for (const id of ids) {
     if (await bus.later.cancel(id)) continue;
-    logLine("ollie later", `cannot cancel ${id}: it is not a delayed event; it may have been published or cancelled`);
+    logLine(
+      "ollie later",
+      `cannot cancel ${id}: it is not a delayed event, or not any more; ollie later ${address} lists the ids`,
+    );
     status = 1;
   }
   return status;
 }
 
-function jsonLines(events: readonly EventHead[]): string {
-  return events.map(({ id, time, topic }) => `${JSON.stringify({ id, time, topic })}\n`).join("");
+function jsonLines(events: readonly DelayedEvent[]): string {
+  return events.map((event) => `${jsonOfDelayed(event)}\n`).join("");
 }
 
-function table(events: readonly EventHead[], isShown: boolean): string {
-  const rows = events.map(({ id, time, topic }) => [time, topic, id]);
-  return isShown ? tableInColumns(COLUMNS, rows) : tableWithTabs(rows);
+function table(events: readonly DelayedEvent[], isShown: boolean): string {
+  const hasRecurring = events.some(({ cron }) => cron !== undefined);
+  const rows = events.map(({ id, time, topic, cron = "", timeZone = "" }) => {
+    return hasRecurring ? [time, topic, id, cron, timeZone] : [time, topic, id];
+  });
+  return isShown ? tableInColumns(hasRecurring ? RECURRING_COLUMNS : COLUMNS, rows) : tableWithTabs(rows);
 }

@@ -24,8 +24,8 @@ export const command: Command = {
   name: "tick",
   operands: [{ value: "BUS", backends: ["directory", "nats", "redis"], optional: true }],
   description:
-    `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in and --at add such
-events.
+    `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in, --at and --cron
+add such events.
 
 You need this only if no ollie subscribes to the bus or serves it. Then let cron or a systemd timer run it. Several
 processes may run it at once: each event is published once.`,
@@ -66,15 +66,15 @@ export async function run(args: readonly string[]): Promise<number> {
   requireBus(path);
 
   const published: string[] = [];
-  await using publisher = new DuePublisher(path, {
-    onPublished: (id) => {
-      published.push(id);
-    },
-    onFailure: (error) => logLine("ollie tick", messageOf(error)),
-  });
-  const isComplete = await publisher.publishDue(await publisher.delayed.names());
+  let status = 0;
+  const onFailure = (error: unknown) => {
+    logLine("ollie tick", messageOf(error));
+    status = 1;
+  };
+  await using publisher = new DuePublisher(path, { onPublished: (id) => void published.push(id), onFailure });
+  await publisher.publishDue(await publisher.delayed.list(onFailure));
   if (values.verbose) await printAnswer(idLines(published));
-  return isComplete ? 0 : 1;
+  return status;
 }
 
 function idLines(ids: readonly string[]): string {

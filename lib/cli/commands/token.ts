@@ -29,6 +29,11 @@ const options = {
   sub: { value: "FILTER", many: true, help: "allow to receive events that match FILTER" },
   groups: { value: "GROUP", many: true, help: "allow jobs of the work group GROUP; * means all groups" },
   link: { help: "allow ollie link to copy events to the hub" },
+  "secret-file": {
+    value: "FILE",
+    many: true,
+    help: "accept only webhooks signed with the secret in FILE, by GitHub or as Standard Webhooks; goes with --pub",
+  },
   expires: {
     value: "TIME",
     help: "let the token expire at TIME, such as 90d (from now); or 2027-12-24T18:00Z",
@@ -47,11 +52,15 @@ export const command: Command = {
 revoked tokens.
 
 The options are for add. Without --topics, --pub, --sub, --groups and --link, the token allows everything. The file has only a
-hash of the token. So add prints the token once, and no command can show it again.`,
+hash of the token. So add prints the token once, and no command can show it again.
+
+A token with only --pub also works for webhooks, in the URL: /pub/TOPIC?token=TOKEN. With --secret-file, add copies the
+secret into the file of tokens.`,
   options,
   examples: [
     ["ollie token add tokens alice", "create a token that allows everything"],
     ["ollie token add tokens lamp --topics 'light.>' --expires 90d", "create a token for some topics, for 90 days"],
+    ["ollie token add tokens github --pub 'github.>' --secret-file s", "create a token for signed webhooks"],
     ["ollie token revoke tokens lamp", "remove this token, and close its connections"],
   ],
 };
@@ -71,7 +80,8 @@ export async function run(args: readonly string[]): Promise<number> {
   if (file === undefined) throw new UsageError(`name the file: ${action} FILE`);
   checkOperands(operands, action === "list" ? 2 : 3);
   const words = wordsOf(values);
-  if (action !== "add" && words.length > 0) {
+  const secretFiles = values["secret-file"];
+  if (action !== "add" && words.length + secretFiles.length > 0) {
     throw new UsageError(`the options for permissions go with add, not ${action}`);
   }
   keepPermissions("read", "write");
@@ -83,6 +93,10 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   if (name === undefined) throw new UsageError(`name the client: ${action} FILE NAME`);
   if (action === "add") {
+    for (const path of secretFiles) {
+      const secret = await readOptionFile("--secret-file", path);
+      words.push(`secret=${encodeURIComponent(secret.trim())}`);
+    }
     await printAnswer(`${await attempt(file, () => addToken(file, name, words))}\n`);
     return 0;
   }
@@ -124,12 +138,11 @@ async function attempt<Result>(file: string, action: () => Result | Promise<Resu
 }
 
 function table(tokens: readonly TokenLine[], isShown: boolean): string {
-  const rows = tokens.map(({ id, access: { name = "", expires }, words }) => {
-    const permissions = words.filter((word) => !word.startsWith("expires="));
+  const rows = tokens.map(({ id, access: { name = "", expires, mustSign }, permissions }) => {
     return [
       id,
       name,
-      permissions.length === 0 ? "everything" : permissions.join(" "),
+      permissions.length === 0 ? "everything" : `${permissions.join(" ")}${mustSign ? " (signed)" : ""}`,
       expires === undefined ? "never" : `${secondOf(expires)}${expires > Date.now() ? "" : " (expired)"}`,
     ];
   });

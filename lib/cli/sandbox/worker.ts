@@ -95,8 +95,9 @@ async function openServedBus(
 ): Promise<Bus> {
   const path = pathOfBus(address);
   if (path !== undefined) makeBus(path);
-  // The worker may read no modules, and `openBus` hides the name of the module for NATS. So write the name as a literal
-  // here: Deno then loads the module in advance.
+  // The worker may read no modules, and the names of those that bring packages are hidden. So write the names as
+  // literals here: Deno then loads the modules in advance.
+  await import("../../bus/cron.ts");
   if (findBackend(address).name === "nats") await import("../../backends/nats/nats_bus.ts");
   const bus = held.use(
     path === undefined
@@ -108,7 +109,7 @@ async function openServedBus(
   if (path !== undefined) held.use(new DueSchedule(path));
   // Connect now, since a bus with a stream publishes its delayed events only while it is connected. If this fails, the
   // next client makes the bus connect.
-  else if (bus.later !== undefined) bus.identity().catch(() => {});
+  else if (bus.later?.publishDue !== undefined) bus.identity().catch(() => {});
   if (retained !== undefined) held.use(retain(retained.path, { ...retained.limits, log }));
   return bus;
 }

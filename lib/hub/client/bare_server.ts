@@ -17,7 +17,7 @@ import type { ReplayRange } from "./replay_range.ts";
 const utf8 = new TextEncoder();
 
 /** The members of an envelope that must not be left out, with their names in errors. */
-const EXTENSIONS = { headers: "headers", due: "delayed events", via: "links" };
+const EXTENSIONS = { headers: "headers", due: "delayed events", cron: "recurring events", via: "links" };
 
 /**
  * Returns the reason and the remedy of an error about an extension.

@@ -13,6 +13,8 @@ export interface HubResponse {
   /** The HTTP status. */
   readonly status: number;
   /** The body. */
+  readonly bytes: Uint8Array;
+  /** The body as text. */
   readonly text: string;
 }
 
@@ -43,5 +45,6 @@ export async function requestTo(
     redirect: "manual",
     signal: AbortSignal.timeout(ANSWER_MS),
   });
-  return { status: response.status, text: await response.text() };
+  const bytes = new Uint8Array(await response.arrayBuffer());
+  return { status: response.status, bytes, text: new TextDecoder().decode(bytes) };
 }

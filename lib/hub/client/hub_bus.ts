@@ -6,6 +6,7 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { DelayedEvents } from "../../bus/delayed.ts";
 import { dueTime } from "../../bus/event/parse_time.ts";
 import { BusError, GapError, SlowConsumerError, UnreadableEventError } from "../../bus/errors.ts";
 import { BusEvent } from "../../bus/event/event.ts";
@@ -13,6 +14,7 @@ import { checkedHeaders } from "../../bus/event/headers.ts";
 import { checkedPayload, withinLimit } from "../../bus/event/payload.ts";
 import { formatTime, increasing, systemClock } from "../../bus/event/time.ts";
 import type { Position } from "../../bus/position/position.ts";
+import { recurrenceOf } from "../../bus/recurrence.ts";
 import { outageGap } from "../../bus/subscription/live_source.ts";
 import { RemoteSubscription } from "../../bus/subscription/remote.ts";
 import type { Arrival } from "../../bus/subscription/subscription.ts";
@@ -24,6 +26,7 @@ import { parseHubAddress } from "./address.ts";
 import type { Ending } from "./connection.ts";
 import { connectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
+import { HubDelayedEvents } from "./hub_delayed_events.ts";
 import { HubGroups } from "./hub_groups.ts";
 import { workAtHub } from "./hub_worker.ts";
 import type { HubGap } from "./options.ts";
@@ -98,6 +101,8 @@ export class HubBus extends AbstractBus {
   readonly #workers = new Set<Jobs>();
   /** The work groups of the hub's bus. A hub that is not served by `serveHub` or `ollie hub` does not report them. */
   readonly groups: WorkGroups;
+  /** The delayed and the recurring events of the hub's bus, as far as the token may subscribe to their topics. */
+  readonly later: DelayedEvents;
   /** The hub replaces the header with the name of this bus's own token. */
   readonly keepsPublisher = false;
   #publisher: HubClient | undefined;
@@ -117,6 +122,7 @@ export class HubBus extends AbstractBus {
       ? hub
       : transportTo(parseHubAddress(hub, options.token));
     this.#maxQueueBytes = options.maxQueueBytes ?? MAX_QUEUE_BYTES;
+    this.later = new HubDelayedEvents(this.#transport);
     this.groups = new HubGroups(this.#transport);
   }
 
@@ -136,8 +142,9 @@ export class HubBus extends AbstractBus {
     checkTopic(topic);
     const content = checkedPayload(topic, payload);
     const envelope = envelopeOf({ topic, payload: content, headers: checkedHeaders(topic, options.headers) });
+    const recurrence = recurrenceOf(topic, options);
     const due = dueTime(topic, options);
-    return await this.#connectedPublisher().publish(topic, withOptions(envelope, { ...options, due }));
+    return await this.#connectedPublisher().publish(topic, withOptions(envelope, { ...options, ...recurrence, due }));
   }
 
   /**

@@ -3,9 +3,16 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import { checkGroupName, type GroupStatus, type JobState, type JobStatus, type WorkGroups } from "../../bus/work.ts";
-import { messageOf, missingPermission } from "../../internal/errors.ts";
+import {
+  checkGroupName,
+  type GroupStatus,
+  type JobDetails,
+  type JobState,
+  type JobStatus,
+  type WorkGroups,
+} from "../../bus/work.ts";
+import type { HubResponse } from "./http_request.ts";
+import { HubApi } from "./hub_api.ts";
 import type { Transport } from "./transport.ts";
 
 /** Number of ids in a request. A hub limits the size of its body. */
@@ -13,27 +20,56 @@ const IDS_A_REQUEST = 1000;
 
 /** The work groups of one hub. */
 export class HubGroups implements WorkGroups {
-  readonly #transport: Transport;
+  readonly #api: HubApi;
 
   /** @param transport transport to the hub */
   constructor(transport: Transport) {
-    this.#transport = transport;
+    this.#api = new HubApi(transport, "work groups");
   }
 
   async list(): Promise<readonly GroupStatus[]> {
-    return await this.#ask("GET", "work");
+    return await this.#api.ask("GET", "work");
   }
 
-  /**
-   * Lists jobs, as {@linkcode WorkGroups.jobs} does.
-   *
-   * @param limit maximum number of jobs `@default all`
-   */
-  async jobs(group: string, states?: readonly JobState[], limit?: number): Promise<readonly JobStatus[]> {
+  jobs(group: string, states?: readonly JobState[]): Promise<readonly JobStatus[]> {
+    return this.#listJobs(group, states, {});
+  }
+
+  /** Lists up to `limit` jobs in some states, the newest first. */
+  newestJobs(group: string, states: readonly JobState[], limit: number): Promise<readonly JobStatus[]> {
+    return this.#listJobs(group, states, { order: "newest", limit: String(limit) });
+  }
+
+  async #listJobs(
+    group: string,
+    states: readonly JobState[] | undefined,
+    others: Record<string, string>,
+  ): Promise<readonly JobStatus[]> {
     if (states?.length === 0) return [];
-    const parameters = new URLSearchParams(states?.map((state) => ["state", state]));
-    if (limit !== undefined) parameters.set("limit", String(limit));
-    return await this.#ask("GET", `${pathOf(group)}?${parameters}`);
+    const parameters = new URLSearchParams(others);
+    for (const state of states ?? []) parameters.append("state", state);
+    return await this.#api.ask("GET", `${pathOf(group)}?${parameters}`);
+  }
+
+  async job(group: string, id: string): Promise<JobDetails | undefined> {
+    const response = await this.#find(group, "job", id);
+    return response && this.#api.parse<JobDetails>(response);
+  }
+
+  async payload(group: string, id: string): Promise<Uint8Array | undefined> {
+    return (await this.#find(group, "payload", id))?.bytes;
+  }
+
+  cancel(group: string, ids: readonly string[]): Promise<number> {
+    return this.#change(`${pathOf(group)}/cancel`, ids);
+  }
+
+  async pause(group: string): Promise<void> {
+    await this.#api.ask("POST", `${pathOf(group)}/pause`);
+  }
+
+  async resume(group: string): Promise<void> {
+    await this.#api.ask("POST", `${pathOf(group)}/resume`);
   }
 
   retry(group: string, ids?: readonly string[]): Promise<number> {
@@ -45,7 +81,7 @@ export class HubGroups implements WorkGroups {
   }
 
   async delete(group: string): Promise<void> {
-    await this.#ask("DELETE", pathOf(group));
+    await this.#api.ask("DELETE", pathOf(group));
   }
 
   async #change(path: string, ids: readonly string[] | undefined): Promise<number> {
@@ -58,28 +94,13 @@ export class HubGroups implements WorkGroups {
   }
 
   async #changeSome(path: string, ids: string): Promise<number> {
-    const { jobs } = await this.#ask<{ readonly jobs: number }>("POST", path, ids);
+    const { jobs } = await this.#api.ask<{ readonly jobs: number }>("POST", path, ids);
     return jobs;
   }
 
-  /** Sends a request. The hub's answers have the types of {@linkcode WorkGroups}. */
-  async #ask<Answer>(method: string, path: string, body?: string): Promise<Answer> {
-    const { name } = this.#transport;
-    let answer;
-    try {
-      answer = await this.#transport.request?.(method, path, body);
-    } catch (error) {
-      const reason = missingPermission(messageOf(error)) ?? messageOf(error);
-      throw new BusError(`cannot ask ${name} for its work groups: ${reason}`, { cause: error });
-    }
-    if (answer === undefined) throw new BusError(`cannot ask ${name} for its work groups: use the hub's URL`);
-    const { status, text } = answer;
-    if (status < 200 || status > 299) throw new BusError(`${name}: ${text.trimEnd() || `the answer was ${status}`}`);
-    try {
-      return text === "" ? undefined as Answer : JSON.parse(text);
-    } catch (error) {
-      throw new BusError(`${name} has answered with a text that is not JSON, so it is not a hub`, { cause: error });
-    }
+  /** Asks for a part of a job. Returns `undefined` if the hub does not have it. */
+  async #find(group: string, part: "job" | "payload", id: string): Promise<HubResponse | undefined> {
+    return await this.#api.find("GET", `${pathOf(group)}/${part}?${new URLSearchParams({ id })}`);
   }
 }
 

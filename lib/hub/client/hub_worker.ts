@@ -1,14 +1,15 @@
 /**
  * A worker of a group on a hub's bus. It has a connection of its own: when that closes, the hub gives its jobs to other
- * workers at once.
+ * workers after the worker's `graceMs`.
  *
  * @module
  */
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { BusError } from "../../bus/errors.ts";
+import type { Timer } from "../../bus/event/time.ts";
 import { TopicError } from "../../bus/event/topic.ts";
 import { topicOf } from "../../bus/event/type_and_id.ts";
-import { Job, type JobAnswer } from "../../bus/job.ts";
+import { Job, type JobAnswer, JobCancelledError, type JobOutput } from "../../bus/job.ts";
 import type { Jobs, WorkOptions } from "../../bus/work.ts";
 import { ExactJson } from "../../internal/text/json.ts";
 import { WorkerJobs } from "../../work/worker_jobs.ts";
@@ -16,6 +17,7 @@ import { lacks } from "./bare_server.ts";
 import type { Ending } from "./connection.ts";
 import { connectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
+import { TIMING } from "./options.ts";
 import { eventPartsOf, membersOf, receivedIn } from "./received.ts";
 import type { Transport } from "./transport.ts";
 
@@ -27,6 +29,17 @@ const JOIN = "join";
  * effect.
  */
 const LEAVE_MS = 5000;
+
+/**
+ * Shares of the time after which the hub gives up a silent client. The worker sends a ping after each `ping`, whatever
+ * it hears. So after a cut in the network, the hub waits for 0.9 of that time or more. The worker aborts its jobs after
+ * `idle` and `answer`, which is sooner.
+ */
+const SILENCE = { ping: 0.1, idle: 0.5, answer: 0.3 };
+
+/** Maximum bytes of an action besides its text, and of one character of that text in JSON. */
+const ACTION_BYTES = 200;
+const CHARACTER_BYTES = 6;
 
 /** The group that a worker joins, and the transport to its hub. */
 export interface HubGroup {
@@ -53,8 +66,12 @@ export function workAtHub(where: HubGroup, options: WorkOptions, onLeft: () => v
 interface HubJob {
   /** Name that the hub has given to it. */
   readonly name: string;
-  /** Aborted when the job is not this worker's any more, with the reason. */
-  readonly lost: AbortController;
+  /** Id of its event. */
+  readonly id: string;
+  /** Aborted when the job is cancelled or lost. */
+  readonly stopped: AbortController;
+  /** Why the job is not this worker's any more. A cancelled job can be lost, too. */
+  loss?: BusError;
 }
 
 /** A request that the hub has yet to answer. */
@@ -72,8 +89,11 @@ class HubWorker {
   readonly #client: HubClient;
   readonly #joined = Promise.withResolvers<void>();
   #hasJoined = false;
-  /** The jobs that this worker has not answered. */
-  readonly #held = new Set<HubJob>();
+  readonly #pings: Timer;
+  /** Maximum characters of a text in one message, once the hub has reported its limit. */
+  #maxText = Infinity;
+  /** The jobs that this worker has not answered, by their names. */
+  readonly #held = new Map<unknown, HubJob>();
   /** The jobs whose answers the hub has yet to record. */
   readonly #answering = new Set<HubJob>();
   /** Maximum number of jobs at once, as the hub was last told. */
@@ -87,13 +107,16 @@ class HubWorker {
     this.#where = where;
     this.#options = options;
     this.#onLeft = onLeft;
+    const silenceMs = 2 * (where.transport.idleMs ?? TIMING.idleMs);
+    const timing = { idleMs: SILENCE.idle * silenceMs, answerMs: SILENCE.answer * silenceMs };
     this.#client = new HubClient(where.transport, {
       event() {},
       opened: () => this.#join(),
       control: (type, payload) => this.#receive(type, payload),
       error: (reason, ref, isRefused) => this.#failed(reason, ref, isRefused),
       ended: (ending) => this.#disconnected(ending),
-    }, { parse: parseExactly });
+    }, { parse: parseExactly, timing });
+    this.#pings = setInterval(() => this.#client.tell("__ping", null), SILENCE.ping * silenceMs);
     this.jobs = new WorkerJobs({
       joined: this.#joined.promise,
       wanted: () => this.#updateLimit(),
@@ -109,7 +132,7 @@ class HubWorker {
 
   #join(): void {
     const { group, filters } = this.#where;
-    const { from, retries, backoffMs, order, worker, sync } = this.#options;
+    const { from, retries, backoffMs, order, worker, sync, graceMs, rate, limit, announce, history } = this.#options;
     this.#limit = this.#wanted;
     if (this.#client.isBare) {
       return this.#fail(new BusError(`cannot join the group ${group} at ${this.#url}: ${lacks("work groups")}`));
@@ -124,12 +147,17 @@ class HubWorker {
       order,
       worker,
       sync,
+      grace_ms: finite(graceMs),
+      rate: rate && { jobs: finite(rate.jobs), period_ms: finite(rate.periodMs) },
+      limit: limit && finite(limit),
+      announce,
+      history: finite(history),
     }, JOIN);
   }
 
   /** The connection has closed, and the hub gives the jobs back. The client reconnects. */
   async #disconnected(ending: Ending): Promise<void> {
-    this.#loseJobs();
+    this.#loseJobs([...this.#held.values(), ...this.#answering]);
     const asked = [...this.#asked.values()];
     this.#asked.clear();
     for (const { answered } of asked) {
@@ -149,24 +177,32 @@ class HubWorker {
   }
 
   async #leave(): Promise<void> {
+    clearInterval(this.#pings);
+    // The time to stop them begins when the hub receives the request.
+    this.#loseJobs([...this.#held.values()]);
     // Requests are answered in order, so the answers to jobs are recorded first.
     if (this.#hasJoined && this.#client.isOpen) {
       await waitAtMost(LEAVE_MS, this.#ask("__leave", { group: this.#where.group }).catch(() => {}));
     }
-    this.#loseJobs();
+    this.#loseJobs([...this.#held.values(), ...this.#answering]);
     await this.#client.close();
     this.#joined.resolve();
     this.#onLeft();
   }
 
   /** The hub gives back the jobs of a connection that has closed. */
-  #loseJobs(): void {
+  #loseJobs(jobs: readonly HubJob[]): void {
     const reason = new BusError(
       `cannot answer a job of the group ${this.#where.group}: its connection to ${this.#url} has closed, ` +
         "and the hub has given the job back",
     );
-    for (const { lost } of [...this.#held, ...this.#answering]) lost.abort(reason);
-    this.#held.clear();
+    for (const job of jobs) this.#lose(job, reason);
+  }
+
+  #lose(job: HubJob, reason: BusError): void {
+    job.loss ??= reason;
+    if (this.#held.delete(job.name)) this.#updateLimit();
+    job.stopped.abort(reason);
   }
 
   // The number of jobs.
@@ -182,7 +218,8 @@ class HubWorker {
     this.#isLimitDue = true;
     queueMicrotask(() => {
       this.#isLimitDue = false;
-      if (!this.#client.isOpen || this.#limit === this.#wanted) return;
+      // After a `__leave`, this request would join the group again.
+      if (!this.#client.isOpen || this.jobs.signal.aborted || this.#limit === this.#wanted) return;
       this.#limit = this.#wanted;
       this.#client.tell("__work", { group: this.#where.group, jobs: this.#limit });
     });
@@ -193,7 +230,10 @@ class HubWorker {
   #receive(type: string, payload: unknown): void {
     const members = membersOf(payload);
     if (type === "__job") return this.#take(members);
+    if (type === "__cancelled" || type === "__lost") return this.#stop(type, members.job);
     if (members.ref === JOIN) {
+      const { max_message_bytes: bytes } = members;
+      if (typeof bytes === "number") this.#maxText = Math.max(1, Math.floor((bytes - ACTION_BYTES) / CHARACTER_BYTES));
       this.#hasJoined = true;
       this.#joined.resolve();
     } else this.#settle(members.ref)?.answered.resolve();
@@ -204,16 +244,18 @@ class HubWorker {
     if (typeof name !== "string" || received === undefined) {
       return this.#fail(new BusError(`${this.#url} sent a job without an event, so it is not a hub`));
     }
-    const job: HubJob = { name, lost: new AbortController() };
-    this.#held.add(job);
     try {
+      const parts = eventPartsOf(this.#url, topicOf(received), received);
+      const job: HubJob = { name, id: parts.id, stopped: new AbortController() };
+      this.#held.set(name, job);
       this.jobs.deliver(
-        new Job(eventPartsOf(this.#url, topicOf(received), received), {
+        new Job(parts, {
           group: this.#where.group,
           attempt: Number(attempt),
-          signal: job.lost.signal,
+          signal: job.stopped.signal,
           answer: (answer) => this.#answer(job, answer),
           extend: () => this.#send("__extend", job, {}),
+          log: (output) => this.#log(job, output),
         }),
       );
     } catch (error) {
@@ -222,16 +264,33 @@ class HubWorker {
     }
   }
 
+  /** Aborts a job, unless the worker has answered it meanwhile. */
+  #stop(type: "__cancelled" | "__lost", name: unknown): void {
+    const job = this.#held.get(name);
+    if (job === undefined) return;
+    if (type === "__cancelled") job.stopped.abort(new JobCancelledError(job.id));
+    else this.#lose(job, new BusError(`${this.#url}: the job ${JSON.stringify(job.id)} is not this worker's any more`));
+  }
+
+  /** Sends all pieces at once, so that an answer cannot come between them. */
+  async #log(job: HubJob, output: JobOutput): Promise<void> {
+    await Promise.all(splitOutput(output, this.#maxText).map((piece) => this.#send("__log", job, piece)));
+  }
+
   async #answer(job: HubJob, { type, ...members }: JobAnswer): Promise<void> {
-    this.#held.delete(job);
+    this.#held.delete(job.name);
     this.#answering.add(job);
     this.#limit = this.#wanted;
     const { delayMs, reason } = { delayMs: undefined, reason: undefined, ...members };
     try {
-      await this.#send(`__${type}`, job, { delay_ms: finite(delayMs), reason, jobs: this.#limit });
+      await this.#send(`__${type}`, job, {
+        delay_ms: finite(delayMs),
+        reason: reason?.slice(-this.#maxText),
+        jobs: this.#limit,
+      });
     } catch (error) {
       // The job can be answered again, unless another worker may have it.
-      if (!job.lost.signal.aborted) this.#held.add(job);
+      if (job.loss === undefined) this.#held.set(job.name, job);
       throw error;
     } finally {
       this.#answering.delete(job);
@@ -240,7 +299,7 @@ class HubWorker {
 
   /** Sends a request about a job. */
   async #send(type: string, job: HubJob, members: object): Promise<void> {
-    job.lost.signal.throwIfAborted();
+    if (job.loss !== undefined) throw job.loss;
     await this.#ask(type, { job: job.name, ...members }, job);
   }
 
@@ -265,12 +324,20 @@ class HubWorker {
     const error = new BusError(`${this.#url}: ${reason}`);
     if (ref === JOIN) return this.#fail(error);
     const asked = this.#settle(ref);
-    if (isRefused && asked?.job !== undefined) {
-      asked.job.lost.abort(error);
-      if (this.#held.delete(asked.job)) this.#updateLimit();
-    }
+    if (isRefused && asked?.job !== undefined) this.#lose(asked.job, error);
     asked?.answered.reject(error);
   }
+}
+
+/** Splits output into pieces that each fit in a message. No cut splits a surrogate pair. */
+function splitOutput({ text, skipped }: JobOutput, length: number): JobOutput[] {
+  const pieces: JobOutput[] = [];
+  for (let start = 0, end; start < text.length; start = end) {
+    end = start + Math.max(2, length);
+    if (/[\udc00-\udfff]/.test(text.charAt(end))) end--;
+    pieces.push({ text: text.slice(start, end), skipped: start === 0 ? skipped : 0 });
+  }
+  return pieces;
 }
 
 /** Limits a number to the range that JSON can express. JSON has no `Infinity`. */

@@ -66,7 +66,8 @@ export interface Transport {
    */
   request?(method: string, path: string, body?: string): Promise<HubResponse>;
   /**
-   * Time without a frame from the hub before the client asks whether it is there, in milliseconds.
+   * Time without a frame from the hub before the client asks whether it is there, in milliseconds. The hub
+   * gives up a silent client after twice this time.
    *
    * @default {15_000}
    */

@@ -47,6 +47,43 @@ export function arrange(list: Element, rows: Iterable<Element>): void {
   }
 }
 
+/**
+ * Makes a list show one row for each item. A row stays for as long as its key does, so it keeps the focus.
+ *
+ * @param list new rows are copies of the template whose id is that of the list and `-row`
+ * @param items the items by their keys, in their order
+ * @param draw puts an item into its row
+ */
+export function drawRows<Item>(
+  list: HTMLElement,
+  items: ReadonlyMap<string, Item>,
+  draw: (row: HTMLElement, item: Item) => void,
+): void {
+  const rows = new Map<string, HTMLElement>();
+  for (const row of list.querySelectorAll<HTMLElement>(":scope > *")) {
+    const { key = "" } = row.dataset;
+    if (items.has(key)) rows.set(key, row);
+    else row.remove();
+  }
+  const model = part(`${list.id}-row`, HTMLTemplateElement).content.firstElementChild;
+  if (!(model instanceof HTMLElement)) throw new Error(`the page has no row for "${list.id}"`);
+  const drawn = Array.from(items, ([key, item]) => {
+    const row = rows.get(key) ?? document.importNode(model, true);
+    row.dataset.key = key;
+    draw(row, item);
+    return row;
+  });
+  arrange(list, drawn);
+}
+
+/** Calls a listener with the key of a row of {@linkcode drawRows} when the user clicks on it. */
+export function onRowClick(list: HTMLElement, listener: (key: string) => void): void {
+  list.addEventListener("click", ({ target }) => {
+    const key = target instanceof Element ? target.closest<HTMLElement>("[data-key]")?.dataset.key : undefined;
+    if (key !== undefined) listener(key);
+  });
+}
+
 /** The frame in which a part of the page was drawn last. All callbacks before a frame get the same time. */
 let lastFrame = -Infinity;
 

@@ -13,7 +13,6 @@ import { Connection } from "./connection.ts";
 import { beforeNextFrame, part, setText } from "./elements.ts";
 import type { PageEvent } from "./events/ring.ts";
 import { EventView } from "./events/view.ts";
-import { GroupPanel } from "./groups.ts";
 import { enablePublisher, startPublisher } from "./publisher.ts";
 import { Seconds } from "./rates.ts";
 import { startShortcuts } from "./shortcuts.ts";
@@ -21,6 +20,7 @@ import { showNotice, showState, startStatus } from "./status.ts";
 import { TopicTable } from "./topic_table.ts";
 import { Topics } from "./topics.ts";
 import { clockText, countText } from "./words.ts";
+import { GroupPanel } from "./work/groups.ts";
 
 /** Maximum number of topics: with their last events, they take 80 MB at most, and usually a tenth of that. */
 const MAX_TOPICS = 20_000;

@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * Asks the hub for its groups or its clients again and again, as long as the page is connected and in sight.
+ * Asks the hub for its groups, jobs or clients again and again, as long as the page needs them and is in sight.
  *
  * @module
  */
@@ -22,14 +22,14 @@ export class Poll {
     this.#ask = ask;
   }
 
-  /** The page has connected. */
+  /** Asks now and from now on, unless it does so already. */
   begin(): void {
     if (this.#isActive) return;
     this.#isActive = true;
     this.now();
   }
 
-  /** The connection has closed. */
+  /** Stops asking. */
   end(): void {
     this.#isActive = false;
     clearTimeout(this.#timer);

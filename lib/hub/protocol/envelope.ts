@@ -49,6 +49,10 @@ export interface Envelope {
   readonly deduplication_id?: string;
   /** When the bus is to publish the event. */
   readonly due?: string;
+  /** The cron expression of a recurring event. */
+  readonly cron?: string;
+  /** The time zone of that expression. */
+  readonly tz?: string;
   /** Asks for an answer, which repeats the value. */
   readonly ref?: unknown;
   /** Whether this is a control message with just `type`, `"id": ""` and `payload`, as in the founding protocol. */
@@ -132,6 +136,8 @@ export function parseEnvelope(text: string): Envelope {
   if (typeof time === "string" && at === undefined) envelope.time = time;
   if (deduplication_id !== undefined) envelope.deduplication_id = deduplication_id;
   if (dueTime !== undefined) envelope.due = dueTime;
+  if (members.cron !== undefined) envelope.cron = textIn("cron", members.cron);
+  if (members.tz !== undefined) envelope.tz = textIn("tz", members.tz);
   if (ref !== undefined) envelope.ref = refIn(json.exact(ref, "ref"));
   if (isRead && members.id === "" && Object.keys(members).length === 3) envelope.isFounding = true;
   return envelope;
@@ -143,6 +149,11 @@ function parsed(text: string): ExactJson {
   } catch (error) {
     throw new EnvelopeError(`this is not JSON that can be read: ${messageOf(error)}`);
   }
+}
+
+function textIn(member: string, value: unknown): string {
+  if (typeof value === "string") return value;
+  throw new EnvelopeError(`"${member}" takes a string`);
 }
 
 function refIn(ref: unknown): unknown {
@@ -208,9 +219,9 @@ export function withMembers(envelope: string, members: string): string {
  */
 export function withOptions(
   envelope: string,
-  { via, time, deduplicationId: deduplication_id, due }: Omit<PublishOptions, "sync" | "headers">,
+  { via, time, deduplicationId: deduplication_id, due, cron, timeZone: tz }: Omit<PublishOptions, "sync" | "headers">,
 ): string {
-  return withMembers(envelope, JSON.stringify({ via, time, deduplication_id, due }));
+  return withMembers(envelope, JSON.stringify({ via, time, deduplication_id, due, cron, tz }));
 }
 
 /** Whether {@linkcode payloadOf} returns a JSON payload unchanged. */

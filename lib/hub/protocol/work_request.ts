@@ -1,10 +1,10 @@
 /**
- * Reads the payloads of `__work`, and of the answers to a job.
+ * Reads the payloads of `__work`, and of the actions on a job.
  *
  * @module
  */
 import type { JobAction } from "../../bus/job.ts";
-import { checkGroupName, MAX_WORKER_NAME, type WorkOptions } from "../../bus/work.ts";
+import { checkGroupName, MAX_WORKER_NAME, type Rate, type WorkOptions } from "../../bus/work.ts";
 import { EnvelopeError } from "./envelope.ts";
 import type { Work } from "../../internal/async/event_loop.ts";
 import { membersOf, parseFilters } from "./subscribe_request.ts";
@@ -25,8 +25,7 @@ export interface WorkRequest {
 }
 
 /**
- * Reads the payload of a `__work`:
- * `{ "group", "topic"?: FILTER or [FILTER...], "jobs"?: N, "from"?, "retries"?, "backoff_ms"?, "order"?, "worker"?, "sync"? }`.
+ * Reads the payload of a `__work`. `docs/reference/hub-protocol.md` lists its members.
  *
  * @param payload a JSON value
  * @throws {EnvelopeError} If a member is missing or wrong.
@@ -35,6 +34,7 @@ export interface WorkRequest {
 export function* parseWork(payload: unknown): Work<WorkRequest> {
   const members = membersOf(payload);
   const { topic, jobs = 1, from, retries, backoff_ms: backoff, order, worker, sync } = members;
+  const { rate, limit, announce, history, grace_ms: grace } = members;
   if (from !== undefined && from !== "start" && from !== "now") {
     throw new EnvelopeError('"from" takes "start" or "now"');
   }
@@ -44,7 +44,6 @@ export function* parseWork(payload: unknown): Work<WorkRequest> {
   if (worker !== undefined && (typeof worker !== "string" || worker.length > MAX_WORKER_NAME)) {
     throw new EnvelopeError(`"worker" takes a string of at most ${MAX_WORKER_NAME} characters`);
   }
-  if (sync !== undefined && typeof sync !== "boolean") throw new EnvelopeError('"sync" takes true or false');
   return {
     group: groupIn(members),
     filters: topic === undefined ? undefined : yield* parseFilters(topic),
@@ -55,7 +54,12 @@ export function* parseWork(payload: unknown): Work<WorkRequest> {
       ...from === undefined ? {} : { from },
       ...order === undefined ? {} : { order },
       ...worker === undefined ? {} : { worker },
-      ...sync === undefined ? {} : { sync },
+      ...sync === undefined ? {} : { sync: booleanIn("sync", sync) },
+      ...grace === undefined ? {} : { graceMs: millisecondsIn("grace_ms", grace) },
+      ...rate === undefined ? {} : { rate: rate === null ? null : rateIn(rate) },
+      ...limit === undefined ? {} : { limit: limit === null ? null : countIn("limit", limit, 1) },
+      ...announce === undefined ? {} : { announce: booleanIn("announce", announce) },
+      ...history === undefined ? {} : { history: countIn("history", history) },
     },
   };
 }
@@ -74,42 +78,60 @@ export function groupIn(payload: unknown): string {
   return group;
 }
 
-/** An answer to a job. */
+/** An action on a job. */
 export interface AnswerRequest {
   /** Name that the hub has given to the job. */
   readonly job: string;
-  /** The answer. */
+  /** The action. */
   readonly action: JobAction;
   /** Maximum number of jobs that the client wants to have at once from now on, if that changes. */
   readonly jobs: number | undefined;
 }
 
 /**
- * Reads the payload of an answer: `{ "job", "delay_ms"?, "reason"?, "jobs"? }`.
+ * Reads the payload of an action: `{ "job", "delay_ms"?, "reason"?, "jobs"? }`, or `{ "job", "text", "skipped"? }`.
  *
- * @param type `done`, `retry`, `fail`, `release` or `extend`
+ * @param type of the action
  * @param payload a JSON value
  * @throws {EnvelopeError} If a member is missing or wrong.
  */
 export function parseAnswer(type: JobAction["type"], payload: unknown): AnswerRequest {
-  const { job, delay_ms: delay, reason, jobs } = membersOf(payload);
+  const members = membersOf(payload);
+  const { job, jobs } = members;
   if (typeof job !== "string") throw new EnvelopeError('its payload needs a "job", which is a string');
+  return { job, action: actionIn(type, members), jobs: jobs === undefined ? undefined : jobsIn(jobs) };
+}
+
+function actionIn(type: JobAction["type"], members: Readonly<Record<string, unknown>>): JobAction {
+  const { delay_ms: delay, reason, text, skipped = 0 } = members;
+  if (type === "log") {
+    if (typeof text !== "string") throw new EnvelopeError('its payload needs a "text", which is a string');
+    return { type, text, skipped: countIn("skipped", skipped) };
+  }
   if (reason !== undefined && typeof reason !== "string") throw new EnvelopeError('"reason" takes a string');
-  return {
-    job,
-    action: { type, delayMs: delay === undefined ? undefined : millisecondsIn("delay_ms", delay), reason },
-    jobs: jobs === undefined ? undefined : jobsIn(jobs),
-  };
+  return { type, delayMs: delay === undefined ? undefined : millisecondsIn("delay_ms", delay), reason };
 }
 
 function jobsIn(value: unknown): number {
-  return countIn("jobs", value, MAX_JOBS);
+  return countIn("jobs", value, 0, MAX_JOBS);
 }
 
-function countIn(name: string, value: unknown, max = Number.MAX_SAFE_INTEGER): number {
+function countIn(name: string, value: unknown, min = 0, max = Number.MAX_SAFE_INTEGER): number {
   const count = numberIn(value);
-  if (Number.isInteger(count) && count <= max) return count;
-  throw new EnvelopeError(`"${name}" takes a whole number from 0 to ${max}`);
+  if (Number.isInteger(count) && count >= min && count <= max) return count;
+  throw new EnvelopeError(`"${name}" takes a whole number from ${min} to ${max}`);
+}
+
+function booleanIn(name: string, value: unknown): boolean {
+  if (typeof value === "boolean") return value;
+  throw new EnvelopeError(`"${name}" takes true or false`);
+}
+
+function rateIn(value: unknown): Rate {
+  const { jobs, period_ms: period } = membersOf(value);
+  const periodMs = millisecondsIn("rate.period_ms", period);
+  if (periodMs === 0) throw new EnvelopeError('"rate.period_ms" takes more than 0 milliseconds');
+  return { jobs: countIn("rate.jobs", jobs, 1), periodMs };
 }
 
 function millisecondsIn(name: string, value: unknown): number {

@@ -9,7 +9,7 @@ import { type AccessListener, nameOf } from "../../auth/client_access.ts";
 import { jsonOf, safeJson } from "../../bus/event/json.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
-import { answerJob, type Job, type JobAction } from "../../bus/job.ts";
+import { answerJob, isAnswer, isLost, type Job, type JobAction } from "../../bus/job.ts";
 import type { Jobs, WorkOptions } from "../../bus/work.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { sizedResponse } from "../../serving/http_app.ts";
@@ -29,11 +29,13 @@ const WAIT_SECONDS = 30;
 const LEASE_MS = 60_000;
 const MAX_LEASE_MS = 24 * 3_600_000;
 
-const PARAMETERS = ["filter", "from", "retries", "order", "worker", "wait", "lease", "format"];
+const PARAMETERS = ["filter", "from", "retries", "order", "worker", "wait", "lease", "grace", "format"];
 
 /** The jobs that HTTP clients have. */
 export class HttpJobs {
   readonly #leases: LeasedJobs;
+  /** The workers of the requests that wait for a job. */
+  readonly #waiting = new Set<Jobs>();
 
   /** @param log receives messages for the operator */
   constructor(log: (message: string) => void) {
@@ -48,19 +50,21 @@ export class HttpJobs {
    * @throws {BusError} If the group does not take the worker.
    */
   async next(request: Request, group: string, context: RequestContext): Promise<Response> {
-    const { address, bus, hub, responses, keep } = context;
+    const { address, bus, responses, keep } = context;
     const parameters = parametersOf(request, PARAMETERS, "filter");
     const filters = parameters.has("filter") ? parameters.getAll("filter").map(withPlus) : undefined;
     const seconds = `a number of seconds from 1 to ${MAX_WAIT_SECONDS}`;
     const wait = readParameter(parameters, "wait", (text) => parseWait(text) || undefined, seconds) ?? WAIT_SECONDS;
     const leaseMs = leaseOf(parameters) ?? LEASE_MS;
     const format = formatOf(request, parameters);
-    checkMayJoin(context.access, group, filters);
+    const options = workOptionsOf(parameters, context.access);
+    checkMayJoin(context.access, group, filters, options);
     this.#leases.checkRoom();
     // It takes a millisecond to open a group.
     if (isTurnOver()) await yieldToEventLoop();
 
-    const jobs = hub.work(group, filters, workOptionsOf(parameters, context.access));
+    const jobs = bus.work(group, filters, options);
+    this.#waiting.add(jobs);
     let name;
     try {
       // To open a group can take longer than the client waits.
@@ -68,8 +72,8 @@ export class HttpJobs {
       const source = format === "cloudevents" ? await cloudEventSource(bus) : undefined;
       // The permissions may have changed meanwhile.
       const access = await context.accessNow();
-      checkMayJoin(access, group, filters);
-      const mayRead = (changed: Access) => joinRefusal(changed, group, filters) === undefined;
+      checkMayJoin(access, group, filters, options);
+      const mayRead = (changed: Access) => joinRefusal(changed, group, filters, options) === undefined;
       const reader = { request, access, address, kind: "worker", filters: filters ?? [], group, mayRead } as const;
       const job = await responses.wait(reader, wait * 1000, (signal) => nextJob(jobs, access, signal));
       if (job === undefined) return new Response(null, { status: 204 });
@@ -80,19 +84,20 @@ export class HttpJobs {
       if (isTurnOver()) await yieldToEventLoop();
       return format === "ndjson" ? jobLine(job, name) : withJob(eventResponse(job, source), job, name);
     } finally {
+      this.#waiting.delete(jobs);
       if (name === undefined) await jobs.return();
     }
   }
 
   /**
-   * Answers a job.
+   * Performs an action on a job.
    *
    * @param request has the parameters in its URL
    * @param group name of its group
    * @param job its name
-   * @param type of the answer
-   * @param reason why an attempt has failed
-   * @throws {HttpError} If the client does not have this job, or a parameter cannot be read.
+   * @param type of the action
+   * @param text the output, or the reason of an answer
+   * @throws {HttpError} If the client does not have this job or should stop it, or a parameter cannot be read.
    * @throws {BusError} If the group could not record the answer.
    */
   async answer(
@@ -100,22 +105,20 @@ export class HttpJobs {
     group: string,
     job: string,
     type: JobAction["type"],
-    reason?: string,
+    text = "",
   ): Promise<Response> {
-    const parameters = parametersOf(request, type === "extend" ? ["lease"] : ["delay"]);
-    const delayMs = readParameter(
-      parameters,
-      "delay",
-      (text) => parseDuration(text)?.milliseconds,
-      "a time such as 10s",
-    );
-    await this.#leases.answer(group, job, { type, delayMs, reason }, leaseOf(parameters));
+    const parameters = parametersOf(request, type === "log" ? [] : [type === "extend" ? "lease" : "delay"]);
+    const action = type === "log"
+      ? { type, text, skipped: 0 }
+      : { type, delayMs: durationOf(parameters, "delay"), reason: text.trimEnd() || undefined };
+    await this.#leases.answer(group, job, action, leaseOf(parameters));
     return new Response(null, { status: 204 });
   }
 
   /** Gives all jobs back. */
-  close(): Promise<void> {
-    return this.#leases.close();
+  async close(): Promise<void> {
+    await Promise.allSettled(Array.from(this.#waiting, (jobs) => jobs.return()));
+    await this.#leases.close();
   }
 }
 
@@ -124,8 +127,13 @@ export class HttpJobs {
  *
  * @throws {HttpError} If it may not.
  */
-function checkMayJoin(access: Access | undefined, group: string, filters: readonly string[] | undefined): void {
-  const refusal = joinRefusal(access, group, filters);
+function checkMayJoin(
+  access: Access | undefined,
+  group: string,
+  filters: readonly string[] | undefined,
+  options: WorkOptions,
+): void {
+  const refusal = joinRefusal(access, group, filters, options);
   if (refusal !== undefined) throw new HttpError(403, `${access === undefined ? "" : nameOf(access)} ${refusal}`);
 }
 
@@ -147,12 +155,17 @@ function workOptionsOf(parameters: URLSearchParams, access: Access | undefined):
     ...from === undefined ? {} : { from },
     ...order === undefined ? {} : { order },
     ...retries === undefined ? {} : { retries },
+    graceMs: durationOf(parameters, "grace"),
     worker: workerName(access, (parameters.get("worker") ?? "HTTP client").slice(0, 100)),
   };
 }
 
 function oneOf<const Word extends string>(words: readonly Word[], text: string): Word | undefined {
   return words.find((word) => word === text);
+}
+
+function durationOf(parameters: URLSearchParams, name: string): number | undefined {
+  return readParameter(parameters, name, (text) => parseDuration(text)?.milliseconds, "a time such as 10s");
 }
 
 function leaseOf(parameters: URLSearchParams): number | undefined {
@@ -244,13 +257,13 @@ class LeasedJobs {
   }
 
   /**
-   * Answers a job.
+   * Performs an action on a job.
    *
    * @param group name of its group
    * @param name its name
-   * @param action the answer; `extend` begins the lease anew
+   * @param action the action; `extend` begins the lease anew
    * @param milliseconds the new time to answer, for `extend` `@default as before`
-   * @throws {HttpError} If there is no such job.
+   * @throws {HttpError} If there is no such job, or if the client goes on with one that is cancelled or lost.
    * @throws {BusError} If the group could not record the answer.
    */
   async answer(group: string, name: string, action: JobAction, milliseconds?: number): Promise<void> {
@@ -270,10 +283,13 @@ class LeasedJobs {
       await answerJob(lease.job, action);
     } catch (error) {
       // If the job is not lost, the client still has it, and can answer again.
-      if (lease.job.signal.aborted) await this.#end(name, lease);
+      if (isLost(lease.job)) await this.#end(name, lease);
       throw error;
     }
-    if (action.type !== "extend") await this.#end(name, lease);
+    if (isAnswer(action)) return await this.#end(name, lease);
+    if (lease.job.signal.aborted) {
+      throw new HttpError(410, "the job was cancelled or taken back: stop it, then release it");
+    }
   }
 
   #expireIn(name: string, milliseconds: number): Timer {

@@ -28,7 +28,7 @@ import { formatOf, MAX_WAIT_SECONDS, parametersOf, type RequestContext } from ".
 const UNSAFE_TYPE = /(?:java|ecma|j|live)script|x-mixed-replace/i;
 
 /** Keeps a browser from running a payload, and other sites from loading it. */
-const SECURITY = {
+export const PAYLOAD_SECURITY = {
   "content-security-policy": "default-src 'none'; sandbox",
   "cross-origin-resource-policy": "same-origin",
 };
@@ -109,7 +109,7 @@ function subscribe(bus: Bus, topic: string, options: Pick<SubscribeOptions, "unt
  * @param source of the CloudEvent, if the response is to be one
  */
 export function eventResponse(event: BusEvent, source?: string): Response {
-  const headers = { ...SECURITY, ...validatorsOf(event, source !== undefined) };
+  const headers = { ...PAYLOAD_SECURITY, ...validatorsOf(event, source !== undefined) };
   if (source !== undefined) {
     return sizedResponse(cloudEventOf(event, source), {
       headers: { ...headers, "content-type": `${CLOUD_EVENT_TYPE}; charset=utf-8` },

@@ -159,6 +159,7 @@ export class GroupMetrics {
       metric("retrying", "gauge", "Jobs that wait for their next attempt.", ({ jobs }) => jobs.retrying),
       metric("dead", "gauge", "Jobs that wait for an operator.", ({ jobs }) => jobs.dead),
       metric("done_total", "counter", "Jobs that workers have acknowledged.", ({ done }) => done),
+      metric("paused", "gauge", "1 while an operator has paused the group.", ({ paused }) => Number(paused)),
       metric("workers", "gauge", "Workers.", ({ workers }) => workers),
       metric(
         "oldest_seconds",

@@ -1,9 +1,13 @@
 /**
  * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and the name by which the bus finds
- * repetitions.
+ * repetitions. It checks the client's permissions, and the signature of a webhook.
  *
  * @module
  */
+import type { Access } from "../../auth/access.ts";
+import { checkMayPublish } from "../../auth/client_access.ts";
+import { tokenOf, urlTokenOf } from "../../auth/credentials.ts";
+import { deliveryIdOf, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
 import { RefusedEventError } from "../../bus/errors.ts";
 import type { EventHeaders } from "../../bus/event/event.ts";
@@ -11,6 +15,7 @@ import { checkedHeaders } from "../../bus/event/headers.ts";
 import { parseDue } from "../../bus/event/parse_time.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
 import { checkTopic, TopicError } from "../../bus/event/topic.ts";
+import { type Recurrence, recurrenceOf, scheduleOf } from "../../bus/recurrence.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../serving/http_event.ts";
 import {
@@ -20,19 +25,25 @@ import {
   decodeAttribute,
   parseCloudEvent,
 } from "../protocol/cloud_event.ts";
+import { hasWebhookHeader, webhookHeadersOf } from "./webhook_headers.ts";
 
 /** An event that is to be published. */
 export interface PublishRequest {
   readonly topic: string;
   readonly payload: Uint8Array | string;
   readonly options: PublishOptions;
+  /** The permissions of the client, which allow the event. */
+  readonly access: Access | undefined;
 }
 
 /** Options of {@linkcode readPublishRequest}. */
 export interface ReadPublishOptions extends BodyLimits {
-  /** Throws if the client may not publish on a topic. */
-  readonly authorize: (topic: string) => void;
+  /** Returns the present permissions of the client, which may change while the body arrives. */
+  readonly accessNow: () => Promise<Access | undefined>;
 }
+
+/** Maximum characters of a delivery id. With the topic and the client's name, it must fit in a deduplication id. */
+const MAX_DELIVERY_ID = 256;
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
@@ -41,7 +52,7 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
  *
  * @param request a `POST`
  * @param topic in the path; if it is `undefined`, the type of the CloudEvent is the topic
- * @param options limits
+ * @param options limits, and the permissions of the client
  * @throws {HttpError} If the event cannot be published, or its body does not arrive.
  * @throws {TopicError} If the topic in the path breaks a rule.
  */
@@ -50,21 +61,53 @@ export async function readPublishRequest(
   topic: string | undefined,
   options: ReadPublishOptions,
 ): Promise<PublishRequest> {
+  const before = await options.accessNow();
   if (topic !== undefined) {
     checkTopic(topic);
-    options.authorize(topic);
+    // Refuse at once a topic that no signature would allow.
+    checkMayPublish(before, topic, true);
   }
   const isStructured = isCloudEvent(request.headers.get("content-type") ?? "");
-  const deduplicationId = idempotencyKeyOf(request.headers);
+  const idempotencyKey = idempotencyKeyOf(request.headers);
   const due = dueOf(new URL(request.url));
-  const body = await readBody(request, options);
-  const sent = eventHeadersOf(request.headers);
+  let verified: WebhookScheme | undefined;
+  const body = await readBody(request, options, async (sent) => {
+    const access = await options.accessNow();
+    if (access?.mustSign) verified = await verifyWebhook(request.headers, sent, access.secrets);
+  });
+  const inUrl = urlTokenOf(request);
+  // Deno sorts the headers for each pass over them.
+  const fields = [...request.headers];
+  const isWebhook = inUrl !== undefined || hasWebhookHeader(fields);
+  const sent = isWebhook
+    ? webhookHeadersOf(fields, inUrl || tokenOf(request), verified !== undefined)
+    : eventHeadersOf(fields);
   const { payload, headers } = isStructured
     ? withoutAttributes(sent, parsedCloudEvent(body))
     : { payload: body, headers: sent };
   const named = topic ?? topicOfType(headers["ce-type"]);
-  if (topic === undefined) options.authorize(named);
-  return { topic: named, payload, options: { headers: acceptedHeaders(named, headers), deduplicationId, due } };
+  const access = await options.accessNow();
+  checkMayPublish(access, named, verified !== undefined);
+  const deliveryId = isWebhook ? deliveryIdOf(request.headers, verified) : undefined;
+  const once = deliveryId === undefined ? { deduplicationId: idempotencyKey } : deliveredOnce(named, deliveryId, due);
+  const recurrence = await recurrenceIn(new URL(request.url), named, due);
+  if (recurrence !== undefined && (deliveryId ?? verified) !== undefined) {
+    throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
+  }
+  const accepted = acceptedHeaders(named, headers);
+  return { topic: named, payload, options: { headers: accepted, ...once, ...recurrence, due }, access };
+}
+
+/** Returns the options with which a bus publishes a webhook once, however often its sender retries. */
+function deliveredOnce(topic: string, deliveryId: string, due: string | undefined): PublishOptions {
+  if (due !== undefined) {
+    throw new HttpError(400, "cannot delay a webhook with a delivery id: it would not be published once; remove due=");
+  }
+  if (deliveryId.length > MAX_DELIVERY_ID) {
+    throw new HttpError(400, `the delivery id has more than ${MAX_DELIVERY_ID} characters; send a shorter one`);
+  }
+  // A sender uses one id for all URLs that it delivers a message to.
+  return { deduplicationId: `${topic} ${deliveryId}`, deduplicationWindow: "days" };
 }
 
 /** Whether the body is a CloudEvent in structured mode. */
@@ -84,13 +127,27 @@ function idempotencyKeyOf(headers: Headers): string | undefined {
   );
 }
 
-/** Reads the only parameter, `due`. */
+/** Reads the parameter `due`. */
 function dueOf({ searchParams }: URL): string | undefined {
   const text = searchParams.get("due");
   if (text === null) return undefined;
   const due = parseDue(withPlus(text));
   if (due !== undefined) return due;
   throw new HttpError(400, `due= takes a time, or a length of time such as 10m, not ${JSON.stringify(text)}`);
+}
+
+/** Reads the parameters `cron` and `tz`. */
+async function recurrenceIn({ searchParams }: URL, topic: string, due?: string): Promise<Recurrence | undefined> {
+  const cron = searchParams.get("cron") ?? undefined;
+  // A zone such as Etc/GMT+5 has a plus, and none has a space.
+  const timeZone = searchParams.get("tz")?.replace(" ", "+");
+  try {
+    const recurrence = recurrenceOf(topic, { cron, timeZone, due });
+    if (recurrence !== undefined) await scheduleOf(topic, recurrence);
+    return recurrence;
+  } catch (error) {
+    throw error instanceof RefusedEventError ? new HttpError(400, error.message) : error;
+  }
 }
 
 function parsedCloudEvent(body: Uint8Array): CloudEventParts {

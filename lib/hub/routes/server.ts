@@ -5,7 +5,7 @@
  * @module
  */
 import { ownDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
-import { checkMayPublish, checkMayReadMetrics, checkMayReadPresence, ClientAccess } from "../../auth/client_access.ts";
+import { checkMayReadMetrics, checkMayReadPresence, ClientAccess } from "../../auth/client_access.ts";
 import { loginResponse, protocolsOf, TOKEN_PROTOCOL_PREFIX, tokenOf } from "../../auth/credentials.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
 import { withPublisher } from "../../auth/publisher_header.ts";
@@ -29,8 +29,9 @@ import type { TextSocket } from "../transports/socket.ts";
 import { clientAddressOf } from "./client_address.ts";
 import { addFiles } from "./dashboard.ts";
 import { lastEventResponse } from "./last_event.ts";
+import { cancelDelayed, listDelayed } from "./later.ts";
 import { GroupMetrics, metricsText } from "./metrics.ts";
-import { readPublishRequest } from "./publish.ts";
+import { type PublishRequest, readPublishRequest } from "./publish.ts";
 import { type RequestContext, streamResponse } from "./stream.ts";
 import { WorkPaths } from "./work.ts";
 
@@ -112,6 +113,10 @@ export class HubServer {
         lastEventResponse(context.req.raw, context.req.param("topic") ?? "", await this.#contextOf(context)),
     });
     this.#work.addTo(app, (context) => this.#contextOf(context));
+    route(app, "/later", {
+      GET: async (context) => text(await listDelayed(await this.#contextOf(context)), "application/json"),
+      DELETE: async (context) => cancelDelayed(context.req.raw, await this.#contextOf(context)),
+    });
     route(app, "/healthz", { GET: () => text("ok\n") });
     route(app, "/metrics", { GET: ({ req }) => this.#metrics(req.raw) });
     route(app, "/connections", { GET: (context) => this.#listConnections(context) });
@@ -122,7 +127,7 @@ export class HubServer {
     });
     addFiles(app, this.#options.dashboard ?? true);
     app.all("*", ({ req }) => {
-      const paths = "/, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /work/GROUP, /connections, /healthz and /metrics";
+      const paths = "/, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /later, /work/GROUP, /connections, /healthz and /metrics";
       throw new HttpError(404, `there is no ${req.path} here: there are ${paths}`);
     });
   }
@@ -221,13 +226,7 @@ export class HubServer {
   }
 
   async #publish(request: Request, path: string | undefined): Promise<Response> {
-    const before = await this.#access.of(request);
-    const { topic, payload, options } = await readPublishRequest(request, path, {
-      ...this.#limits,
-      authorize: (topic) => checkMayPublish(before, topic),
-    });
-    const access = await this.#access.of(request);
-    checkMayPublish(access, topic);
+    const { topic, payload, options, access } = await this.#readPublish(request, path);
     const deduplicationId = ownDeduplicationId(access, options.deduplicationId);
     const headers = withPublisher(options.headers, access, this.#bus);
     const { length } = payload;
@@ -245,6 +244,20 @@ export class HubServer {
     }
   }
 
+  async #readPublish(request: Request, path: string | undefined): Promise<PublishRequest> {
+    try {
+      const accessNow = () => this.#access.ofPublisher(request);
+      return await readPublishRequest(request, path, { ...this.#limits, accessNow });
+    } catch (error) {
+      if (!(error instanceof HttpError) || (error.status !== 401 && error.status !== 403)) throw error;
+      // Few senders of webhooks show the operator a response.
+      this.#options.onRefused?.(error.message);
+      // Some senders wait to be asked for their password. A browser would ask its user.
+      if (error.status === 403 || request.headers.has("origin")) throw error;
+      throw new HttpError(401, error.message, { "www-authenticate": 'Basic realm="ollie", Bearer' });
+    }
+  }
+
   #addressOf({ req, env }: Context): string | undefined {
     return clientAddressOf(req.raw.headers, env.address, this.#proxies);
   }
@@ -255,7 +268,6 @@ export class HubServer {
     return {
       address: this.#addressOf(context),
       bus: this.#bus,
-      hub: this.hub,
       access: await accessNow(),
       accessNow,
       keep: (listener) => this.#access.keep(request, listener),

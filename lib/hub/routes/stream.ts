@@ -17,7 +17,6 @@ import { waitAtMost } from "../../internal/async/timers.ts";
 import type { ActiveResponses } from "../../serving/active_responses.ts";
 import { EventStream, type StreamFormat, type StreamSelection } from "../../serving/event_stream.ts";
 import { decodeHeader, withPlus } from "../../serving/http_event.ts";
-import type { Hub } from "../hub.ts";
 import { CLOUD_EVENT_TYPE, cloudEventSource } from "../protocol/cloud_event.ts";
 import { JsonLines, SERVER_SENT_EVENTS } from "./stream_format.ts";
 
@@ -30,8 +29,6 @@ export interface RequestContext {
   readonly address: string | undefined;
   /** The bus that has the events. */
   readonly bus: Bus;
-  /** The hub on that bus. */
-  readonly hub: Hub;
   /** What the client may do; everything if it is `undefined`. */
   readonly access: Access | undefined;
   /**

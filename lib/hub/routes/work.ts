@@ -5,27 +5,34 @@
  * | --- | --- |
  * | `GET /work` | lists the groups |
  * | `GET /work/GROUP` | lists the jobs of a group |
+ * | `GET /work/GROUP/job` or `payload` | looks a job up by `?id=` |
  * | `POST /work/GROUP` | waits for a job |
  * | `DELETE /work/GROUP/JOB` | acknowledges it |
- * | `POST /work/GROUP/JOB/retry`, `fail`, `release` or `extend` | gives another answer |
- * | `POST /work/GROUP/retry` or `drop` | changes jobs that no worker has |
+ * | `POST /work/GROUP/JOB/retry`, `fail` or `release` | gives another answer |
+ * | `POST /work/GROUP/JOB/extend` or `log` | keeps the job, or adds to its output |
+ * | `POST /work/GROUP/retry`, `drop` or `cancel` | changes jobs by their ids |
+ * | `POST /work/GROUP/pause` or `resume` | changes the group |
  * | `DELETE /work/GROUP` | deletes the group |
  *
  * @module
  */
 import { checkMayWork } from "../../auth/client_access.ts";
 import { BusError } from "../../bus/errors.ts";
-import { checkGroupName, JOB_STATES, type WorkGroups } from "../../bus/work.ts";
+import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../bus/work.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { type App, type AppContext, route, sizedResponse } from "../../serving/http_app.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { type BodyLimits, readBody } from "../../serving/http_event.ts";
 import { HttpJobs } from "./jobs.ts";
+import { PAYLOAD_SECURITY } from "./last_event.ts";
 import { parametersOf, parseLimit, readParameter, type RequestContext } from "./stream.ts";
 
-/** Answers to a job that have a path of their own. */
-const ANSWERS = ["retry", "fail", "release", "extend"] as const;
+/** Actions on a job that have a path of their own. */
+const ACTIONS = ["retry", "fail", "release", "extend", "log"] as const;
+
+/** The changes that an operator makes to jobs. */
+const CHANGES = ["retry", "drop", "cancel"] as const;
 
 /** Maximum number of jobs that one request names. It takes 10 ms to read so many lines. */
 const MAX_IDS = 100_000;
@@ -75,12 +82,20 @@ export class WorkPaths {
     route(app, "/work/:group", {
       GET: inGroup((request, group, context) => this.#listJobs(request, group, context)),
       POST: inGroup((request, group, context) => this.#jobs.next(request, group, context)),
-      DELETE: inGroup(async (_request, group, { hub }) => {
-        await hub.deleteGroup(group);
-        return new Response(null, { status: 204 });
-      }),
+      DELETE: inGroup((request, group, context) => changeGroup(request, group, "delete", context)),
     });
-    for (const action of ["retry", "drop"] as const) {
+    route(app, "/work/:group/job", {
+      GET: inGroup(async (request, group, context) => json(await this.#findJob(request, group, context))),
+    });
+    route(app, "/work/:group/payload", {
+      GET: inGroup((request, group, context) => this.#readPayload(request, group, context)),
+    });
+    for (const action of ["pause", "resume"] as const) {
+      route(app, `/work/:group/${action}`, {
+        POST: inGroup((request, group, context) => changeGroup(request, group, action, context)),
+      });
+    }
+    for (const action of CHANGES) {
       route(app, `/work/:group/${action}`, {
         POST: inGroup((request, group, context) => this.#change(request, group, action, context)),
       });
@@ -88,18 +103,17 @@ export class WorkPaths {
     route(app, "/work/:group/:job", {
       DELETE: inGroup((request, group, _context, job) => this.#jobs.answer(request, group, job, "done")),
     });
-    for (const answer of ANSWERS) {
-      route(app, `/work/:group/:job/${answer}`, {
+    for (const action of ACTIONS) {
+      route(app, `/work/:group/:job/${action}`, {
         POST: inGroup(async (request, group, context, job) => {
-          const reason = await this.#readText(request, group, context);
-          return await this.#jobs.answer(request, group, job, answer, reason.trimEnd() || undefined);
+          return await this.#jobs.answer(request, group, job, action, await this.#readText(request, group, context));
         }),
       });
     }
     app.all("/work/*", ({ req }) => {
       throw new HttpError(
         404,
-        `there is no ${req.path} here: a job is /work/GROUP/JOB, and its answers are ${ANSWERS.join(", ")}`,
+        `there is no ${req.path} here: a job is /work/GROUP/JOB, and its answers are ${ACTIONS.join(", ")}`,
       );
     });
   }
@@ -118,8 +132,10 @@ export class WorkPaths {
 
   /** Lists the jobs of a group whose events the client may read. */
   async #listJobs(request: Request, group: string, context: RequestContext): Promise<Response> {
-    const parameters = parametersOf(request, ["state", "limit"], "state");
+    const parameters = parametersOf(request, ["state", "limit", "order"], "state");
     const limit = readParameter(parameters, "limit", parseLimit, "a number of jobs, at least 1") ?? Infinity;
+    const order = parameters.get("order") ?? "oldest";
+    if (order !== "oldest" && order !== "newest") throw new HttpError(400, "order= takes oldest or newest");
     const named = parameters.getAll("state");
     const states = JOB_STATES.filter((state) => named.includes(state));
     if (states.length < new Set(named).size) throw new HttpError(400, `state= takes ${JOB_STATES.join(", ")}`);
@@ -129,12 +145,36 @@ export class WorkPaths {
     );
     return await this.#lists.inTurn(async () => {
       const listed: string[] = [];
-      for (const job of jobs) {
+      for (const job of order === "newest" ? jobs.toReversed() : jobs) {
         if (listed.length >= limit) break;
         if (isTurnOver()) await yieldToEventLoop();
         if (context.access?.mayRead(job.topic) ?? true) listed.push(JSON.stringify(job));
       }
       return jsonText(`[${listed.join()}]`);
+    });
+  }
+
+  /** Looks a job up. A client that may not read its event does not learn that it exists. */
+  async #findJob(request: Request, group: string, context: RequestContext): Promise<JobDetails> {
+    const id = parametersOf(request, ["id"]).get("id");
+    if (id === null) throw new HttpError(400, "cannot look a job up without its id: add ?id=ID");
+    const job = await this.#lists.get(`${group}/job/${id}`, () => groupsOf(context).job(group, id));
+    if (job !== undefined && (context.access?.mayRead(job.topic) ?? true)) return job;
+    throw new HttpError(404, `the group ${group} has no job ${JSON.stringify(id)}, or does not remember it any more`);
+  }
+
+  /** Returns the payload of a job as a download, since it may be a web page that a stranger has published. */
+  async #readPayload(request: Request, group: string, context: RequestContext): Promise<Response> {
+    const { id } = await this.#findJob(request, group, context);
+    const payload = await this.#lists.get(`${group}/payload/${id}`, () => groupsOf(context).payload(group, id));
+    if (payload === undefined) throw new HttpError(404, `the bus has removed the event ${JSON.stringify(id)}`);
+    return sizedResponse(payload, {
+      headers: {
+        ...PAYLOAD_SECURITY,
+        "content-type": "application/octet-stream",
+        "content-disposition": "attachment",
+        "cache-control": "no-store",
+      },
     });
   }
 
@@ -145,7 +185,12 @@ export class WorkPaths {
     return text;
   }
 
-  async #change(request: Request, group: string, action: "retry" | "drop", context: RequestContext): Promise<Response> {
+  async #change(
+    request: Request,
+    group: string,
+    action: typeof CHANGES[number],
+    context: RequestContext,
+  ): Promise<Response> {
     parametersOf(request, []);
     const text = await this.#readText(request, group, context);
     const lines = text.trim().split("\n", MAX_IDS + 1);
@@ -156,17 +201,37 @@ export class WorkPaths {
       );
     }
     const ids = lines.map((line) => line.trim()).filter((line) => line !== "");
-    if (ids.length === 0) {
-      // An empty list, such as that of a search without a result, must not stand for all jobs.
-      throw new HttpError(400, `no job to ${action}: send the ids of jobs, one a line, or * for all dead jobs`);
+    // An empty list, such as that of a search without a result, must not stand for all jobs.
+    const isAll = ids.includes("*");
+    if (ids.length === 0 || (isAll && action === "cancel")) {
+      const orAll = action === "cancel" ? "" : ", or * for all dead jobs";
+      throw new HttpError(400, `no job to ${action}: send the ids of jobs, one a line${orAll}`);
     }
-    return json({ jobs: await groupsOf(context)[action](group, ids.includes("*") ? undefined : ids) });
+    const groups = groupsOf(context);
+    const { access } = context;
+    if (!isAll && access?.mayDoEverything !== false) return json({ jobs: await groups[action](group, ids) });
+    const named = new Set(ids);
+    const jobs = await groups.jobs(group, isAll ? ["dead"] : JOB_STATES);
+    // A client changes only the jobs that it can see.
+    const seen = jobs.filter(({ id, topic }) => (isAll || named.has(id)) && (access?.mayRead(topic) ?? true));
+    return json({ jobs: await groups[action](group, seen.map(({ id }) => id)) });
   }
+}
+
+async function changeGroup(
+  request: Request,
+  group: string,
+  action: "pause" | "resume" | "delete",
+  context: RequestContext,
+): Promise<Response> {
+  parametersOf(request, []);
+  await groupsOf(context)[action](group);
+  return new Response(null, { status: 204 });
 }
 
 function groupsOf({ bus }: RequestContext): WorkGroups {
   if (bus.groups !== undefined) return bus.groups;
-  throw new HttpError(404, "the bus of this hub has no work groups");
+  throw new HttpError(409, "the bus of this hub has no work groups");
 }
 
 function json(value: unknown): Response {

@@ -1,13 +1,13 @@
 /**
  * The work groups that one client works in, and the jobs that it has. When its connection closes, the hub gives them
- * back.
+ * back, and the bus keeps them from other workers for the client's `graceMs`.
  *
  * @module
  */
 import { type Access, joinRefusal, nextReadableJob, workerName } from "../../auth/access.ts";
 import { BusError } from "../../bus/errors.ts";
-import { answerJob, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
-import type { Jobs } from "../../bus/work.ts";
+import { answerJob, isAnswer, isLost, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
+import type { Jobs, WorkOptions } from "../../bus/work.ts";
 import { isTurnOver, longStep, turnToEncode, type Work, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { messageOf } from "../../internal/errors.ts";
 import type { HubContext } from "../context.ts";
@@ -23,6 +23,8 @@ interface Worker {
   readonly jobs: Jobs;
   /** The filters that the client has named; `undefined` stands for those of the group. */
   readonly filters: readonly string[] | undefined;
+  /** The options that the client has named. */
+  readonly options: WorkOptions;
   /** Maximum number of jobs that the client wants to have at once. */
   limit: number;
   /** The names of the jobs that it has. */
@@ -33,6 +35,8 @@ interface Worker {
 interface HeldJob {
   readonly job: Job;
   readonly worker: Worker;
+  /** Listens to the signal of the job. */
+  readonly onAbort: () => void;
 }
 
 /** The jobs of one client. */
@@ -74,27 +78,30 @@ export class SessionJobs {
     yield* longStep();
     const known = this.#workers.get(group);
     if (known !== undefined) {
+      if (Object.keys(options).length > 0 && JSON.stringify(options) !== JSON.stringify(known.options)) {
+        throw new EnvelopeError(`cannot change the options of a worker in the group ${group}: send __leave first`);
+      }
       known.limit = limit;
       this.#change();
-      return this.#answer("__working", ref, { group });
+      return this.#answerWork(group, ref);
     }
     const { access, id } = this.#session;
-    const refusal = joinRefusal(access, group, filters);
+    const refusal = joinRefusal(access, group, filters, options);
     if (refusal !== undefined) throw new EnvelopeError(`${access?.name ?? "this connection"} ${refusal}`);
     if (this.#workers.size === MAX_GROUPS) {
       throw new EnvelopeError(`a connection may work in ${MAX_GROUPS} groups, and no more`);
     }
     const name = workerName(access, options.worker ?? `connection ${id}`);
-    const jobs = this.#shared.groups.work(group, filters, { ...options, worker: name });
-    const worker = { jobs, filters, limit, held: new Set<string>() };
+    const jobs = this.#shared.bus.work(group, filters, { ...options, worker: name });
+    const worker = { jobs, filters, options, limit, held: new Set<string>() };
     this.#workers.set(group, worker);
     this.#run(group, worker, ref);
   }
 
   /** Finds out why the client may not work in one of its groups, as `joinRefusal` does. */
   *refusal(access: Access): Work<string | undefined> {
-    for (const [group, { filters }] of this.#workers) {
-      const refusal = joinRefusal(access, group, filters);
+    for (const [group, { filters, options }] of this.#workers) {
+      const refusal = joinRefusal(access, group, filters, options);
       if (refusal !== undefined) return refusal;
       yield;
     }
@@ -105,7 +112,7 @@ export class SessionJobs {
   async #run(group: string, worker: Worker, ref: unknown): Promise<void> {
     try {
       await worker.jobs.ready;
-      this.#answer("__working", ref, { group });
+      this.#answerWork(group, ref);
       while (this.#workers.get(group) === worker) {
         // A client can give its jobs back as fast as it gets them, and the bus reads each job again.
         if (isTurnOver()) await yieldToEventLoop();
@@ -136,15 +143,34 @@ export class SessionJobs {
     if (worker.held.size >= worker.limit) return await job.release();
     const name = `${this.#prefix}-${++this.#sent}`;
     // The client can keep thousands of jobs for as long as it likes.
-    this.#held.set(name, { job: withoutPayload(job), worker });
-    worker.held.add(name);
+    this.#hold(name, withoutPayload(job), worker);
     this.#session.deliverJob(name, job);
+    // The job may have waited for room.
+    if (job.signal.aborted) this.#tellAborted(name);
+  }
+
+  /** A method of its own, so that the listener does not keep the payload in memory. */
+  #hold(name: string, job: Job, worker: Worker): void {
+    const onAbort = () => this.#tellAborted(name);
+    job.signal.addEventListener("abort", onAbort);
+    this.#held.set(name, { job, worker, onAbort });
+    worker.held.add(name);
+  }
+
+  /** Tells the client to stop a job. The client still answers a cancelled one. */
+  #tellAborted(name: string): void {
+    const held = this.#held.get(name);
+    if (held === undefined) return;
+    if (!isLost(held.job)) return this.#session.tell("__cancelled", { job: name });
+    this.#drop(name, held);
+    this.#session.tell("__lost", { job: name });
+    this.#change();
   }
 
   /**
-   * Handles an answer to a job.
+   * Handles an action on a job.
    *
-   * @throws {EnvelopeError} If the answer cannot be read.
+   * @throws {EnvelopeError} If the action cannot be read.
    */
   answer(type: JobAction["type"], payload: unknown, ref: unknown): void {
     const { job: name, action, jobs: limit } = parseAnswer(type, payload);
@@ -165,19 +191,19 @@ export class SessionJobs {
   async #record(name: string, held: HeldJob, action: JobAction, ref: unknown): Promise<void> {
     try {
       await answerJob(held.job, action);
-      if (action.type !== "extend") this.#drop(name, held);
+      if (isAnswer(action)) this.#drop(name, held);
       this.#answer("__answered", ref, { job: name });
     } catch (error) {
       // The bus may have given the job to another worker. Otherwise the client still has it, and can answer again.
-      const isLost = held.job.signal.aborted;
-      if (isLost) this.#drop(name, held);
-      this.#session.tellError(messageOf(error), undefined, ref, isLost);
+      if (isLost(held.job)) this.#drop(name, held);
+      this.#session.tellError(messageOf(error), undefined, ref, isLost(held.job));
     }
     this.#change();
   }
 
   /** Forgets a job that the client does not have any more. */
-  #drop(name: string, { worker }: HeldJob): void {
+  #drop(name: string, { job, worker, onAbort }: HeldJob): void {
+    job.signal.removeEventListener("abort", onAbort);
     this.#held.delete(name);
     worker.held.delete(name);
   }
@@ -199,7 +225,10 @@ export class SessionJobs {
     const worker = this.#workers.get(group);
     if (worker === undefined) return;
     this.#forget(group, worker);
-    await worker.jobs.return();
+    const { leavingWorkers } = this.#shared;
+    const left = worker.jobs.return();
+    leavingWorkers.add(left);
+    await left.finally(() => leavingWorkers.delete(left));
   }
 
   #forget(group: string, worker: Worker): void {
@@ -228,8 +257,13 @@ export class SessionJobs {
     this.#changed = Promise.withResolvers();
   }
 
+  /** Answers a `__work`. The client needs the limit to split the output of its jobs. */
+  #answerWork(group: string, ref: unknown): void {
+    this.#answer("__working", ref, { group, max_message_bytes: this.#shared.limits.maxMessageBytes });
+  }
+
   /** Answers a request, if the client has asked for that by a `ref`. */
-  #answer(type: string, ref: unknown, members: Readonly<Record<string, string>>): void {
+  #answer(type: string, ref: unknown, members: Readonly<Record<string, string | number>>): void {
     if (ref !== undefined) this.#session.tell(type, { ref, ...members });
   }
 }

@@ -38,8 +38,15 @@ import { ClientPublisher } from "./publisher.ts";
 import type { ClientSession } from "./session.ts";
 import { SessionSubscriptions } from "./subscriptions.ts";
 
-/** The answers to a job, by the types of their messages. */
-const ANSWERS = { __done: "done", __retry: "retry", __fail: "fail", __release: "release", __extend: "extend" } as const;
+/** The actions on a job, by the types of their messages. */
+const ACTIONS = {
+  __done: "done",
+  __retry: "retry",
+  __fail: "fail",
+  __release: "release",
+  __extend: "extend",
+  __log: "log",
+} as const;
 
 /** Options of {@linkcode ClientRequests}. */
 export interface ClientRequestsOptions {
@@ -281,7 +288,8 @@ export class ClientRequests implements FilterOwner {
         case "__fail":
         case "__release":
         case "__extend":
-          return this.#jobs.answer(ANSWERS[type], payload, ref);
+        case "__log":
+          return this.#jobs.answer(ACTIONS[type], payload, ref);
         case "__leave":
           return this.#jobs.leave(payload, ref);
         case "__ping":
@@ -338,7 +346,7 @@ export class ClientRequests implements FilterOwner {
     const topic = topicOf(envelope);
     checkTopic(topic);
     const payload = payloadOf(envelope);
-    const { ref, via, deduplication_id, due } = envelope;
+    const { ref, via, deduplication_id, due, cron, tz } = envelope;
     if (this.session.access?.mayPublish(topic) === false) {
       throw new EnvelopeError(`${this.#name} may not publish ${JSON.stringify(topic)}`);
     }
@@ -357,7 +365,7 @@ export class ClientRequests implements FilterOwner {
     this.#publisher.publish({
       topic,
       payload,
-      options: { via, headers, time: copied, deduplicationId, due },
+      options: { via, headers, time: copied, deduplicationId, due, cron, timeZone: tz },
       ref,
       bytes,
     });

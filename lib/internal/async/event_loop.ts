@@ -309,9 +309,6 @@ export function notifyInTurns<Subscription>(
 /** Length of a slice in milliseconds. */
 const WORK_MS = 4;
 
-/** Waits for a promise, without counting that as work. */
-export type Waiting = <Result>(promise: Promise<Result>) => Promise<Result>;
-
 /**
  * Divides the work of prune into short slices, so that the rest of the process and other processes have their turns. It
  * measures the work, so that a task can rest in proportion.

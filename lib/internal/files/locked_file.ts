@@ -61,53 +61,22 @@ export function replaceLocked(
   text: string,
   put: (from: string, to: string) => void = Deno.renameSync,
 ): Deno.FsFile {
-  const replacement = createReplacement(path, text);
-  try {
-    replacement.file.lockSync(true);
-    // After a power cut, an empty file must not have replaced the old one.
-    replacement.file.syncSync();
-    put(replacement.path, path);
-  } catch (error) {
-    discard(replacement);
-    throw error;
-  }
-  return replacement.file;
-}
-
-/** A new file that will replace another. */
-export interface Replacement {
-  /** Its temporary path. */
-  readonly path: string;
-  /** The file, open for reading and writing. */
-  readonly file: Deno.FsFile;
-}
-
-/**
- * Creates a file that will replace another. It gives no user more permissions than the other file. If there is none,
- * only this user may use the new file: another one who may read it could lock it for ever.
- *
- * @param path the file to replace
- * @param text the new content
- * @param beside the start of the temporary path; a random part is added
- */
-export function createReplacement(path: string, text: string, beside: string = path): Replacement {
+  // Only this user may use a first file. Another user who may read it could lock it for ever.
   const mode = unlessMissing(() => Deno.lstatSync(path))?.mode ?? 0o600;
-  const temporary = `${beside}.${crypto.randomUUID().replaceAll("-", "").slice(0, 16)}`;
+  const temporary = `${path}.${crypto.randomUUID().replaceAll("-", "").slice(0, 16)}`;
   const file = Deno.openSync(temporary, { read: true, write: true, createNew: true, mode: mode & 0o666 });
-  const replacement = { path: temporary, file };
   try {
     writeAllSync(file, text);
+    file.lockSync(true);
+    // After a power cut, an empty file must not have replaced the old one.
+    file.syncSync();
+    put(temporary, path);
+    return file;
   } catch (error) {
-    discard(replacement);
+    file.close();
+    unlessMissing(() => Deno.removeSync(temporary));
     throw error;
   }
-  return replacement;
-}
-
-/** Removes a file that has not replaced another. */
-export function discard({ path, file }: Replacement): void {
-  file.close();
-  unlessMissing(() => Deno.removeSync(path));
 }
 
 /**
@@ -135,12 +104,10 @@ function inUse(): Error {
  * A wait in the system's queue cannot be cancelled. It also takes longer: the lock would go to a process that has yet
  * to be woken, while others that run could use it.
  *
- * @param file the file
- * @param waitMs maximum time to wait, in milliseconds
  * @returns whether it is locked now
  */
-export async function lockSoon(file: Deno.FsFile, waitMs = LOCK_WAIT_MS): Promise<boolean> {
-  const end = performance.now() + waitMs;
+async function lockSoon(file: Deno.FsFile): Promise<boolean> {
+  const end = performance.now() + LOCK_WAIT_MS;
   for (let tries = 0; !file.tryLockSync(true); tries++) {
     if (performance.now() >= end) return false;
     await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_MS, 2 ** tries)));

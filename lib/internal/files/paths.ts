@@ -29,16 +29,8 @@ export function unlessMissing<Found>(look: () => Found): Found | undefined {
   }
 }
 
-/**
- * Returns once the files that have been created and renamed in a directory would survive a power cut under their names.
- *
- * @param path the directory
- */
-export function syncDirectory(path: string): void {
-  const directory = Deno.openSync(path);
-  try {
-    directory.syncSync();
-  } finally {
-    directory.close();
-  }
+/** Returns once the content of a file, or the names in a directory, would survive a power cut. */
+export function syncPath(path: string): void {
+  using file = Deno.openSync(path);
+  file.syncSync();
 }

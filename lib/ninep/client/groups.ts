@@ -4,11 +4,12 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import type { GroupStatus, JobState, JobStatus, WorkGroups } from "../../bus/work.ts";
+import type { GroupStatus, JobDetails, JobState, JobStatus, WorkGroups } from "../../bus/work.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import type { NinepClient, OpenFor, RemoteFile } from "./client.ts";
 import { NinepError, refusal } from "../protocol/error.ts";
 import type { NinepConnection } from "./connections.ts";
+import { payloadOf } from "./record.ts";
 import { ask } from "./subscription.ts";
 
 /** Number of ids in one command. A message has room for them: an id has some hundred bytes. */
@@ -39,6 +40,27 @@ export class NinepGroups implements WorkGroups {
 
   jobs(group: string, states: readonly JobState[] = []): Promise<readonly JobStatus[]> {
     return this.#run<JobStatus>("jobs", [group, ...states]);
+  }
+
+  async job(group: string, id: string): Promise<JobDetails | undefined> {
+    return (await this.#run<JobDetails>("job", [group, id])).at(0);
+  }
+
+  async payload(group: string, id: string): Promise<Uint8Array | undefined> {
+    const found = (await this.#run<{ readonly payload_base64: string }>("payload", [group, id])).at(0);
+    return found && payloadOf(found.payload_base64, this.#address);
+  }
+
+  cancel(group: string, ids: readonly string[]): Promise<number> {
+    return this.#change("cancel", group, ids);
+  }
+
+  async pause(group: string): Promise<void> {
+    await this.#run("pause", [group]);
+  }
+
+  async resume(group: string): Promise<void> {
+    await this.#run("resume", [group]);
   }
 
   retry(group: string, ids?: readonly string[]): Promise<number> {

@@ -7,6 +7,7 @@
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { dueTime } from "../../bus/event/parse_time.ts";
+import { recurrenceOf } from "../../bus/recurrence.ts";
 import { BusError, RefusedEventError, UnreadableEventError } from "../../bus/errors.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
@@ -107,9 +108,10 @@ export class NinepBus extends AbstractBus {
     const payload_base64 = checkedPayload(topic, payload).toBase64();
     const { via, time, deduplicationId: deduplication_id } = options;
     const headers = checkedHeaders(topic, options.headers);
+    const { cron, timeZone: tz } = recurrenceOf(topic, options) ?? {};
     const due = dueTime(topic, options);
     const line = utf8.encode(
-      `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due })}\n`,
+      `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz })}\n`,
     );
     if (this.#connections.isAway && this.#queuedBytes > 0 && this.#queuedBytes + line.length > MAX_QUEUE_BYTES) {
       throw new BusError(

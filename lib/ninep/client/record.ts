@@ -110,7 +110,12 @@ function eventOf(record: ReturnType<typeof recordOf<typeof EVENT_KEYS[number]>>,
   });
 }
 
-function payloadOf(text: string, address: string): Uint8Array {
+/**
+ * Decodes a `payload_base64`.
+ *
+ * @throws {BusError} If it is not base64.
+ */
+export function payloadOf(text: string, address: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text);
   } catch (error) {

@@ -4,12 +4,13 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import { Job, type JobAction } from "../../bus/job.ts";
+import type { Timer } from "../../bus/event/time.ts";
+import { Job, type JobAction, type JobAnswer, JobCancelledError } from "../../bus/job.ts";
 import type { WorkOptions } from "../../bus/work.ts";
 import { WorkerJobs } from "../../work/worker_jobs.ts";
 import type { RemoteFile } from "./client.ts";
 import { NinepError } from "../protocol/error.ts";
-import { LOST_JOB } from "../protocol/bus_error.ts";
+import { CANCELLED_JOB, LOST_JOB } from "../protocol/bus_error.ts";
 import { formatAnswer } from "../protocol/job_answer.ts";
 import { formatWorkRequest } from "../protocol/work_request.ts";
 import type { Connections, NinepConnection } from "./connections.ts";
@@ -19,6 +20,9 @@ import { ask } from "./subscription.ts";
 
 const NEWLINE = 10;
 const utf8 = new TextEncoder();
+
+/** Time between two questions whether a job is cancelled or lost, in milliseconds. A server sends only answers. */
+const POLL_MS = 1000;
 
 /** Options of a {@linkcode NinepWorker}. */
 export interface NinepWorkerOptions {
@@ -43,8 +47,21 @@ export interface NinepWorkerOptions {
 /** A file that has one job at a time. */
 interface JobFile {
   readonly file: RemoteFile;
-  /** Aborted when the file has no job any more, because it or its connection has closed. */
-  readonly closed: AbortController;
+  readonly connection: NinepConnection;
+  /** The job that it has. */
+  held?: HeldJob;
+}
+
+/** A job that the server has not taken back. */
+interface HeldJob {
+  /** Id of its event. */
+  readonly id: string;
+  readonly jobFile: JobFile;
+  /** Aborted when the job is cancelled or lost. */
+  readonly stopped: AbortController;
+  readonly polls: Timer;
+  /** Whether an answer is in flight. A write after it would concern the next job. */
+  isAnswering: boolean;
 }
 
 /** A worker at one server, on one connection after another. */
@@ -97,15 +114,18 @@ export class NinepWorker {
     const { address, group } = this.#options;
     const jobFile = this.#idleOf(connection).pop() ?? await this.#open(connection);
     const { event, attempt } = jobIn(await lineOf(jobFile.file), address);
+    const polls = setInterval(() => extend().catch(() => {}), POLL_MS);
+    const held = jobFile.held = { id: event.id, jobFile, stopped: new AbortController(), polls, isAnswering: false };
+    const extend = () => this.#extend(held);
+    // The file may have closed just after the read.
+    if (!this.#files.has(jobFile)) this.#lose(held);
     return new Job(event, {
       group,
       attempt,
-      signal: jobFile.closed.signal,
-      answer: async (answer) => {
-        await this.#write(connection, jobFile, event.id, answer);
-        this.#idleOf(connection).push(jobFile);
-      },
-      extend: () => this.#write(connection, jobFile, event.id, { type: "extend" }),
+      signal: held.stopped.signal,
+      answer: (answer) => this.#answer(held, answer),
+      extend,
+      log: (output) => this.#write(held, { type: "log", ...output }),
     });
   }
 
@@ -118,7 +138,7 @@ export class NinepWorker {
   async #open(connection: NinepConnection): Promise<JobFile> {
     const { address, group, connections } = this.#options;
     const file = await openGroupFile(connection.client, `work/${group}.json`, "readwrite", address);
-    const jobFile: JobFile = { file, closed: new AbortController() };
+    const jobFile: JobFile = { file, connection };
     this.#files.add(jobFile);
     try {
       await ask(file, this.#request);
@@ -135,32 +155,58 @@ export class NinepWorker {
   /** Clunks a file. The server then gives back its job. */
   async #close(jobFile: JobFile): Promise<void> {
     if (!this.#files.delete(jobFile)) return;
-    jobFile.closed.abort();
+    if (jobFile.held !== undefined) this.#lose(jobFile.held);
     await jobFile.file[Symbol.asyncDispose]();
   }
 
-  /** Answers a job, or keeps it. */
-  async #write(connection: NinepConnection, jobFile: JobFile, id: string, action: JobAction): Promise<void> {
+  #lose(held: HeldJob): void {
+    forget(held);
+    held.stopped.abort(new BusError(`the job ${JSON.stringify(held.id)} is not this worker's any more`));
+  }
+
+  async #extend(held: HeldJob): Promise<void> {
+    if (!held.isAnswering) await this.#write(held, { type: "extend" });
+  }
+
+  async #answer(held: HeldJob, answer: JobAnswer): Promise<void> {
+    held.isAnswering = true;
+    await this.#write(held, answer).finally(() => held.isAnswering = false);
+    forget(held);
+    this.#idleOf(held.jobFile.connection).push(held.jobFile);
+  }
+
+  /** Performs an action on a job, and aborts the job if the server reports that it is cancelled or lost. */
+  async #write(held: HeldJob, action: JobAction): Promise<void> {
     const { asBusError, connections } = this.#options;
-    const { signal } = jobFile.closed;
+    const { id, jobFile } = held;
+    let cause;
     try {
-      signal.throwIfAborted();
-      await jobFile.file.write(utf8.encode(formatAnswer(action)));
+      if (jobFile.held === held) return await jobFile.file.write(utf8.encode(formatAnswer(action)));
     } catch (error) {
-      const isLost = !signal.aborted && (isLostJob(error) || connections.isLost(error, connection));
-      if (isLost) await this.#close(jobFile);
-      if (!signal.aborted) throw asBusError(error);
-      throw new BusError(
-        `cannot answer the job ${JSON.stringify(id)} with "${action.type}": it is not this worker's any more`,
-        { cause: error },
-      );
+      if (error instanceof NinepError && error.message === CANCELLED_JOB) {
+        return held.stopped.abort(new JobCancelledError(id));
+      }
+      const isLost = isLostJob(error) || connections.isLost(error, jobFile.connection);
+      // The answer may have overtaken a poll, and the file has another job by now.
+      if (isLost && jobFile.held === held) await this.#close(jobFile);
+      if (jobFile.held === held) throw asBusError(error);
+      cause = error;
     }
+    throw new BusError(
+      `cannot answer the job ${JSON.stringify(id)} with "${action.type}": it is not this worker's any more`,
+      { cause },
+    );
   }
 
   async #leave(): Promise<void> {
     await Promise.all(Array.from(this.#files, (jobFile) => this.#close(jobFile)));
     this.#options.release();
   }
+}
+
+function forget({ jobFile, polls }: HeldJob): void {
+  clearInterval(polls);
+  jobFile.held = undefined;
 }
 
 function isLostJob(error: unknown): boolean {

@@ -19,6 +19,9 @@ export const REFUSED = "refused event: ";
 /** Prefix of the error for an answer to a job that is not the client's any more. The next read takes another job. */
 export const LOST_JOB = "lost job: ";
 
+/** The error for `extend` and `log` once an operator has cancelled the job. The client still has it. */
+export const CANCELLED_JOB = "cancelled job: stop it, then write release";
+
 /** Prefix of the error for a gap. JSON follows it. */
 export const GAP = "events are gone: ";
 

@@ -1,6 +1,6 @@
 /**
  * The answers to a job, as a client writes them into a file of `work`: `done`, `retry [MS] [REASON]`, `fail [REASON]`
- * and `release [MS]`. With `extend`, it keeps the job for longer.
+ * and `release [MS [REASON]]`. With `extend`, it keeps the job for longer. `log[+SKIPPED] TEXT` adds to its output.
  *
  * @module
  */
@@ -8,12 +8,13 @@ import type { JobAction } from "../../bus/job.ts";
 import { Errno, NinepError } from "./error.ts";
 
 const ANSWER = /^\s*(done|retry|fail|release|extend)(?!\S)(.*)$/s;
+const LOG = /^log(?:\+(\d{1,15}))? (.*)$/s;
 
 /**
  * A time in milliseconds, or `-` for the worker's backoff, and a reason. 13 digits are 300 years, so dates stay valid.
  */
 const RETRY = /^(?:(\d{1,13}|-)(?!\S)\s*)?(.*)$/s;
-const MILLISECONDS = /^\d{0,13}$/;
+const RELEASE = /^(?:(\d{1,13})(?:\s+(.*))?)?$/s;
 const MAX_DELAY_MS = 1e13 - 1;
 
 /**
@@ -24,6 +25,8 @@ const MAX_DELAY_MS = 1e13 - 1;
  * @throws {NinepError} If the rest of the answer is invalid.
  */
 export function parseAnswer(text: string): JobAction | undefined {
+  const [, skipped = "0", output] = LOG.exec(text) ?? [];
+  if (output !== undefined) return { type: "log", text: output, skipped: Number(skipped) };
   const [, type, words = ""] = ANSWER.exec(text) ?? [];
   const rest = words.trim();
   switch (type) {
@@ -35,8 +38,9 @@ export function parseAnswer(text: string): JobAction | undefined {
     case "fail":
       return { type, reason: rest || undefined };
     case "release": {
-      if (!MILLISECONDS.test(rest)) throw invalid(`release takes a time in milliseconds, not ${JSON.stringify(rest)}`);
-      return { type, delayMs: Number(rest) };
+      const [whole, delay = "0", reason] = RELEASE.exec(rest) ?? [];
+      if (whole === undefined) throw invalid(`release takes a time in milliseconds, not ${JSON.stringify(rest)}`);
+      return { type, delayMs: Number(delay), reason };
     }
     case "done":
     case "extend":
@@ -60,7 +64,9 @@ export function formatAnswer(answer: JobAction): string {
     case "fail":
       return `fail ${answer.reason ?? ""}`;
     case "release":
-      return `release ${millisecondsOf(answer.delayMs ?? 0)}`;
+      return `release ${millisecondsOf(answer.delayMs ?? 0)} ${answer.reason ?? ""}`;
+    case "log":
+      return `log+${answer.skipped} ${answer.text}`;
   }
 }
 

@@ -23,12 +23,15 @@ export const ANY_JOB: WorkRequest = { filters: undefined, options: { worker: "9P
 
 const OPTION = /^([a-z]+)=(.*)$/s;
 const BACKOFF = /^(\d{1,13})\.\.(\d{1,13})$/;
+const RATE = /^([1-9]\d{0,12})\/([1-9]\d{0,12})$/;
+const NUMBER = /^\d{1,13}$/;
+const OPTIONS = "retries=N, backoff=MS..MS, order=topic, from=now, worker=NAME, grace=MS, sync=yes, rate=N/MS, " +
+  "limit=N, announce=yes, history=N or payload=base64";
 /** The largest number that a request has. It stands for no limit. */
 const MOST = 1e13 - 1;
 
 /**
- * Parses a request:
- * `[FILTER...] [retries=N] [backoff=MS..MS] [order=topic] [from=start | from=now] [worker=NAME] [payload=base64]`.
+ * Parses a request: `[FILTER...] [OPTION=VALUE...]`.
  *
  * @param text words separated by white space
  * @throws {FilterError} If one of the filters is invalid.
@@ -50,7 +53,25 @@ export function parseWorkRequest(text: string): WorkRequest {
 function optionIn(word: string, name: string, value: string): WorkOptions {
   switch (name) {
     case "retries":
-      if (/^\d{1,13}$/.test(value)) return { retries: Number(value) };
+    case "history":
+      if (NUMBER.test(value)) return { [name]: Number(value) };
+      break;
+    case "grace":
+      if (NUMBER.test(value)) return { graceMs: Number(value) };
+      break;
+    case "limit":
+      if (value === "none") return { limit: null };
+      if (NUMBER.test(value) && Number(value) > 0) return { limit: Number(value) };
+      break;
+    case "rate": {
+      if (value === "none") return { rate: null };
+      const [, jobs, period] = RATE.exec(value) ?? [];
+      if (jobs !== undefined) return { rate: { jobs: Number(jobs), periodMs: Number(period) } };
+      break;
+    }
+    case "announce":
+    case "sync":
+      if (value === "yes" || value === "no") return { [name]: value === "yes" };
       break;
     case "backoff": {
       const [, first, longest] = BACKOFF.exec(value) ?? [];
@@ -66,10 +87,7 @@ function optionIn(word: string, name: string, value: string): WorkOptions {
     case "worker":
       return { worker: value };
   }
-  throw new NinepError(
-    `${word} is not an option: write retries=N, backoff=MS..MS, order=topic, from=now, worker=NAME or payload=base64`,
-    Errno.EINVAL,
-  );
+  throw new NinepError(`${word} is not an option: write ${OPTIONS}`, Errno.EINVAL);
 }
 
 /**
@@ -80,7 +98,7 @@ function optionIn(word: string, name: string, value: string): WorkOptions {
  */
 export function formatWorkRequest(
   filters: readonly string[] | undefined,
-  { retries, backoffMs, order, from, worker }: WorkOptions,
+  { retries, backoffMs, order, from, worker, graceMs, sync, rate, limit, announce, history }: WorkOptions,
 ): string {
   const words = (filters ?? []).map((filter) => JSON.stringify(filter));
   if (retries !== undefined) words.push(`retries=${numberOf(retries)}`);
@@ -88,6 +106,14 @@ export function formatWorkRequest(
   if (order !== undefined) words.push(`order=${order}`);
   if (from !== undefined) words.push(`from=${from}`);
   if (worker !== undefined) words.push(`worker=${JSON.stringify(worker)}`);
+  if (graceMs !== undefined) words.push(`grace=${numberOf(graceMs)}`);
+  if (sync !== undefined) words.push(`sync=${sync ? "yes" : "no"}`);
+  if (rate !== undefined) {
+    words.push(`rate=${rate === null ? "none" : [rate.jobs, rate.periodMs].map(numberOf).join("/")}`);
+  }
+  if (limit !== undefined) words.push(`limit=${limit === null ? "none" : numberOf(limit)}`);
+  if (announce !== undefined) words.push(`announce=${announce ? "yes" : "no"}`);
+  if (history !== undefined) words.push(`history=${numberOf(history)}`);
   return [...words, "payload=base64"].join(" ");
 }
 

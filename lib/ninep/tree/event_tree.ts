@@ -182,7 +182,7 @@ export class EventTree {
   async #publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     const published = await this.#bus.publish(topic, payload, options);
     // The result may be that of an earlier event with another topic and payload, or of one that is published later.
-    if (options?.deduplicationId !== undefined || options?.due !== undefined) return published;
+    if ((options?.deduplicationId ?? options?.due ?? options?.cron) !== undefined) return published;
     const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
     this.#latest.published({ ...published, topic, bytes });
     return published;

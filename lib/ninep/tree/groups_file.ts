@@ -1,7 +1,6 @@
 /**
  * The file `groups`: the work groups as an operator sees them. Without a request, a client reads the list of groups. It
- * can write a command and read the result: `list`, `jobs GROUP [STATE...]`, `retry GROUP [ID...]`, `drop GROUP [ID...]`
- * or `delete GROUP`.
+ * can write a command and read the result.
  *
  * @module
  */
@@ -19,6 +18,8 @@ import { ContentReads, ReplyContent } from "./content.ts";
 import type { OpenFile, ReadRequest, WriteRequest } from "./file.ts";
 
 const NEWLINE = Uint8Array.of(10);
+const COMMANDS = "list, jobs GROUP [STATE...], job GROUP ID, payload GROUP ID, cancel GROUP ID..., " +
+  "retry GROUP [ID...], drop GROUP [ID...], pause GROUP, resume GROUP or delete GROUP";
 /** Maximum number of words in a command. */
 const MAX_WORDS = 10_000;
 
@@ -136,7 +137,7 @@ async function resultOf(bus: Bus, text: string): Promise<ReplyContent> {
     return concatenated(lines);
   };
   if (command === "list" && words.length === 0) return new ReplyContent(await listOnce(bus, run));
-  return new ReplyContent(await (command === "jobs" ? listing : changing).run(run));
+  return new ReplyContent(await (["jobs", "job", "payload"].includes(command) ? listing : changing).run(run));
 }
 
 /**
@@ -165,20 +166,31 @@ async function recordsOf(groups: WorkGroups, command: string, words: readonly st
     switch (command) {
       case "jobs":
         return await groups.jobs(group, ids && [...new Set(ids.map(stateOf))]);
+      case "job": {
+        if (rest.length !== 1) break;
+        const job = await groups.job(group, rest[0]);
+        return job === undefined ? [] : [job];
+      }
+      case "payload": {
+        if (rest.length !== 1) break;
+        const payload = await groups.payload(group, rest[0]);
+        return payload === undefined ? [] : [{ payload_base64: payload.toBase64() }];
+      }
+      case "cancel":
+        if (ids === undefined) break;
+        return [{ jobs: await groups.cancel(group, ids) }];
       case "retry":
-        return [{ jobs: await groups.retry(group, ids) }];
       case "drop":
-        return [{ jobs: await groups.drop(group, ids) }];
+        return [{ jobs: await groups[command](group, ids) }];
+      case "pause":
+      case "resume":
       case "delete":
         if (ids !== undefined) break;
-        await groups.delete(group);
+        await groups[command](group);
         return [];
     }
   }
-  throw new NinepError(
-    "write list, jobs GROUP [STATE...], retry GROUP [ID...], drop GROUP [ID...] or delete GROUP",
-    Errno.EINVAL,
-  );
+  throw new NinepError(`write ${COMMANDS}`, Errno.EINVAL);
 }
 
 function stateOf(word: string): JobState {

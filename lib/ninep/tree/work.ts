@@ -7,12 +7,12 @@ import type { Bus } from "../../bus/bus.ts";
 import type { BusEvent } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
 import { textLineOf } from "../../bus/event/text.ts";
-import { answerJob, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
+import { answerJob, isAnswer, isLost, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
 import { isGroupName, type Jobs, type WorkGroups } from "../../bus/work.ts";
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
-import { LOST_JOB, textIn, toNinepError } from "../protocol/bus_error.ts";
+import { CANCELLED_JOB, LOST_JOB, textIn, toNinepError } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import { parseAnswer } from "../protocol/job_answer.ts";
 import type { Stat } from "../protocol/message.ts";
@@ -272,14 +272,16 @@ class WorkerFile implements OpenFile, MemoryOwner {
     const job = this.#job;
     if (job === undefined) throw new NinepError("there is no job to answer: read one first", Errno.EINVAL);
     try {
+      if (isLost(job)) throw new Error("the group has taken it back");
       await answerJob(job, action);
     } catch (error) {
-      // Unless the signal is aborted, the client still has the job, and can answer again.
-      if (!job.signal.aborted) throw error;
+      // Unless the job is lost, the client can answer again.
+      if (!isLost(job)) throw error;
       this.#forget(job);
       throw new NinepError(`${LOST_JOB}${error instanceof Error ? error.message : error}`, Errno.EIO, { cause: error });
     }
-    if (action.type !== "extend") this.#forget(job);
+    if (isAnswer(action)) this.#forget(job);
+    else if (job.signal.aborted && !isLost(job)) throw new NinepError(CANCELLED_JOB, Errno.EIO);
   }
 
   /** Lets the next read take another job. */

@@ -17,7 +17,7 @@ async function tick(bus: string): Promise<{ published: string[]; errors: string[
     onPublished: (id) => void published.push(id),
     onFailure: (error) => void errors.push(error instanceof Error ? error.message : ""),
   });
-  await publisher.publishDue(await publisher.delayed.names());
+  await publisher.publishDue(await publisher.delayed.list());
   return { published, errors };
 }
 
@@ -70,7 +70,7 @@ Deno.test("a publisher moves no event out of a directory that has replaced later
   for (const bus of [path, other]) new DirectoryDelayedEvents(bus).add("n", new Uint8Array(), DUE, {});
   const errors: unknown[] = [];
   await using publisher = new DuePublisher(path, { onFailure: (error) => void errors.push(error) });
-  const names = await publisher.delayed.names();
+  const names = await publisher.delayed.list();
   Deno.removeSync(`${path}/later`, { recursive: true });
   Deno.symlinkSync(`${other}/later`, `${path}/later`);
   assert.equal(await publisher.publishDue(names), false);

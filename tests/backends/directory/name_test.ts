@@ -7,7 +7,6 @@ import {
   keyOf,
   mayHaveHeaders,
   parseName,
-  sortNames,
   timeOf,
 } from "../../../lib/backends/directory/name.ts";
 
@@ -89,13 +88,8 @@ Deno.test("names are sorted by their times in any format", () => {
     "2026-05-03T03:09:37,123456789+00:00_c",
     "2026-05-03T03:09:37.2Z_a",
   ];
-  for (let i = 0; i < 50; i++) {
-    const shuffled = ordered.map((name) => ({ name, key: Math.random() })).sort((a, b) => a.key - b.key);
-    const names = sortNames(shuffled.map(({ name }) => name));
-    const times = names.map((name) => parseName(name)?.time);
-    assert.deepEqual(times, [...times].sort());
-    assert.deepEqual([...names].sort(), [...ordered].sort());
-  }
+  const times = ordered.toReversed().sort((a, b) => keyOf(a) < keyOf(b) ? -1 : 1).map(timeOf);
+  assert.deepEqual(times, times.toSorted());
   assert(keyOf(ordered[3]) > keyOf(ordered[2]));
 });
 
@@ -105,8 +99,7 @@ Deno.test("property: `ls`, cursors and clients sort events in the same order", (
   const name = fc.tuple(moment, fc.constantFrom("a", "B"), fc.constantFrom("published", "headed", "linked"))
     .map(([moment, topic, origin]) => formatName(moment, topic, origin));
   fc.assert(fc.property(fc.array(name, { maxLength: 30 }), (names) => {
-    const sorted = sortNames([...names]);
-    assert.deepEqual(sorted, [...names].sort());
+    const sorted = names.toSorted();
     for (let i = 1; i < sorted.length; i++) {
       const [before, after] = [sorted[i - 1], sorted[i]];
       assert.equal(keyOf(after) > keyOf(before), before !== after);

@@ -18,7 +18,6 @@ await using events = bus.subscribe("n", { onUnreadable: ({ message }) => console
 await using jobs = bus.work("g");
 await Promise.all([events.ready, jobs.ready]);
 const next = Promise.all([events.next(), jobs.next()]);
-using journal = Deno.openSync(`${path}/work/g/jobs`);
 
 const files: Deno.FsFile[] = [];
 try {
@@ -29,12 +28,7 @@ try {
 Deno.renameSync(`${directory}/event`, `${path}/events/${nameAt(0)}`);
 // The subscription waits, and the worker has given its job back.
 await until("the subscription", () => events.caughtUp === false);
-const text = new Uint8Array(4096);
-let read = "";
-await until("the worker", () => {
-  read += new TextDecoder().decode(text.subarray(0, journal.readSync(text) ?? 0));
-  return read.includes('["wait",1,0,');
-});
+await until("the worker", async () => (await bus.groups.jobs("g", ["retrying"])).length > 0);
 for (const file of files) file.close();
 
 const [{ value: event }, { value: job }] = await next;

@@ -228,11 +228,10 @@ Deno.test("only users who may write to a bus can open the files that processes l
     {
       await using jobs = bus.work("g");
       await (await jobs.next()).value?.ack();
-      for (const { name } of Deno.readDirSync(`${path}/work/g/workers`)) {
-        modes.add(modeOf(`${path}/work/g/workers/${name}`));
+      for (const { name } of Deno.readDirSync(`${path}/work/workers`)) {
+        modes.add(modeOf(`${path}/work/workers/${name}`));
       }
     }
-    modes.add(modeOf(`${path}/work/g/lock`));
     for (const { name } of Deno.readDirSync(`${path}/keys`)) {
       if (name.length === 32) modes.add(modeOf(`${path}/keys/${name}`));
     }

@@ -57,7 +57,8 @@ Deno.test("a work group that has lost events reports it to its workers, and the 
     await using first = bus.work("g");
     await first.ready;
   }
-  for (let i = 0; i < 10; i++) await bus.publish("a", "x".repeat(200));
+  // All groups together may have 16,000 bytes.
+  for (let i = 0; i < 10; i++) await bus.publish("a", "x".repeat(2000));
   await using second = bus.work("g");
   await assert.rejects(within(second.next(), "the error"), SlowConsumerError);
   await using third = bus.work("g");
@@ -69,7 +70,7 @@ Deno.test("a work group that has lost events reports it to its workers, and the 
     await job?.ack();
     payloads.push(job?.text());
   }
-  // The queued events were not lost.
+  // The events after the loss are kept.
   assert.equal(payloads.length, 4);
 });
 
@@ -148,11 +149,10 @@ function heldAfter(statements: string): Promise<number> {
 Deno.test("a worker's finished jobs take no memory", async () => {
   const held = await heldAfter(`
     const jobs = bus.work("resize", "image");
-    for (let i = 0; i < 1000; i++) {
+    await jobs.ready;
+    for (let i = 0; i < 100; i++) {
       const next = jobs.next();
-      // Let the worker join before the first event.
-      await new Promise((resolve) => setTimeout(resolve));
-      await bus.publish("image", new Uint8Array(100_000));
+      await bus.publish("image", new Uint8Array(1_000_000));
       await (await next).value.ack();
     }`);
   assert(held < 30_000_000, `${held} bytes are held after jobs of 100,000,000 bytes`);

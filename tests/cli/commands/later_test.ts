@@ -40,6 +40,20 @@ Deno.test("ollie tick publishes an event that is due, with its headers, when no 
   );
 });
 
+Deno.test("ollie pub --cron stores the zone of its user, and adds an event once", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const publish = (trace: string) => {
+    const env = { TZ: "Asia/Tokyo", TRACEPARENT: `00-${trace.repeat(32)}-${trace.repeat(16)}-01` };
+    return ollie(["pub", "-v", "--cron", "0 3 1 1 *", "-d", "1", path, "n"], { env });
+  };
+  const [one, other] = await Promise.all([publish("1"), publish("2")]);
+  assert.deepEqual([one.code, other.code, other.stdout], [0, 0, one.stdout]);
+  const { time, ...event } = JSON.parse((await ollie(["later", "--json", path])).stdout);
+  assert.deepEqual(event, { id: one.stdout.trimEnd(), topic: "n", cron: "0 3 1 1 *", tz: "Asia/Tokyo" });
+  assert.match(time, /-12-31T18:00:00/);
+});
+
 Deno.test("a cancelled event is not published", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
@@ -75,9 +89,12 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
     [["pub", "--at", "2999-12-24", "--in", "1h", bus], "--in and --at do not go together"],
     [["pub", "--id", "1", "--in", "1h", bus], "--in and --id do not go together"],
     [["pub", "--json", "--in", "1h", bus], '--in does not go with --json: each line can have its "due"'],
+    [["pub", "--cron", "0 0 30 2 *", bus], '"0 0 30 2 *" never occurs'],
+    [["pub", "--cron", "0", "3", "*", "*", "*", bus], "put the expression in quotes"],
+    [["pub", "--tz", "UTC", bus], "--tz needs --cron"],
     [["later", "cancel", bus], "name the events to cancel: cancel BUS ID..."],
     [["later", bus, "1"], 'unexpected argument "1"'],
-    [["later", "unix:/run/ollie"], "it is neither a directory nor a stream; name the bus that this server serves"],
+    [["later", "unix:/run/ollie"], "it is not a directory, a stream or a hub; name the bus that this server serves"],
     [["tick", "unix:/run/ollie"], "it is neither a directory nor a stream; its server publishes them"],
   ];
   for (const [args, message] of mistakes) {

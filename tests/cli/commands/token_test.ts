@@ -104,3 +104,26 @@ Deno.test("ollie token reports a wrong command line, and changes nothing", async
   }
   assert.deepEqual([...Deno.readDirSync(directory.path)], []);
 });
+
+Deno.test("a secret from a file signs webhooks, and is neither listed nor written where all users can read it", async () => {
+  using directory = temporaryDirectory();
+  const [file, secretFile] = [`${directory.path}/tokens`, `${directory.path}/secret`];
+  Deno.writeTextFileSync(secretFile, "It's a Secret to Everybody\n");
+  const add = () => ollie(["token", "add", file, "github", "--pub", "push", "--secret-file", secretFile]);
+  const token = (await add()).stdout.trim();
+  assert.match((await ollie(["token", "list", file])).stdout, /^\w{8}\tgithub\tpub=push \(signed\)\tnever\n$/);
+
+  await using hub = await HubProcess.start("--tokens", file);
+  const headers = { "x-hub-signature-256": "sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17" };
+  for (const [body, status] of [["Hello, World!", 201], ["Hello!", 401]] as const) {
+    const response = await fetch(`http://127.0.0.1:${hub.port}/pub/push?token=${token}`, {
+      method: "POST",
+      headers,
+      body,
+    });
+    assert.equal(response.status, status, await response.text());
+  }
+
+  Deno.chmodSync(file, 0o644);
+  assert.match((await add()).stderr, /cannot add a secret: all users can read the file; run chmod o-r /);
+});

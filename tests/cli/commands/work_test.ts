@@ -1,11 +1,10 @@
 /** `ollie work`: how an exit status changes the state of a job, and how the commands end when ollie exits. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import type { JobStatus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
-import { isRunning, startWork } from "./working.ts";
+import { isRunning, jobThatIs, startWork } from "./working.ts";
 
 /** A command that runs until it is killed, with a program in the background. It prints the ids of both. */
 const ENDLESS = "sleep 1000 & echo $$ $!; wait";
@@ -14,16 +13,6 @@ async function pidsOf(running: Running): Promise<[command: number, background: n
   const [command, background] = (await running.stdout.next() ?? "").split(" ").map(Number);
   assert(command > 0 && background > 0);
   return [command, background];
-}
-
-/** Waits until the only job of a group is in a state. */
-async function jobThatIs(state: JobStatus["state"], bus: DirectoryBus): Promise<JobStatus> {
-  let job: JobStatus | undefined;
-  await until(`a job that is ${state}`, async () => {
-    [job] = await bus.groups.jobs("g");
-    return job?.state === state;
-  });
-  return job ?? assert.fail();
 }
 
 async function interrupt(running: Running): Promise<void> {
@@ -45,6 +34,108 @@ Deno.test("the command gets the payload as its input and the other fields as env
   assert.equal(await running.stderr.next(), "warning");
   await interrupt(running);
   assert.deepEqual(await bus.groups.jobs("g"), []);
+});
+
+Deno.test("a command gets the bus and the headers of its event, and not those of an outer worker", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
+  const headers = { "x-github-event": "push", "x_github_event": "forged", "a.b": "c", "title": "a = é $HOME" };
+  await bus.publish("hook", "", { headers });
+  const env = { OLLIE_BUS: "./bus", OLLIE_HEADER_OUTER: "1", OLLIE_ID: "outer", OTHER: "kept" };
+  const { stdout } = await ollie(["work", "-g", "g", "--drain", "--", "env"], { cwd: directory.path, env });
+  assert.deepEqual(stdout.match(/^(OLLIE_(BUS|HEADER|ID=outer)|OTHER=).*/gm)?.sort(), [
+    `OLLIE_BUS=${directory.path}/bus`,
+    "OLLIE_HEADER_TITLE=a = é $HOME",
+    "OLLIE_HEADER_X_GITHUB_EVENT=push",
+    "OTHER=kept",
+  ]);
+});
+
+Deno.test("the output of a command is a part of its attempt, also while it runs", async () => {
+  using directory = temporaryDirectory();
+  const go = `${directory.path}/go`;
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
+  const { id } = await bus.publish("color", "red");
+  const script = `echo one; until [ -e ${go} ]; do sleep 0.01; done; echo two >/dev/stderr`;
+  await using running = await startWork(`${directory.path}/bus`, [], script);
+  const attempts = async () => (await bus.groups.job("g", id))?.attempts.map(({ status, output }) => [status, output]);
+  await until("the first output", async () => `${await attempts()}` === "running,one\n");
+  Deno.writeTextFileSync(go, "");
+  await until("the end of the job", async () => (await bus.groups.list())[0].done === 1);
+  assert.deepEqual(await attempts(), [["done", "one\ntwo\n"]]);
+  assert.deepEqual([await running.stdout.next(), await running.stderr.next()], ["one", "two"]);
+});
+
+Deno.test("an attempt keeps the end of a long output, and the worker prints all of it", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const text = "0123456789".repeat(100_000);
+  const { id } = await bus.publish("text", text);
+  // Like a shell, ollie runs a script that has no `#!`.
+  Deno.writeTextFileSync(`${directory.path}/script`, "cat\n", { mode: 0o755 });
+  const { stdout } = await ollie(["work", "-g", "g", "--drain", directory.path, "--", `${directory.path}/script`]);
+  assert(stdout === text);
+  const [{ output, skipped }] = (await bus.groups.job("g", id))?.attempts ?? [];
+  assert(output === text.slice(-65_536));
+  assert.equal(skipped, text.length - 65_536);
+});
+
+Deno.test("the command of a cancelled job is ended, and the worker takes the next job", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const { id } = await bus.publish("color", "red");
+  await using running = await startWork(directory.path, [], `[ $OLLIE_TOPIC = color ] || exec cat; ${ENDLESS}`);
+  const pids = await pidsOf(running);
+  assert.equal(await bus.groups.cancel("g", [id]), 1);
+  await until("the end of the job", async () => (await bus.groups.job("g", id))?.state === "cancelled");
+  assert.deepEqual(pids.filter(isRunning), []);
+  await bus.publish("size", "1\n");
+  assert.equal(await running.stdout.next(), "1");
+});
+
+Deno.test("--drain waits for retries, and exits with status 1 only if a job has died in this run", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const status of ["0", "1"]) await bus.publish("status", status);
+  const options = ["-g", "g", "--drain", "--retries", "1", "--backoff", "100ms"];
+  const drain = async () => {
+    const script = "echo $OLLIE_ATTEMPT; exit $(cat)";
+    const { code, stdout, stderr } = await ollie(["work", ...options, directory.path, "--", "sh", "-c", script]);
+    return [code, stdout, stderr.split("\n").at(-2)];
+  };
+  const drained = "ollie work: the group g has no work left";
+  assert.deepEqual(await drain(), [
+    1,
+    "1\n1\n2\n",
+    `${drained}; 1 job has died: see ollie jobs -g g ${directory.path}`,
+  ]);
+  assert.deepEqual(await drain(), [0, "", drained]);
+});
+
+Deno.test("--drain waits for a job that another worker has", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using jobs = bus.work("g");
+  const { value: job } = await jobs.next();
+  await using running = await startWork(directory.path, ["--drain"], "cat");
+  await bus.publish("color", "green\n");
+  assert.equal(await running.stdout.next(), "green");
+  await job?.fail("no red");
+  assert.equal((await running.status).code, 1);
+});
+
+Deno.test("a worker changes the settings of its group that it names, and keeps the others", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  const settingsAfter = async (options: string) => {
+    await using _running = await startWork(directory.path, options.split(" "), "true");
+    const [{ rate, limit, announce, history }] = await bus.groups.list();
+    return [rate ?? null, limit ?? null, announce ?? false, history];
+  };
+  const rate = { jobs: 10, periodMs: 60_000 };
+  assert.deepEqual(await settingsAfter("--rate 10/m --limit 3 --announce --history 7"), [rate, 3, true, 7]);
+  assert.deepEqual(await settingsAfter("--rate none --limit none --no-announce"), [null, null, false, 7]);
 });
 
 Deno.test("what a command publishes belongs to the trace of its event", async () => {
@@ -115,12 +206,14 @@ Deno.test("a job is dead at once after an exit status of --dead-on", async () =>
 Deno.test("exit status 75 returns the job without counting the attempt", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  await bus.publish("color", "red");
+  const { id } = await bus.publish("color", "red");
   const options = ["--backoff", "1ms..10ms", "--retries", "0"];
   await using running = await startWork(directory.path, options, "echo $OLLIE_ATTEMPT; exit 75");
   assert.deepEqual(await running.stdout.take(4), ["1", "1", "1", "1"]);
   await interrupt(running);
   assert.equal((await bus.groups.jobs("g"))[0].failures, 0);
+  const [{ status, reason }] = (await bus.groups.job("g", id))?.attempts ?? [];
+  assert.deepEqual([status, reason], ["released", "exit status 75"]);
 });
 
 Deno.test("--timeout ends the command and the processes that it started, and the attempt has failed", async () => {
@@ -270,6 +363,7 @@ Deno.test("ollie work refuses a wrong command line and creates nothing", async (
     [["-g", "g", "--dead-on", "256", bus, "--", "true"], "--dead-on takes an exit status up to 255, not 256"],
     [["-g", "g", "--backoff", "5m..1s", bus, "--", "true"], "--backoff takes the shorter time first"],
     [["-g", "g", "--order", "topics", bus, "--", "true"], "--order must be none or topic"],
+    [["-g", "g", "--rate", "10", bus, "--", "true"], "--rate takes a rate such as 10/s, 10/m or 5/30s, or none"],
     [["-g", "g", "--sync", "ws://127.0.0.1:1", "--", "true"], "--sync needs a directory"],
     [["-g", "g", "mem:", "--", "true"], "cannot use mem: here: it is a bus within one process"],
     [["--handlers", "-g", "g", bus], "--handlers allows no other option and no command"],

@@ -1,4 +1,8 @@
 /** Runs `ollie work` in tests. */
+import assert from "node:assert/strict";
+import type { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import type { JobStatus } from "../../../mod.ts";
+import { until } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 
 /** Starts `ollie work` and waits until it takes jobs. The command is a script for `sh`. */
@@ -8,6 +12,25 @@ export async function startWork(bus: string, options: readonly string[], script:
   if (line === "ollie work: working on the group g") return running;
   await running[Symbol.asyncDispose]();
   throw new Error(`ollie work said ${line}`);
+}
+
+/** Waits until the only job of the group is in a state. */
+export async function jobThatIs(state: JobStatus["state"], bus: DirectoryBus): Promise<JobStatus> {
+  let job: JobStatus | undefined;
+  await until(`a job that is ${state}`, async () => {
+    [job] = await bus.groups.jobs("g");
+    return job?.state === state;
+  });
+  return job ?? assert.fail();
+}
+
+/**
+ * Returns the start of a script that prints `alone`, or `at once` if a process of an earlier attempt still runs.
+ *
+ * @param path a file for a lock, which all processes of the script inherit
+ */
+export function checkAlone(path: string): string {
+  return `exec 9>${path}; flock -n 9 && echo alone || echo at once`;
 }
 
 /**

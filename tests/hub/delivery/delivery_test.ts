@@ -195,7 +195,9 @@ Deno.test("a client of an empty bus gets a position from which it can resume", a
   for (const after of positions) {
     using peer = await RawWebSocket.connect(hub.port);
     await peer.say({ type: "__subscribe", payload: { topic: "color", after } });
-    const received = await peer.hear();
+    const first = await peer.hear();
+    // The event is live if the hub had not seen it yet.
+    const received = first.type === "__subscribed" ? await peer.hear() : first;
     assert.deepEqual(received, { type: "color", id: "", payload: "red", at: id, time, position: peer.position });
   }
 });

@@ -81,6 +81,58 @@ Deno.test("an HTTP client retries, fails, releases and extends a job", async () 
   assert.deepEqual([status, state, failures, reason], [200, "dead", 2, "never"]);
 });
 
+Deno.test("an HTTP client logs output, and learns of a cancel when it logs or extends", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g", "x");
+  const job = await hub.take();
+  assert.equal((await hub.ask("POST", `/g/${job}/log`, { body: "one\n" })).status, 204);
+  assert.equal((await hub.ask("POST", "/g/cancel", { body: "1\n" })).text, '{"jobs":1}\n');
+  await until("the cancel", async () => (await hub.ask("POST", `/g/${job}/extend`)).status === 410);
+  const { status, text } = await hub.ask("POST", `/g/${job}/log`, { body: "two\n" });
+  assert.deepEqual([status, text], [410, "the job was cancelled or taken back: stop it, then release it\n"]);
+  assert.equal((await hub.ask("POST", `/g/${job}/release`)).status, 204);
+  const { state, attempts } = JSON.parse((await hub.ask("GET", "/g/job?id=1")).text);
+  assert.deepEqual([state, attempts[0].output], ["cancelled", "one\ntwo\n"]);
+});
+
+Deno.test("the payload of a job is a download, whatever type its event declares", async () => {
+  await using hub = await Served.start();
+  await hub.publishTo("g");
+  const { id } = await hub.bus.publish("image.new", "<script></script>", { headers: { "content-type": "text/html" } });
+  await hub.take();
+  const { headers, text } = await hub.ask("GET", `/g/payload?id=${id}`);
+  assert.equal(text, "<script></script>");
+  const names = ["content-type", "content-disposition", "x-content-type-options", "content-security-policy"];
+  assert.deepEqual(
+    names.map((name) => headers.get(name)),
+    ["application/octet-stream", "attachment", "nosniff", "default-src 'none'; sandbox"],
+  );
+});
+
+Deno.test("a client finds only the jobs whose events it may read", async () => {
+  const tokens = await Tokens.parse("image bob sub=image.> work=g\ntext carol sub=text work=g\n");
+  await using hub = await Served.start({ tokens });
+  await hub.publishTo("g", "x");
+  await hub.ask("POST", "/g?filter=image.*", { token: "image" });
+  for (const path of ["/g/job?id=1", "/g/payload?id=1"]) {
+    assert.equal((await hub.ask("GET", path, { token: "image" })).status, 200);
+    const { status, text } = await hub.ask("GET", path, { token: "text" });
+    assert.deepEqual([status, text], [404, 'the group g has no job "1", or does not remember it any more\n']);
+  }
+});
+
+Deno.test("a client changes only the jobs whose events it may read", async () => {
+  const tokens = await Tokens.parse("image bob sub=image.> work=g\ntext carol sub=text work=g\n");
+  await using hub = await Served.start({ tokens });
+  await hub.publishTo("g", "dead", "waiting");
+  await using jobs = hub.bus.work("g");
+  await (await next(jobs)).fail();
+  for (const [path, body] of [["/g/cancel", "2"], ["/g/drop", "*"]]) {
+    assert.equal((await hub.ask("POST", path, { token: "text", body })).text, '{"jobs":0}\n');
+    assert.equal((await hub.ask("POST", path, { token: "image", body })).text, '{"jobs":1}\n');
+  }
+});
+
 Deno.test("a job that an HTTP client does not answer in time counts as failed, and goes to another worker", async () => {
   await using hub = await Served.start();
   await hub.publishTo("g", "x");
@@ -175,6 +227,8 @@ Deno.test("an operator retries and drops jobs by their ids", async () => {
   await hub.publishTo("g", "1", "2", "3");
   for (let count = 0; count < 3; count++) await hub.ask("POST", `/g/${await hub.take()}/fail`);
   const jobs: { id: string }[] = JSON.parse((await hub.ask("GET", "/g?limit=2")).text);
+  const all: unknown[] = JSON.parse((await hub.ask("GET", "/g")).text);
+  assert.deepEqual(JSON.parse((await hub.ask("GET", "/g?limit=2&order=newest")).text), all.toReversed().slice(0, 2));
   assert.equal(jobs.length, 2);
   assert.equal((await hub.ask("POST", "/g/retry", { body: `${jobs[0].id}\n${jobs[1].id}\n` })).text, '{"jobs":2}\n');
   const empty = await hub.ask("POST", "/g/drop");
@@ -199,6 +253,10 @@ Deno.test("a wrong request for a group is answered with the reason", async () =>
       ["POST", "/g?wait=0", 400, /wait= takes a number of seconds from 1 to 300/],
       ["POST", "/g?topic=a", 400, /unknown parameter "topic"; use filter=/],
       ["GET", "/g?state=old", 400, /state= takes waiting, running, retrying, dead/],
+      ["POST", "/g?limit=2", 400, /unknown parameter "limit"/],
+      ["GET", "/g/job", 400, /add \?id=ID/],
+      ["GET", "/none/job?id=1", 409, /there is no work group "none"/],
+      ["POST", "/g/cancel", 400, /no job to cancel: send the ids of jobs, one a line$/m],
       ["PUT", "/g", 405, /this path takes GET or POST or DELETE, not PUT/],
       ["POST", "/g/x/ack", 404, /its answers are retry, fail, release, extend/],
       ["GET", "/g/x/y/z", 404, /a job is \/work\/GROUP\/JOB/],
@@ -224,7 +282,9 @@ Deno.test("a token without a grant cannot list, join or answer by HTTP", async (
   assert.deepEqual(await names("r3ad"), []);
   const { headers } = await hub.ask("POST", "/g", { token: "s3cret" });
   const job = headers.get("ollie-job");
-  for (const [method, path] of [["GET", "/g"], ["POST", "/g"], ["DELETE", `/g/${job}`], ["POST", "/g/drop"]]) {
+  const reads = ["/g", "/g/job?id=1", "/g/payload?id=1"].map((path) => ["GET", path]);
+  const changes = ["", "/drop", "/cancel", "/pause", "/resume", `/${job}/log`].map((path) => ["POST", `/g${path}`]);
+  for (const [method, path] of [...reads, ...changes, ["DELETE", `/g/${job}`]]) {
     const { status, text } = await hub.ask(method, path, { token: "r3ad" });
     assert.deepEqual([status, text], [403, 'carol may not work in the group "g"\n']);
   }
@@ -286,7 +346,7 @@ Deno.test("the metrics count the jobs of each group", async () => {
     ([, name, value]) => [name, value],
   );
   const { oldest_seconds: age, workers: _, ...counts } = Object.fromEntries(found);
-  assert.deepEqual(counts, { waiting: "1", running: "1", retrying: "1", dead: "1", done_total: "1" });
+  assert.deepEqual(counts, { waiting: "1", running: "1", retrying: "1", dead: "1", done_total: "1", paused: "0" });
   assert(Number(age) > 0 && Number(age) < 300, `the oldest is ${age} s old`);
   assert.match(text, /^# TYPE ollie_group_done_total counter$/m);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { BusError, Job, type Jobs, MemoryBus, reply, type WorkOptions } from "../../../mod.ts";
 import { type Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { withoutPayload } from "../../../lib/bus/job.ts";
+import { isLost, withoutPayload } from "../../../lib/bus/job.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";
@@ -62,16 +62,18 @@ class Served extends AsyncDisposableStack {
  * silent for too long.
  */
 class LosingBus extends MemoryBus {
+  readonly lost = new AbortController();
+
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     const jobs = super.workOn(group, filters, options);
     const next = jobs.next.bind(jobs);
     jobs.next = async () => {
       const result = await next();
       if (result.value?.text() !== "lost") return result;
-      const lost = new AbortController();
+      const { lost } = this;
       const answer = () => {
-        lost.abort();
-        return Promise.reject(new BusError("another worker has it"));
+        lost.abort(new BusError("another worker has it"));
+        return Promise.reject(lost.signal.reason);
       };
       return { value: new Job(result.value, { group, attempt: 1, signal: lost.signal, answer, extend: answer }) };
     };
@@ -89,7 +91,8 @@ async function take(jobs: Jobs): Promise<Job> {
 async function join(peer: RawWebSocket, payload: Heard): Promise<void> {
   await peer.say({ type: "__work", payload: { group: "g", ...payload }, ref: "join" });
   const { group = "g" } = payload;
-  assert.deepEqual(await peer.hear(), { type: "__working", id: "", payload: { ref: "join", group } });
+  const working = { ref: "join", group, max_message_bytes: 1024 * 1024 };
+  assert.deepEqual(await peer.hear(), { type: "__working", id: "", payload: working });
 }
 
 Deno.test("a client gets as many jobs at once as it asks for, and another one after each answer", async () => {
@@ -171,6 +174,13 @@ Deno.test("a wrong request for work is refused with the reason", async () => {
       [{ group: "g", jobs: "1" }, '"jobs" takes a whole number from 0 to 1000'],
       [{ group: "g", backoff_ms: [1] }, '"backoff_ms" takes a list of two numbers'],
       [{ group: "g", order: "id" }, '"order" takes "none" or "topic"'],
+      [{ group: "g", limit: 0 }, /^"limit" takes a whole number from 1 to/],
+      [{ group: "g", history: -1 }, /^"history" takes a whole number from 0 to/],
+      [{ group: "g", rate: "10/m" }, '"rate.period_ms" takes a number of milliseconds'],
+      [{ group: "g", rate: { jobs: 1, period_ms: 0 } }, '"rate.period_ms" takes more than 0 milliseconds'],
+      [{ group: "g", rate: { jobs: 0, period_ms: 1 } }, /^"rate.jobs" takes a whole number from 1 to/],
+      [{ group: "g", announce: "yes" }, '"announce" takes true or false'],
+      [{ group: "g", grace_ms: -1 }, '"grace_ms" takes a number of milliseconds'],
       [{ group: "g", topic: "a..b" }, /empty segment/],
     ] as const
   ) {
@@ -180,6 +190,30 @@ Deno.test("a wrong request for work is refused with the reason", async () => {
     if (typeof reason === "string") assert.equal(answer.payload.reason, reason);
     else assert.match(answer.payload.reason, reason);
   }
+});
+
+Deno.test("a client that has joined a group cannot change its options", async () => {
+  await using hub = await Served.start();
+  const peer = await hub.connect();
+  await join(peer, { limit: 2 });
+  await join(peer, { limit: 2, jobs: 3 });
+  await peer.say({ type: "__work", payload: { group: "g", limit: 3 } });
+  assert.match((await peer.hear()).payload.reason, /cannot change the options of a worker in the group g/);
+});
+
+Deno.test("a client logs output, is told of a cancel, and still answers the job", async () => {
+  await using hub = await Served.start();
+  const peer = await hub.connect();
+  await join(peer, {});
+  await hub.publish("x");
+  const { job, event: { at: id } } = (await peer.hear()).payload;
+  await peer.say({ type: "__log", payload: { job, text: "half\n", skipped: 3 } });
+  await hub.bus.groups.cancel("g", [id]);
+  assert.deepEqual(await peer.hear(), { type: "__cancelled", id: "", payload: { job } });
+  await peer.say({ type: "__release", payload: { job }, ref: 1 });
+  assert.equal((await peer.hear()).type, "__answered");
+  const { state, attempts = [] } = await hub.bus.groups.job("g", id) ?? {};
+  assert.deepEqual([state, attempts[0].output, attempts[0].skipped], ["cancelled", "half\n", 3]);
 });
 
 Deno.test("a worker of HubBus receives only as many jobs as it asks for", async () => {
@@ -255,6 +289,14 @@ Deno.test("a client can join only the groups of its token, with filters that the
   assert.equal(await refusal("l1mited", { group: "g", topic: "image.*" }), undefined);
 });
 
+Deno.test("a client can announce the ends of jobs only if it may publish all of them", async () => {
+  await using hub = await Served.start("s0me bob sub=> work=* pub=ollie.job.g.* pub=ollie.job.h.done\n");
+  const client = hub.client("s0me");
+  await client.work("g", ">", { announce: true }).ready;
+  await assert.rejects(client.work("h", ">", { announce: true }).ready, /its token needs pub=ollie\.job\.h\.\*/);
+  assert.deepEqual((await hub.bus.groups.list()).map(({ name, announce }) => [name, announce]), [["g", true]]);
+});
+
 Deno.test("a job for one client reaches it, although another client has waited for longer", async () => {
   await using hub = await Served.start("a alice\nb bob\n");
   await using others = hub.client("a").work("g", ">");
@@ -324,31 +366,13 @@ Deno.test("a client can have any number of large jobs, since the hub does not ke
   await assert.rejects(sent.ack(), /^BusError: done$/);
 });
 
-Deno.test("a hub keeps a group open for the next worker, and takes no jobs", async () => {
-  await using hub = await Served.start();
-  const state = async () => (await hub.bus.groups.list()).map(({ workers, jobs }) => [workers, jobs.running]);
-  await using first = hub.client().work("g");
-  await first.ready;
-  assert.deepEqual(await state(), [[1, 0]]);
-  await first.return();
-  await hub.publish("x");
-  assert.deepEqual(await state(), [[1, 0]]);
-  await using second = hub.client().work("g");
-  assert.equal((await take(second)).text(), "x");
-  await until("the end of the hub's own worker", async () => (await state())[0][0] === 1);
-  await second.return();
-  await hub.hub.deleteGroup("g");
-  assert.deepEqual(await state(), []);
-});
-
 Deno.test("a worker that the group refuses leaves nothing behind at the hub", async () => {
   await using hub = await Served.start();
   await using first = hub.client().work("g", "image.*");
   await first.ready;
   await assert.rejects(hub.client().work("g", "other").ready, /the group has image/);
   await first.return();
-  // When the last worker leaves, the hub takes its place. It would not do so if it still counted the refused worker.
-  assert.equal((await hub.bus.groups.list())[0].workers, 1);
+  assert.equal((await hub.bus.groups.list())[0].workers, 0);
 });
 
 Deno.test("a client that has lost a job to another worker gets the next one", async () => {
@@ -362,6 +386,20 @@ Deno.test("a client that has lost a job to another worker gets the next one", as
   await assert.rejects(job.ack(), /another worker has it/);
   assert(job.signal.aborted);
   await assert.rejects(job.ack(), /another worker has it/);
+  assert.equal((await take(jobs)).text(), "next");
+});
+
+Deno.test("a worker at a hub aborts a job as soon as the bus gives it to another worker", async () => {
+  await using bus = new LosingBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using client = new HubBus(hub.url.replace("http", "ws"));
+  await using jobs = client.work("g");
+  await jobs.ready;
+  for (const payload of ["lost", "next"]) await bus.publish("a", payload);
+  const job = await take(jobs);
+  bus.lost.abort(new BusError("another worker has it"));
+  await until("the loss of the job", () => isLost(job));
+  await assert.rejects(job.ack(), /the job "1" is not this worker's any more/);
   assert.equal((await take(jobs)).text(), "next");
 });
 
@@ -432,6 +470,8 @@ for (const [signal, how, attempt] of [["SIGTERM", "stopped", 1], ["SIGKILL", "ki
     await bus.publish("a", "x");
     const job = await take(jobs);
     assert.equal(job.attempt, 1);
+    await using slow = client.work("slow", ">", { backoffMs: [1, 1], graceMs: 3_600_000 });
+    await take(slow);
     const next = jobs.next();
     hub.running.signal(signal);
     await within(hub.running.status, "the end of the hub");
@@ -443,5 +483,9 @@ for (const [signal, how, attempt] of [["SIGTERM", "stopped", 1], ["SIGKILL", "ki
     assert.deepEqual([again?.id, again?.attempt], [job.id, attempt]);
     await again?.ack();
     assert(job.signal.aborted);
+    // The other worker may still be stopping its job.
+    await until("the end of its attempt", async () => (await bus.groups?.jobs("slow"))?.[0].state !== "running");
+    await bus.publish("a", "y");
+    assert.equal((await take(slow)).text(), "y");
   });
 }

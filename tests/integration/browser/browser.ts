@@ -44,6 +44,7 @@ export class Tabs implements AsyncDisposable {
   readonly #url: string;
   readonly #complaints: string[] = [];
   readonly #requests: string[] = [];
+  readonly #expected = [EXPECTED];
 
   private constructor(context: BrowserContext, url: string) {
     this.#context = context;
@@ -72,6 +73,11 @@ export class Tabs implements AsyncDisposable {
     return tabs;
   }
 
+  /** Allows responses with a status of failure, which a browser logs. */
+  expectStatus(status: number): void {
+    this.#expected.push(new RegExp(`^Failed to load resource: .*\\b${status}\\b`));
+  }
+
   /** Opens a tab. */
   async open(): Promise<Page> {
     const page = await this.#context.newPage();
@@ -90,7 +96,7 @@ export class Tabs implements AsyncDisposable {
   /** Closes the tabs, and checks that they have logged no error. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#context.close();
-    assert.deepEqual(this.#complaints.filter((complaint) => !EXPECTED.test(complaint)), []);
+    assert.deepEqual(this.#complaints.filter((complaint) => !this.#expected.some((text) => text.test(complaint))), []);
     const { host } = new URL(this.#url);
     assert.deepEqual(this.#requests.filter((url) => new URL(url).host !== host), []);
   }

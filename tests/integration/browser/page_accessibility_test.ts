@@ -51,7 +51,10 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
   const long = { text: "word ".repeat(100), list: [1, 2.0], deep: { er: { a: null } } };
   for (let i = 0; i < 8; i++) await bus.publish(`sensor.${i}.place${"-place".repeat(i)}`, JSON.stringify(long));
   for (const topic of ["image.a", "image.b"]) await bus.publish(topic, new Uint8Array([0, 255]));
-  await (await jobs.next()).value?.fail("no disk");
+  const { value: job } = await jobs.next();
+  job?.log("a line of output\n".repeat(5000));
+  await job?.fail("no disk");
+  await bus.groups.pause("resize");
   const { hub, url } = await startHub("--listen", "127.0.0.1:0", "--tokens", `${path}/tokens`, `${path}/bus`);
   stack.use(hub);
   const tabs = stack.use(await Tabs.of(browser, url));
@@ -64,14 +67,13 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
     await check(page, "the form for a token");
   });
 
-  await t.step("live events with open payloads, work groups, dead jobs and clients", async () => {
+  await t.step("live events with open payloads, work groups and clients", async () => {
     await page.getByLabel("Token", { exact: true }).fill("s3cret");
     await page.getByLabel("Token", { exact: true }).press("Enter");
     await connected(page);
     await page.locator("#topics button").first().click();
     await page.locator("#chosen").click();
-    await page.locator("#groups button").click();
-    await says(page, "#dead-title", "1 dead job of resize");
+    await page.locator("#groups button").waitFor();
     await page.getByRole("button", { name: /client/ }).click();
     await page.locator("#clients tr").first().waitFor();
     for (const topic of ["image.b", "sensor.7"]) {
@@ -79,6 +81,14 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
     }
     await page.locator(".tree").waitFor();
     await check(page, "the live view");
+  });
+
+  await t.step("a dead job with its payload and output", async () => {
+    await page.locator("#groups button").click();
+    await page.locator("#job-states").getByText("Dead").click();
+    await says(page, "#attempts .result", /no disk$/);
+    await check(page, "the jobs of a group");
+    await page.keyboard.press("Escape");
   });
 
   await t.step("a search without a result, and an invalid one", async () => {

@@ -3,18 +3,23 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/directory_bus.ts";
+import { serveHub } from "../../../lib/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, startHub, Tabs } from "./browser.ts";
 import { says } from "./page_parts.ts";
 
-/** Waits until the table of groups has these rows. The rate and the age change by themselves. */
-async function groupsAre(page: Page, rows: string[]): Promise<void> {
+/** Waits until some rows have these texts in some of their cells. */
+async function rowsAre(page: Page, selector: string, cells: string, rows: string[]): Promise<void> {
   let last: string[] = [];
   try {
-    await until("the groups", async () => {
-      last = await page.locator("#groups tr").evaluateAll((rows) =>
-        rows.map((row) => Array.from(row.children, (cell) => cell.textContent).slice(0, 5).join(" "))
+    await until(selector, async () => {
+      last = await page.locator(selector).evaluateAll(
+        (rows, cells) =>
+          rows.map((row) =>
+            Array.from(row.querySelectorAll(cells), (cell) => cell.textContent).filter(Boolean).join(" ")
+          ),
+        cells,
       );
       return JSON.stringify(last) === JSON.stringify(rows);
     });
@@ -23,10 +28,19 @@ async function groupsAre(page: Page, rows: string[]): Promise<void> {
   }
 }
 
-async function deadJobs(page: Page): Promise<string[]> {
-  return await page.locator("#dead li").evaluateAll((rows) =>
-    rows.map((row) => [".topic", ".note", ".reason"].map((part) => row.querySelector(part)?.textContent).join(" "))
-  );
+/** Waits until the table of groups has these rows. The rate and the age change by themselves. */
+function groupsAre(page: Page, rows: string[]): Promise<void> {
+  return rowsAre(page, "#groups tr", "th, td:not(.rate, :last-child)", rows);
+}
+
+function click(page: Page, name: string): Promise<void> {
+  return page.locator("#group").getByRole("button", { name, exact: true }).click();
+}
+
+/** Lists the jobs in a state, and waits until the list has these rows, without their times. */
+async function jobsAre(page: Page, state: string, rows: string[]): Promise<void> {
+  await page.locator("#job-states").getByText(state).click();
+  await rowsAre(page, "#jobs li", ".state, .topic, .note", rows);
 }
 
 Deno.test({ name: "the groups on the dashboard" }, async (t) => {
@@ -49,16 +63,20 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     for (let count = 0; count < 3; count++) await (await jobs.next()).value?.fail("<b>no disk</b>");
     await groupsAre(page, ["resize 1 0 0 3"]);
     await page.locator("#groups button").click();
-    await says(page, "#dead-title", "3 dead jobs of resize");
-    assert.deepEqual(await deadJobs(page), ["a", "b", "c"].map((name) => `image.${name} 1 attempt <b>no disk</b>`));
+    const dead = (...names: string[]) => names.map((name) => `dead image.${name} 1 failure: <b>no disk</b>`);
+    await jobsAre(page, "Dead", dead("c", "b", "a"));
 
-    await page.getByRole("button", { name: "Retry image.b" }).click();
-    await says(page, "#groups-note", "1 job to be tried again");
+    await page.locator("#jobs").getByText("image.b").click();
+    await says(page, "#job h3", "image.b");
+    await click(page, "Retry");
+    await says(page, "#group-note", "1 job to be tried again");
     await groupsAre(page, ["resize 2 0 0 2"]);
-    await page.getByRole("button", { name: "Drop image.a" }).click();
-    await says(page, "#dead-title", "1 dead job of resize");
-    await page.getByRole("button", { name: "Drop all" }).click();
-    await says(page, "#dead-title", "resize has no dead jobs");
+    await page.locator("#jobs").getByText("image.a").click();
+    await says(page, "#job h3", "image.a");
+    await click(page, "Drop");
+    await jobsAre(page, "Dead", dead("c"));
+    await click(page, "Drop all");
+    await says(page, "#jobs-note", "No dead jobs.");
     assert.deepEqual((await bus.groups.jobs("resize")).map(({ topic, state }) => `${topic} ${state}`), [
       "image.b waiting",
       "image.d waiting",
@@ -66,12 +84,49 @@ Deno.test({ name: "the groups on the dashboard" }, async (t) => {
     for (let count = 0; count < 2; count++) await (await jobs.next()).value?.ack();
     await groupsAre(page, ["resize 0 0 0 0"]);
     await until("a rate", async () => await page.locator("#groups .rate").textContent() !== "0");
-    await page.locator("#groups button").click();
-    assert(await page.locator("#dead-panel").isHidden());
 
     await jobs.return();
+    // The page may ask for a job that was dropped, or for the group before it learns that the group is deleted.
+    for (const status of [404, 409]) tabs.expectStatus(status);
     await bus.groups.delete("resize");
     await page.locator("#groups-panel").waitFor({ state: "hidden" });
+    assert(await page.locator("#group").isHidden());
+  });
+
+  await t.step("a user watches a running job, cancels it, and pauses its group", async () => {
+    using directory = temporaryDirectory();
+    await using bus = new DirectoryBus(directory.path);
+    await using jobs = bus.work("resize", "image.*", { rate: { jobs: 10, periodMs: 60_000 }, limit: 4 });
+    await jobs.ready;
+    for (const topic of ["image.a", "image.b"]) await bus.publish(topic, `<i>${topic}</i>`);
+    await (await jobs.next()).value?.ack();
+    const job = (await jobs.next()).value ?? assert.fail("no job");
+    await using hub = await serveHub(bus, { port: 0 });
+    await using tabs = await Tabs.of(browser, hub.url);
+    const page = await tabs.openConnected();
+    await groupsAre(page, ["resize 10/m, 4 at once 0 1 0 0"]);
+    await page.locator("#groups button").click();
+    await jobsAre(page, "Recent", ["running image.b", "done image.a"]);
+    await says(page, "#job-payload", "<i>image.b</i>");
+    job.log("<b>one</b>\n");
+    await says(page, "#attempts pre", "<b>one</b>\n");
+    job.log("\x1b[32mtwo\x1b[0m\n");
+    await says(page, "#attempts pre", "<b>one</b>\ntwo\n");
+
+    await click(page, "Cancel job");
+    await until("the cancellation", () => job.signal.aborted);
+    await job.release();
+    await says(page, "#job .state", "cancelled");
+    await jobsAre(page, "Cancelled", ["cancelled image.b"]);
+    await jobsAre(page, "Done", ["done image.a"]);
+    await says(page, "#job-payload", "<i>image.a</i>");
+
+    await click(page, "Pause");
+    await groupsAre(page, ["resize paused, 10/m, 4 at once 0 0 0 0"]);
+    await click(page, "Resume");
+    await groupsAre(page, ["resize 10/m, 4 at once 0 0 0 0"]);
+    await click(page, "Close");
+    assert(await page.locator("#groups button").evaluate((button) => button === document.activeElement));
   });
 
   await t.step("a user sees the groups that the token grants, also on a phone", async () => {

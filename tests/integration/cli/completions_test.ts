@@ -28,7 +28,7 @@ const ADDRESSES = BACKENDS.filter(({ name, isShared }) => isShared && name !== "
 const BUS = ["--channels", "--create-stream", "--keep-events", "--nats-creds", "--stream"];
 
 /** Options of `ollie pub` without a short name. */
-const PUB = ["--at", "--header", "--id", "--in", "--json"];
+const PUB = ["--at", "--cron", "--header", "--id", "--in", "--json", "--tz"];
 
 const OFFERS: Offers = [
   ["ollie pu", ["pub"]],
@@ -90,6 +90,7 @@ const OFFERS: Offers = [
   ["ollie completions ", ["bash", "fish", "zsh"]],
   ["ollie work --order ", ["none", "topic"]],
   ["ollie jobs ret", ["retry"]],
+  ["ollie jobs list --state do", ["done"]],
   ["ollie jobs al", ["alpha"]],
   ["ollie jobs retry al", ["alpha"]],
 ];

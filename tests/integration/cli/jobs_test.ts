@@ -1,9 +1,12 @@
-/** `ollie jobs` in a terminal. */
+/** `ollie jobs` in a terminal, and on a bus that keeps no output. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { threeJobs } from "../../cli/commands/three_jobs.ts";
-import { OLLIE, Running } from "../../support/ollie.ts";
+import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { jobs, threeJobs } from "../../cli/commands/three_jobs.ts";
+import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+import { takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { TestRedis } from "../redis/redis_server.ts";
 
 Deno.test("ollie jobs --watch updates the table when jobs are added", async () => {
   using directory = temporaryDirectory();
@@ -18,4 +21,31 @@ Deno.test("ollie jobs --watch updates the table when jobs are added", async () =
   assert.equal(await deadJobs(), "1");
   await bus.groups.drop("g", [id]);
   while (await deadJobs() !== "0");
+});
+
+Deno.test("ollie jobs logs escapes control characters on a terminal, and only there", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("a", "");
+  const job = await takeJob(bus.work("g", ">"));
+  job.log("\x1b[2Jclear\n");
+  await job.ack();
+  const logs = ["jobs", "logs", directory.path];
+  await using terminal = new Running(["script", "-qec", [...OLLIE, ...logs].join(" "), "/dev/null"]);
+  assert.equal((await terminal.stdout.take(2))[1], "\\x1b[2Jclear\r");
+  assert.equal((await ollie(logs)).stdout, "\x1b[2Jclear\n");
+});
+
+Deno.test("ollie jobs shows a dead job on Redis, and reports that Redis keeps no output", async () => {
+  await using server = await TestRedis.start();
+  await using bus = new RedisBus(server.url());
+  const { id } = await bus.publish("a", "the payload");
+  await (await takeJob(bus.work("g", ">"))).fail("no disk");
+  assert.match(
+    await jobs("show", server.url()),
+    /^reason +no disk\npayload +the payload\nattempts +\(not kept: NATS and Redis keep none, .*\)$/m,
+  );
+  const { code, stderr } = await ollie(["jobs", "logs", "-f", server.url(), id]);
+  assert.equal(code, 1);
+  assert.match(stderr, /^ollie jobs: cannot print the output of .*: NATS and Redis keep none, /);
 });

@@ -1,5 +1,6 @@
 /** Ollie as the first process of a container: the kernel drops signals that such a process has no listener for. */
 import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running, startServer } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
@@ -40,6 +41,7 @@ const SUBCOMMANDS: readonly {
   { args: (directory) => ["sub", "-m", "-v", directory], says: /subscribed/, status: [143, 130] },
   { args: (directory) => ["hub", "-l", "0", directory], says: /listening/, status: [0, 130] },
   { args: (directory) => ["serve9p", "-l", `unix:${directory}/s`, directory], says: /listening/, status: [0, 130] },
+  { args: (directory) => ["work", "-g", "g", directory, "--", "true"], says: /working/, status: [0, 130] },
   { args: (directory) => ["link", directory, `${directory}/to`], says: /copying/, status: [0, 130] },
 ];
 
@@ -56,6 +58,23 @@ for (const { args, says, status } of SUBCOMMANDS) {
     }
   });
 }
+
+Deno.test("ollie work collects the orphans of its commands when it is process 1", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (let i = 0; i < 10; i++) await bus.publish("status", `${i % 2}`);
+  const script = "(sleep 0.01 &); exit $(cat)";
+  const args = ["work", "-g", "g", "-j", "3", "--retries", "0", directory.path, "--", "sh", "-c", script];
+  await using running = new Running([...AS_PID_1, ...OLLIE, ...args]);
+  const pid = await childOf(running.pid);
+  await until("the end of the jobs", async () => {
+    const [group] = await bus.groups.list();
+    return group?.done === 5 && group.jobs.dead === 5;
+  });
+  // The one child that stays kills the commands if the worker vanishes.
+  const children = `/proc/${pid}/task/${pid}/children`;
+  await until("the end of the orphans", () => /^\d+ $/.test(Deno.readTextFileSync(children)));
+});
 
 Deno.test("ollie 9p read event ends on SIGTERM and SIGINT when it is process 1", async () => {
   using directory = temporaryDirectory();

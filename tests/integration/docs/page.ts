@@ -57,8 +57,13 @@ const PORTS = /\b(808\d|3000|4222|1883|6379)\b/g;
  *
  * @param page its path from the root of the project
  * @param ports the ports of running servers that the examples use, by the ports in the page
+ * @param afterwards runs after the last example, while the programs in the background go on; it gets their directory
  */
-export async function runPage(page: string, ports: Readonly<Record<string, number>> = {}): Promise<void> {
+export async function runPage(
+  page: string,
+  ports: Readonly<Record<string, number>> = {},
+  afterwards?: (home: string) => Promise<void>,
+): Promise<void> {
   using directory = temporaryDirectory();
   const home = directory.path;
   // Examples use this bus, and read these files.
@@ -99,6 +104,7 @@ export async function runPage(page: string, ports: Readonly<Record<string, numbe
     const actual = printed === "" ? await background?.stdout.take(lines.length) : printed.trimEnd().split("\n");
     assert.deepEqual(actual, lines, `${page}: this printed something else:\n${code}`);
   }
+  await afterwards?.(home);
 }
 
 /** A script that runs until the end of the page. */

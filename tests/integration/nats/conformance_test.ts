@@ -5,7 +5,7 @@ import { testDelayedEvents } from "../../conformance/delayed.ts";
 import { testEvents } from "../../conformance/events.ts";
 import { testGaps } from "../../conformance/gaps.ts";
 import { testPeriods } from "../../conformance/periods.ts";
-import { testWork } from "../../conformance/work.ts";
+import { testEngineWork, testWork } from "../../conformance/work.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const jetStream = storing("a NATS stream", async (stack) => {
@@ -26,3 +26,4 @@ testPeriods(jetStream);
 testGaps(jetStream);
 testDelayedEvents(jetStream);
 testWork(jetStream);
+testEngineWork(jetStream);

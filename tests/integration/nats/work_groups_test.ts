@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { type Bus, BusError, type Job, type Jobs, reply } from "../../../mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { Switchboard } from "../../hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
@@ -78,6 +79,63 @@ testOnNats("a worker that was stopped for a long time learns that it has lost it
   child.kill("SIGKILL");
   await child.status;
   assert.equal(await line(), undefined);
+});
+
+testOnNats(
+  "a worker that is cut off has its time to stop before another one gets the job",
+  STREAM,
+  async (bus, server) => {
+    await createHastyGroup(bus, server);
+    let isConnected = true;
+    await using line = new Switchboard(server.port, () => isConnected);
+    await using far = new NatsBus(`nats://127.0.0.1:${line.port}/ollie`, STREAM);
+    await using first = far.work("g", ">", { graceMs: 2000 });
+    await bus.publish("a", "x");
+    const job = await take(first);
+    isConnected = false;
+    let stopped = Infinity;
+    job.signal.addEventListener("abort", () => stopped = Date.now());
+    await using second = bus.work("g");
+    assert.equal((await take(second)).id, job.id);
+    assert(Date.now() - stopped >= 2000);
+    isConnected = true;
+    line.disconnect();
+  },
+);
+
+testOnNats(
+  "a worker continues at the start of the new stream when the server restarts empty",
+  STREAM,
+  async (bus, server) => {
+    await using jobs = bus.work("g", "n", { from: "now" });
+    await jobs.ready;
+    await bus.publish("n", "old");
+    const old = await take(jobs);
+    await server.restartEmpty();
+    await using other = new NatsBus(server.url(), STREAM);
+    const { id } = await other.publish("n", "new");
+    const job = await take(jobs);
+    assert.deepEqual([job.id, job.text(), old.signal.aborted], [id, "new", true]);
+    // Both events have the number 1.
+    await old.ack();
+    await job.retry(0);
+    assert.equal((await take(jobs)).attempt, 2);
+  },
+);
+
+testOnNats("a worker that may not create the lost stream waits for it", STREAM, async (bus, server) => {
+  await bus.identity();
+  await using guest = new NatsBus(server.url(), { stream: "EVENTS" });
+  await using jobs = guest.work("g", "n");
+  await jobs.ready;
+  const next = take(jobs);
+  const { warn } = console;
+  const warned = new Promise((resolve) => console.warn = resolve).finally(() => console.warn = warn);
+  await server.restartEmpty();
+  assert.equal(await within(warned, "a warning"), 'the stream "EVENTS" is gone; the group g waits for it');
+  await using other = new NatsBus(server.url(), STREAM);
+  await other.publish("n", "new");
+  assert.equal((await next).text(), "new");
 });
 
 testOnNats("a slow job stays with its worker while that is alive", STREAM, async (bus, server) => {
@@ -237,6 +295,39 @@ testOnNats("work groups in the order of topics are refused", STREAM, (bus) => {
     /JetStream hands the events of one topic to several workers/,
   );
   return Promise.resolve();
+});
+
+testOnNats("a limit of concurrent jobs is refused", STREAM, (bus) => {
+  assert.throws(() => bus.work("g", ">", { limit: 2 }), /max_ack_pending also counts retrying and dead jobs/);
+  return Promise.resolve();
+});
+
+testOnNats("an operator cannot cancel a job that is running, or that no worker has tried", STREAM, async (bus) => {
+  await using jobs = bus.work("g");
+  const published = [await bus.publish("a", "1"), await bus.publish("a", "2")];
+  await take(jobs);
+  for (const { id } of published) {
+    await assert.rejects(
+      async () => await bus.groups?.cancel("g", [id]),
+      /NATS cancels a job only between two attempts/,
+    );
+  }
+});
+
+testOnNats("an operator pauses a group if the server can do that", STREAM, async (bus, server) => {
+  await using jobs = bus.work("g");
+  await jobs.ready;
+  const nats = await server.connect();
+  const isOld = /^2\.(\d|10)\./.test(nats.info?.version ?? "");
+  await nats.close();
+  if (isOld) return await assert.rejects(async () => await bus.groups?.pause("g"), /use NATS 2\.11 or later/);
+  await bus.groups?.pause("g");
+  const next = take(jobs);
+  await bus.publish("a", "x");
+  const [{ paused, jobs: { waiting } }] = await bus.groups?.list() ?? [];
+  assert.deepEqual([paused, waiting], [true, 1]);
+  await bus.groups?.resume("g");
+  assert.equal((await next).text(), "x");
 });
 
 testOnNats("work groups without a stream are refused", {}, (bus) => {

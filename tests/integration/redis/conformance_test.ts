@@ -5,7 +5,7 @@ import { testDelayedEvents } from "../../conformance/delayed.ts";
 import { testEvents } from "../../conformance/events.ts";
 import { testGaps } from "../../conformance/gaps.ts";
 import { testPeriods } from "../../conformance/periods.ts";
-import { testOrderedWork, testWork } from "../../conformance/work.ts";
+import { testEngineWork, testOrderedWork, testWork } from "../../conformance/work.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const redis = storing("a Redis stream", async (stack) => {
@@ -26,4 +26,5 @@ testPeriods(hubOn(redis));
 testGaps(redis);
 testDelayedEvents(redis);
 testWork(redis);
+testEngineWork(redis);
 testOrderedWork(redis);

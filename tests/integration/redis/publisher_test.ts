@@ -106,3 +106,15 @@ Deno.test("events for channels still arrive when their bus is closed right away"
   await Promise.all(published);
   assert.deepEqual(await textsOf(events, 3), ["1", "2", "3"]);
 });
+
+Deno.test("a stream remembers each deduplication id of a batch for its own window", async () => {
+  await using redis = await TestRedis.start();
+  await using bus = new RedisBus(redis.url("a"), { channels: true });
+  const days = { deduplicationId: "long", deduplicationWindow: "days" } as const;
+  const all = [days, {}, { deduplicationId: "short" }, days, { headers: { a: "b" } }];
+  await Promise.all(all.map((options, at) => bus.publish("n", `${at}`, options)));
+  assert.deepEqual(await textsOf(bus.subscribe("n", { from: "start" }), 4), ["0", "1", "2", "4"]);
+  const secondsOf = async (id: string) => Number(await redis.run("TTL", `${new StreamKeys("a").names}${id}`));
+  assert.equal(Math.round(await secondsOf("long") / 3600), 96);
+  assert(await secondsOf("short") <= 120);
+});

@@ -1,6 +1,7 @@
 /** Workers of several users. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { databasePath } from "../../work/database.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, Running, succeed } from "../../support/ollie.ts";
@@ -16,7 +17,8 @@ Deno.test("a worker shares a group whose files belong to another user", async ()
     await using jobs = bus.work("g", "job.*");
     await jobs.ready;
   }
-  for (const name of ["jobs", "lock", "wake"]) Deno.chownSync(`${path}/work/g/${name}`, 65_533, 65_533);
+  await bus.close();
+  for (const { name } of Deno.readDirSync(`${path}/work`)) Deno.chownSync(`${path}/work/${name}`, 65_533, 65_533);
   await bus.publish("job.x", "1");
   const handler = new URL("../../work/handler.ts", import.meta.url).pathname;
   const args = ["run", "--quiet", "--no-check", "--no-prompt", "-A", handler, path, "g", directory.path, "0"];
@@ -41,4 +43,27 @@ Deno.test("ollie work runs no handler of another user", async () => {
     await worker.stderr.next(),
     `ollie work: ${handler} is not run: it belongs to the user 1000, and ollie runs as 0`,
   );
+});
+
+Deno.test("the owner of the groups can test the lock of root's worker", async () => {
+  using directory = temporaryDirectory();
+  const work = `${directory.path}/work`;
+  Deno.mkdirSync(work);
+  Deno.chownSync(work, 65_533, 65_533);
+  await using bus = new DirectoryBus(directory.path);
+  await using jobs = bus.work("g");
+  await jobs.ready;
+  const [{ name }] = Deno.readDirSync(`${work}/workers`);
+  assert.equal((Deno.statSync(`${work}/workers/${name}`).mode ?? 0) & 0o777, 0o644);
+});
+
+Deno.test("a user who may not open the database of the groups learns whose it is", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.work("g").return();
+  await bus.close();
+  Deno.chownSync(databasePath(directory.path), 65_533, 65_533);
+  const withoutOverride = ["setpriv", "--bounding-set", "-dac_override,-dac_read_search"];
+  await using jobs = new Running([...withoutOverride, ...OLLIE, "jobs", directory.path]);
+  assert.match(await jobs.stderr.next() ?? "", /their database belongs to the user 65533; run this as that user/);
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { BusError, type Job, type Jobs, MemoryBus, reply } from "../../../mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import { testRemoteWork } from "../../hub/remote_work.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { serve } from "../transcript.ts";
@@ -11,6 +12,15 @@ async function take(jobs: Jobs): Promise<Job> {
   assert(value !== undefined, "the worker was cancelled");
   return value;
 }
+
+testRemoteWork({
+  name: "a 9P server",
+  async serve(bus) {
+    const server = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
+    return { port: Number(server.addresses[0].split(":").at(-1)), close: () => server.close() };
+  },
+  connect: (port) => new NinepBus(`tcp:127.0.0.1:${port}`),
+});
 
 Deno.test("a worker at a 9P server receives each job to the byte, with its headers and attempt", async () => {
   await using served = serve();

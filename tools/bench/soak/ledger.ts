@@ -3,7 +3,7 @@
  * and deliveries. It reads the directory and its index itself, without Ollie.
  */
 import { DatabaseSync } from "node:sqlite";
-import { isLocked } from "../../../lib/backends/directory/index/database.ts";
+import { isLocked } from "../../../lib/internal/sqlite.ts";
 import { nameOfKey, parseName } from "../../../lib/backends/directory/name.ts";
 
 /** One event. */

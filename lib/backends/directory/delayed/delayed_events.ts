@@ -5,29 +5,36 @@
  * @module
  */
 import type { PublishOptions } from "../../../bus/bus.ts";
-import type { DelayedEvents } from "../../../bus/delayed.ts";
+import { byDueTime, type DelayedEvent, type DelayedEvents } from "../../../bus/delayed.ts";
 import { BusError } from "../../../bus/errors.ts";
-import type { EventHead } from "../../../bus/event/event.ts";
 import { momentOf } from "../../../bus/event/parse_time.ts";
-import { formatTime } from "../../../bus/event/time.ts";
+import { type Clock, formatTime, systemClock } from "../../../bus/event/time.ts";
+import { isRecurringId } from "../../../bus/recurrence.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { openPlain } from "../../../internal/files/plain_file.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
-import { reasonOf } from "../../../internal/errors.ts";
-import { formatName, isLinked, mayHaveHeaders, parseName, sortNames } from "../name.ts";
+import { messageOf, reasonOf } from "../../../internal/errors.ts";
+import { formatName, isLinked, mayHaveHeaders, parseName } from "../name.ts";
 import { checkPart, makePart, type Part } from "../layout.ts";
 import { type DirectoryPublished, originOf, publishFile } from "../publish/publisher.ts";
+import { RecurringEvents } from "./recurring_events.ts";
 
 /** The delayed events of one directory. */
 export class DirectoryDelayedEvents implements DelayedEvents {
   /** The directory `later/` of the bus. */
   readonly path: string;
+  /** Those that recur. */
+  readonly recurring: RecurringEvents;
   readonly #bus: string;
   /** The time that was asked for last, and the one that its event got. */
   #last: { readonly due: string; readonly moment: bigint } | undefined;
 
-  /** @param bus the directory of the bus */
-  constructor(bus: string) {
+  /**
+   * @param bus the directory of the bus
+   * @param clock returns the time from which recurring events count
+   */
+  constructor(bus: string, clock: Clock = systemClock) {
+    this.recurring = new RecurringEvents(bus, clock);
     this.#bus = bus;
     this.path = `${bus}/later`;
   }
@@ -60,32 +67,26 @@ export class DirectoryDelayedEvents implements DelayedEvents {
     }
   }
 
-  async list(): Promise<readonly EventHead[]> {
-    return (await this.names()).flatMap((id) => {
-      const parsed = parseName(id);
-      return parsed === undefined ? [] : [{ id, ...parsed }];
-    });
-  }
-
   /**
-   * Lists the names of the delayed events, in the order in which they are due.
+   * Lists the events in the order in which they are due.
    *
-   * @throws {BusError} If the names cannot be read.
+   * @param onFailure receives the error of a recurring event that cannot be read `@default a warning on the console`
+   * @throws {BusError} If the directories cannot be read.
    */
-  async names(): Promise<string[]> {
-    const names: string[] = [];
+  async list(onFailure = (error: unknown) => console.warn(messageOf(error))): Promise<DelayedEvent[]> {
     try {
-      if (this.look() === undefined) return names;
-      for await (const { name, isDirectory } of Deno.readDir(`${this.path}/events`)) {
-        if (!isDirectory && parseName(name) !== undefined) names.push(name);
+      const events = await this.recurring.list(onFailure);
+      for await (const { name: id, isDirectory } of this.look() ? Deno.readDir(`${this.path}/events`) : []) {
+        const parsed = isDirectory ? undefined : parseName(id);
+        if (parsed !== undefined) events.push({ id, ...parsed });
         if (isTurnOver()) await yieldToEventLoop();
       }
+      return events.sort(byDueTime);
     } catch (error) {
       throw new BusError(`cannot list the delayed events in ${this.#bus}: ${reasonOf(error, this.#bus)}`, {
         cause: error,
       });
     }
-    return sortNames(names);
   }
 
   /**
@@ -103,10 +104,10 @@ export class DirectoryDelayedEvents implements DelayedEvents {
 
   // deno-lint-ignore require-await -- so that an error becomes a rejection
   async cancel(id: string): Promise<boolean> {
-    // Another text could lead out of the directory.
-    if (parseName(id) === undefined) return false;
     try {
-      if (!this.#remove("events", id)) return false;
+      if (isRecurringId(id)) return this.recurring.cancel(id);
+      // Another text could lead out of the directory.
+      if (parseName(id) === undefined || !this.#remove("events", id)) return false;
       this.removeBeside(id);
       return true;
     } catch (error) {

@@ -7,11 +7,14 @@
  *
  * @module
  */
-import { formatTime, millisecondsOf, systemClock, type Timer } from "../../../bus/event/time.ts";
+import type { PublishOptions } from "../../../bus/bus.ts";
+import type { DelayedEvent } from "../../../bus/delayed.ts";
+import { type Clock, formatTime, millisecondsOf, systemClock, type Timer } from "../../../bus/event/time.ts";
+import { encodeTopic } from "../../../bus/event/topic.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { EventFiles } from "../event_files.ts";
-import { formatName, timeOf } from "../name.ts";
+import { formatName } from "../name.ts";
 import { DirectoryPublisher, originOf } from "../publish/publisher.ts";
 import { DirectoryDelayedEvents } from "./delayed_events.ts";
 import { SETTLED_MS } from "../layout.ts";
@@ -33,14 +36,17 @@ export class DuePublisher extends DirectoryPublisher {
   readonly delayed: DirectoryDelayedEvents;
   readonly #files: EventFiles;
   readonly #listener: DueListener;
+  readonly #clock: Clock;
 
   /**
    * @param bus the directory of the bus
    * @param listener receives the results
+   * @param clock returns the time
    */
-  constructor(bus: string, listener: DueListener = {}) {
-    super(bus);
-    this.delayed = new DirectoryDelayedEvents(bus);
+  constructor(bus: string, listener: DueListener = {}, clock: Clock = systemClock) {
+    super(bus, clock);
+    this.#clock = clock;
+    this.delayed = new DirectoryDelayedEvents(bus, clock);
     this.#files = new EventFiles(this.delayed.path);
     this.#listener = listener;
   }
@@ -48,50 +54,71 @@ export class DuePublisher extends DirectoryPublisher {
   /**
    * Publishes the events that are due. The event loop has its turns.
    *
-   * @param names of delayed events, in order; the call removes the names that it has tried to publish
+   * @param events in order. The call removes those that it has tried to publish, and moves a recurring one to its next
+   * time
    * @param isCancelled whether to stop early
    * @returns whether each event that is due has been published, by this process or another
    */
-  async publishDue(names: string[], isCancelled: () => boolean = () => false): Promise<boolean> {
+  async publishDue(events: DelayedEvent[], isCancelled: () => boolean = () => false): Promise<boolean> {
+    const recurring: DelayedEvent[] = [];
     let failures = 0;
     let done = 0;
-    for (; done < names.length && failures < MAX_FAILURES && !isCancelled(); done++) {
-      const name = names[done];
-      if (timeOf(name) > formatTime(systemClock())) break;
+    for (; done < events.length && failures < MAX_FAILURES && !isCancelled(); done++) {
+      const event = events[done];
+      if (event.time > formatTime(this.#clock())) break;
       try {
-        const id = await this.attempt(() => this.#publishNow(name));
-        if (id !== undefined) this.#listener.onPublished?.(id);
+        if (event.cron === undefined) {
+          await this.attempt(() => this.#publishDelayed(event.id));
+        } else {
+          const time = await this.attempt(() => this.#publishOccurrence(event.id));
+          if (time !== undefined) recurring.push({ ...event, time });
+        }
       } catch (error) {
         failures++;
         this.#listener.onFailure?.(error);
       }
       if (isTurnOver()) await yieldToEventLoop();
     }
-    names.splice(0, done);
+    events.splice(0, done);
+    for (const event of recurring) events.splice(events.findLastIndex(({ time }) => time <= event.time) + 1, 0, event);
     return failures === 0;
   }
 
-  /** Publishes an event. Returns its id; `undefined` if another process has published or cancelled it. */
-  #publishNow(name: string): string | undefined {
+  #publishDelayed(name: string): void {
     const path = `${this.delayed.path}/events/${name}`;
-    const isThere = () => unlessMissing(() => Deno.lstatSync(path))?.isFile === true;
     // Another user may have put a link to other events in the place of the directory since the listing.
-    if (this.delayed.look() === undefined || !isThere()) return undefined;
+    if (this.delayed.look() === undefined || !isFile(path)) return;
+    const options = this.#files.readBeside(name);
+    if (options.headers === undefined) unlessMissing(() => this.delayed.checkHeaders(name));
+    // The rest of the name stays as it is: a script may have written any topic.
+    if (this.#publishFile(path, name.slice(name.indexOf("_") + 1), options)) this.delayed.removeBeside(name);
+  }
+
+  /** Returns when the next occurrence is due; `undefined` if the event has been cancelled. */
+  #publishOccurrence(id: string): Promise<string | undefined> {
+    return this.delayed.recurring.advance(id, ({ path, topic, ...options }) => {
+      this.#publishFile(path, encodeTopic(topic), options);
+    });
+  }
+
+  /** Moves a file into `events/`. Returns `false` if another process has published or cancelled it. */
+  #publishFile(path: string, encodedTopic: string, options: PublishOptions): boolean {
     try {
-      const options = this.#files.readBeside(name);
-      if (options.headers === undefined) this.delayed.checkHeaders(name);
       for (;;) {
-        // The rest of the name stays as it is: a script may have written any topic.
-        const id = formatName(this.nextMoment(), "", originOf(options)) + name.slice(name.indexOf("_") + 1);
+        const id = formatName(this.nextMoment(), "", originOf(options)) + encodedTopic;
         if (!this.publishAs(id, { path }, options)) continue;
-        this.delayed.removeBeside(name);
-        return id;
+        this.#listener.onPublished?.(id);
+        return true;
       }
     } catch (error) {
-      if (error instanceof Deno.errors.NotFound && !isThere()) return undefined;
+      if (error instanceof Deno.errors.NotFound && !isFile(path)) return false;
       throw error;
     }
   }
+}
+
+function isFile(path: string): boolean {
+  return unlessMissing(() => Deno.lstatSync(path))?.isFile === true;
 }
 
 /** Time between two looks at the directory, in milliseconds. */
@@ -113,9 +140,9 @@ const RETRY_MS = 5000;
 export class DueSchedule implements AsyncDisposable {
   readonly #publisher: DuePublisher;
   /** The delayed events that the last listing showed, in order. */
-  #names: string[] = [];
+  #events: DelayedEvent[] = [];
   /**
-   * Modification time of the directory at the last listing, in milliseconds since 1970; `undefined` if a later change
+   * Latest modification time of the directories at the last listing, in milliseconds since 1970; `undefined` if a later change
    * may have the same time.
    */
   #listed: number | undefined;
@@ -159,7 +186,7 @@ export class DueSchedule implements AsyncDisposable {
   async #run(): Promise<void> {
     try {
       await this.#list();
-      if (await this.#publisher.publishDue(this.#names, () => this.#isClosed)) return;
+      if (await this.#publisher.publishDue(this.#events, () => this.#isClosed)) return;
     } catch {
       // The directory cannot be read. Subscribers to the bus get an error about that, so nothing is reported here.
     }
@@ -169,19 +196,22 @@ export class DueSchedule implements AsyncDisposable {
 
   /** Lists the events if there may be new ones. */
   async #list(): Promise<void> {
-    const modified = this.#publisher.delayed.look()?.mtime?.getTime();
-    if (modified === undefined) this.#names = [];
+    const { delayed } = this.#publisher;
+    const times = [delayed.look(), delayed.recurring.look()].flatMap((info) => info?.mtime?.getTime() ?? []);
+    const modified = times.length === 0 ? undefined : Math.max(...times);
+    if (modified === undefined) this.#events = [];
     if (modified === undefined || modified === this.#listed || performance.now() < this.#listAt) return;
     const began = performance.now();
     this.#listed = Date.now() - modified > SETTLED_MS ? modified : undefined;
-    this.#names = await this.#publisher.delayed.names();
+    // The next listing may be able to read an event that this one cannot.
+    this.#events = await delayed.list(() => this.#listed = undefined);
     this.#listAt = began + (performance.now() - began) * SHARE;
   }
 
   /** Returns the time until the next event is due, or until the next look. */
   #wait(): number {
-    const [next] = this.#names;
-    const due = next === undefined ? Infinity : millisecondsOf(timeOf(next)) + 1 - Date.now();
+    const [next] = this.#events;
+    const due = next === undefined ? Infinity : millisecondsOf(next.time) + 1 - Date.now();
     return Math.max(0, Math.min(LOOK_MS, due));
   }
 }

@@ -2,15 +2,12 @@
  * The SQLite database of an index: who may use it, its transactions, and what happens when it is damaged or its disk is
  * full.
  *
- * No code here opens the database's files except through SQLite. To close any descriptor of a file would release all
- * locks that this process has on it.
- *
  * @module
  */
-import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { isDiskFull } from "../../../internal/errors.ts";
 import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame } from "../../../internal/files/plain_file.ts";
+import { isCorrupt, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
 import { openLockFile } from "../lock_file.ts";
 
 const FILE = "events.db";
@@ -28,32 +25,12 @@ const ENDINGS = ["", "-wal", "-shm", "-journal"];
 const RESERVES = { readers: ["reserve.1", "reserve.2"], prune: ["reserve.3", "reserve.4"] };
 const RESERVE_BYTES = 64 * 1024;
 
-/**
- * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
- *
- * @see https://sqlite.org/rescode.html
- */
-function says(error: unknown, messages: RegExp): boolean {
-  return error instanceof Error && "code" in error && error.code === "ERR_SQLITE_ERROR" && messages.test(error.message);
-}
-
 /** The reason and the remedy if an index stays locked. */
 export const LOCKED = "another process holds the lock of its index; if that process is stopped, continue or kill it";
 
-/** Whether another process holds a lock that is needed. */
-export function isLocked(error: unknown): boolean {
-  return says(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
-}
-
-/** Whether the disk has no room. SQLite reports a missing inode and a side file that cannot grow in other ways. */
-export function lacksRoom(error: unknown): boolean {
-  return says(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
-}
-
-/** Whether the files are not those of an index any more. Rows that contradict each other break a constraint. */
+/** Whether the files are not those of an index any more. */
 export function isDamaged(error: unknown): boolean {
-  return error instanceof DamagedIndexError ||
-    says(error, /malformed|not a database|unsupported file|constraint failed/);
+  return error instanceof DamagedIndexError || isCorrupt(error);
 }
 
 /** The files of an index were removed or changed by another program. */
@@ -66,24 +43,20 @@ export class PlantedFileError extends Error {
   override name = "PlantedFileError";
 }
 
-/** An open database. Each statement is prepared once. */
-export class Database {
+/** The open database of an index. */
+export class Database extends Sqlite {
   /** Its directory; `undefined` if it is in memory. */
   readonly directory: string | undefined;
   /** Whether it was created in the place of a damaged one. */
   wasDamaged = false;
-  readonly #sqlite: DatabaseSync;
-  readonly #statements = new Map<string, StatementSync>();
   /** The database and its side files, as they were last seen. */
   #files: (Deno.FileInfo | undefined)[] = [];
   #verifiedAt = -Infinity;
   #isClosed = false;
 
   private constructor(directory: string | undefined, location: string) {
+    super(location);
     this.directory = directory;
-    this.#sqlite = new (globalThis.process.getBuiltinModule("node:sqlite").DatabaseSync)(location);
-    // Some versions of Deno would block the event loop while they wait for a lock.
-    this.exec("PRAGMA busy_timeout = 0");
   }
 
   /** Creates a database in memory. */
@@ -114,9 +87,9 @@ export class Database {
     try {
       database.#configure();
       // Another user may have added a trigger or a view that never ends.
-      const found = database.all<{ sql: string }>("SELECT sql FROM sqlite_schema WHERE sql NOT NULL ORDER BY rowid");
+      const found = database.schema();
       database.#files = lookAt(directory);
-      if (found.map(({ sql }) => sql).join() === schema.join()) return database;
+      if (found === schema.join()) return database;
     } catch (error) {
       if (!isDamaged(error)) {
         database.close();
@@ -154,8 +127,8 @@ export class Database {
     const parent = Deno.realPathSync(directoryOf(directory)).replace(/\/$/, "");
     const path = `${parent}/${directory.slice(directory.lastIndexOf("/") + 1)}/${file}`;
     const database = new Database(directory, path);
-    // SQLite follows a link that was planted since the last look. It has not read or written anything yet.
-    if (database.get<{ file: string }>("PRAGMA database_list")?.file === path) return database;
+    // SQLite follows a link that was planted since the last look.
+    if (database.path === path) return database;
     database.close();
     throw new PlantedFileError(`${directory}/${file} is behind a symbolic link`);
   }
@@ -187,70 +160,27 @@ export class Database {
     this.#verifiedAt = now;
   }
 
-  /** Runs statements that return nothing. */
-  exec(sql: string): void {
-    this.#sqlite.exec(sql);
-  }
-
-  /** Runs a statement that changes rows. */
-  run(sql: string, ...values: SQLInputValue[]): void {
-    this.#prepared(sql).run(...values);
-  }
-
-  /** Returns the first row of a query. */
-  get<Row>(sql: string, ...values: SQLInputValue[]): Row | undefined {
-    // The tables are strict, so the query decides the types.
-    return this.#prepared(sql).get(...values) as Row | undefined;
-  }
-
-  /** Returns all rows of a query. */
-  all<Row>(sql: string, ...values: SQLInputValue[]): Row[] {
-    // As above.
-    return this.#prepared(sql).all(...values) as Row[];
-  }
-
   /**
-   * Runs a transaction that writes. It does not wait for the lock: see {@linkcode isLocked}.
+   * Runs a transaction that writes.
    *
    * @param change may be called twice, if the disk is full
    */
   write<Result>(change: () => Result): Result {
     this.verify();
     return withRoom(this.directory, () => {
-      this.run("BEGIN IMMEDIATE");
       try {
-        const result = change();
-        this.run("COMMIT");
-        return result;
+        return this.transaction(change);
       } catch (error) {
-        // After some errors, SQLite has rolled back already.
-        this.#attempt("ROLLBACK");
         // The log then begins at its start again, and needs no more room.
-        if (lacksRoom(error)) this.#attempt("PRAGMA wal_checkpoint(RESTART)");
+        if (lacksRoom(error)) this.attempt("PRAGMA wal_checkpoint(RESTART)");
         throw error;
       }
     });
   }
 
-  /** Hides the changes of other processes until the result is disposed. Do not write meanwhile. */
-  snapshot(): Disposable {
+  override snapshot(): Disposable {
     this.verify();
-    this.run("BEGIN");
-    return { [Symbol.dispose]: () => this.#attempt("ROLLBACK") };
-  }
-
-  #attempt(sql: string): void {
-    try {
-      this.exec(sql);
-    } catch {
-      // The caller reports the error that came first.
-    }
-  }
-
-  #prepared(sql: string): StatementSync {
-    let statement = this.#statements.get(sql);
-    if (statement === undefined) this.#statements.set(sql, statement = this.#sqlite.prepare(sql));
-    return statement;
+    return super.snapshot();
   }
 
   /** Removes the files, unless another process has replaced them already, and closes the database. */
@@ -265,8 +195,7 @@ export class Database {
     }
   }
 
-  /** Closes the database. */
-  close(): void {
+  override close(): void {
     if (this.#isClosed) return;
     try {
       this.#verifiedAt = -Infinity;
@@ -276,7 +205,7 @@ export class Database {
       return this.discard();
     }
     this.#isClosed = true;
-    this.#sqlite.close();
+    super.close();
   }
 }
 

@@ -7,7 +7,7 @@ import { formatTime, systemClock } from "../../../bus/event/time.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { checkPart, SETTLED_MS } from "../layout.ts";
 import { isEventName, keyBefore, keyOf, nameOfKey } from "../name.ts";
-import { isLocked, lacksRoom } from "./database.ts";
+import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
 import type { EventIndex, Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";

@@ -10,7 +10,8 @@ import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
 import { isSharedDirectory, NotPlainError, openPlain } from "../../../internal/files/plain_file.ts";
 import { warn } from "../../../bus/subscription/subscription.ts";
 import { checkPart } from "../layout.ts";
-import { Database, isDamaged, isLocked, lacksRoom, PlantedFileError, withRoom } from "./database.ts";
+import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { Database, isDamaged, PlantedFileError, withRoom } from "./database.ts";
 import { EventIndex, SCHEMA } from "./event_index.ts";
 
 const STICKY = 0o1000;

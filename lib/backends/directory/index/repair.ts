@@ -4,7 +4,8 @@
  * @module
  */
 import { reasonOf } from "../../../internal/errors.ts";
-import { fillReserve, isDamaged, isLocked, lacksRoom, PlantedFileError } from "./database.ts";
+import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { fillReserve, isDamaged, PlantedFileError } from "./database.ts";
 import type { EventIndex } from "./event_index.ts";
 import { list, type ListingOptions, whenUnlocked } from "./listing.ts";
 import { openSharedIndex } from "./open.ts";

@@ -9,24 +9,16 @@
 import { BusError } from "../../../bus/errors.ts";
 import { timeAt } from "../../../bus/event/time.ts";
 import { warn } from "../../../bus/subscription/subscription.ts";
-import { TimeSlice, type Waiting } from "../../../internal/async/event_loop.ts";
+import { TimeSlice } from "../../../internal/async/event_loop.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame } from "../../../internal/files/plain_file.ts";
-import {
-  fillReserve,
-  isDamaged,
-  isFull,
-  isLocked,
-  lacksRoom,
-  LOCKED,
-  releaseReserve,
-  removeDatabase,
-} from "../index/database.ts";
+import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { fillReserve, isDamaged, isFull, LOCKED, releaseReserve, removeDatabase } from "../index/database.ts";
 import type { EventIndex, Row } from "../index/event_index.ts";
 import { refresh, whenUnlocked } from "../index/listing.ts";
 import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
-import { checkPart, fewFilesIn, type Part } from "../layout.ts";
+import { checkPart, fewFilesIn, type Part, UNFINISHED } from "../layout.ts";
 import { isLinked, keyBefore, mayHaveHeaders } from "../name.ts";
 import { unfinishedEvents } from "../work/unfinished_events.ts";
 
@@ -210,6 +202,7 @@ class Pruning {
   async removeOrphans(): Promise<void> {
     this.removed.orphans = await this.#removeOrphansIn("tmp", () => true);
     await this.#removeOrphansIn("keys", () => true);
+    await this.#removeOrphansIn("recurring", (name) => name.startsWith(UNFINISHED));
     for (const part of ["via", "headers"] as const) {
       await this.#removeOrphansIn(part, (name) => {
         return unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`)) === undefined;
@@ -223,7 +216,8 @@ class Pruning {
     let count = 0;
     for await (const { name, isFile } of Deno.readDir(directory)) {
       await this.#looked();
-      const info = isFile && isOrphan(name) ? unlessMissing(() => Deno.lstatSync(`${directory}/${name}`)) : undefined;
+      const mayRemove = (isFile || part === "recurring") && isOrphan(name);
+      const info = mayRemove ? unlessMissing(() => Deno.lstatSync(`${directory}/${name}`)) : undefined;
       if (info === undefined || Date.now() - (info.mtime?.getTime() ?? Infinity) < ORPHAN_MS) continue;
       this.#remove(part, name);
       count++;
@@ -346,7 +340,6 @@ class Pruning {
 
   async #removeFrom(index: EventIndex): Promise<void> {
     const { olderThanMs, keep = Infinity, maxBytes = Infinity, keepLatest, force } = this.#options;
-    const waiting: Waiting = (promise) => this.#timeSlice.waiting(promise);
     const oldest = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
     const oldestKey = keyBefore(timeAt(oldest));
     // If the events of a clock that is ahead counted as the newest, those of all other publishers would be removed.
@@ -354,6 +347,7 @@ class Pruning {
     const { lastOver, upTo } = await this.#findExcess(index, now);
     const excess = olderThanMs === undefined && maxBytes === Infinity ? this.total - keep : undefined;
 
+    using opened = new DisposableStack();
     let stays: ((row: Row) => "unfinished" | "latest" | undefined) | undefined;
     for (const rows of pagesOf(index, "", upTo)) {
       const slice: Row[] = [];
@@ -363,11 +357,9 @@ class Pruning {
         if ((isDone = row.key >= now || (!isOver && row.key >= oldestKey))) break;
         if (!isOver && this.#isWrittenSince(row.name, oldest)) continue;
         if (stays === undefined) {
-          const isUnfinished = force
-            ? undefined
-            : await unfinishedEvents(this.#shared ?? index, () => this.#timeSlice.turn(), waiting);
+          const unfinished = opened.use(force ? undefined : await unfinishedEvents(this.#shared ?? index));
           stays = (row) =>
-            keepLatest && index.isLatest(row, now) ? "latest" : isUnfinished?.(row.name) ? "unfinished" : undefined;
+            keepLatest && index.isLatest(row, now) ? "latest" : unfinished?.has(row.name) ? "unfinished" : undefined;
         }
         const reason = stays(row);
         if (reason === "unfinished") this.removed.unfinished++;
@@ -442,7 +434,7 @@ class Pruning {
       const first = this.#parts.get(part) ?? info;
       if (!isSame(info, first)) throw new Error(`${this.#bus}/${part} has been replaced by another directory`);
       this.#parts.set(part, info);
-      Deno.removeSync(`${this.#bus}/${part}/${name}`);
+      Deno.removeSync(`${this.#bus}/${part}/${name}`, { recursive: part === "recurring" });
       return true;
     }) ?? false;
   }

@@ -8,9 +8,10 @@ import type { PublishOptions } from "../../../bus/bus.ts";
 import { RefusedEventError } from "../../../bus/errors.ts";
 import { checkedHeaders } from "../../../bus/event/headers.ts";
 import { canonicalTime, dueTime, momentOf } from "../../../bus/event/parse_time.ts";
-import { payloadBytes } from "../../../bus/event/payload.ts";
+import { checkedPayload, payloadBytes } from "../../../bus/event/payload.ts";
 import { type Clock, formatTime } from "../../../bus/event/time.ts";
 import { checkTopic } from "../../../bus/event/topic.ts";
+import { recurrenceOf } from "../../../bus/recurrence.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { readPlain } from "../../../internal/files/plain_file.ts";
@@ -39,14 +40,14 @@ export class CompletePublisher extends DirectoryPublisher {
    */
   constructor(path: string, clock?: Clock) {
     super(path, clock);
-    this.delayed = new DirectoryDelayedEvents(path);
+    this.delayed = new DirectoryDelayedEvents(path, clock);
   }
 
   /**
    * Publishes one event, of any length.
    *
    * With `time`, an event of the same time, topic and payload is not written again. `deduplicationId` then has no
-   * effect. With `due`, the event waits in `later/`, and `isNew` is `false`.
+   * effect. With `due` or `cron`, the event waits in `later/`, and `isNew` is `false`.
    *
    * @throws {RefusedEventError} If the headers or the time are not valid.
    * @throws as {@linkcode DirectoryPublisher.publish} does
@@ -60,13 +61,18 @@ export class CompletePublisher extends DirectoryPublisher {
     checkTopic(topic);
     const bytes = payloadBytes(topic, payload);
     const checked = headers === undefined ? options : { ...options, headers: checkedHeaders(topic, headers) };
+    const recurrence = recurrenceOf(topic, options);
+    if (recurrence !== undefined) {
+      const add = () => this.delayed.recurring.add(topic, checkedPayload(topic, bytes), { ...checked, ...recurrence });
+      return { ...await this.attempt(add), isNew: false };
+    }
     const due = dueTime(topic, options);
     if (due !== undefined) return await this.attempt(() => this.delayed.add(topic, bytes, due, checked));
     if (time !== undefined) return await this.#copy(topic, bytes, time, checked);
     if (deduplicationId === undefined) return await super.publish(topic, bytes, checked);
     return await this.attempt(async () => {
       const published = await this.#publishOnce(topic, bytes, deduplicationId, checked);
-      if (published.isNew) await removeOldKeys(this.path);
+      if (published.isNew) await removeOldKeys(this.path, options.deduplicationWindow);
       return published;
     });
   }
@@ -119,7 +125,7 @@ export class CompletePublisher extends DirectoryPublisher {
     deduplicationId: string,
     options: PublishOptions,
   ): Promise<DirectoryPublished> {
-    using key = await IdempotencyKey.open(this.path, deduplicationId);
+    using key = await IdempotencyKey.open(this.path, deduplicationId, options.deduplicationWindow);
     const now = this.nextMoment();
     const known = key.published(now, (name) => this.#has(name));
     if (known !== undefined) return { id: known, time: timeOf(known), isNew: false };

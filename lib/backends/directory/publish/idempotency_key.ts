@@ -1,6 +1,6 @@
 /**
  * The files in `DIR/keys/`: one for each deduplication id of the last minutes, with the name of the event that was
- * published with it.
+ * published with it. Ids that last for days are in `DIR/deliveries/`, which is larger, and so is listed less often.
  *
  * A process locks the file while it publishes, so another one with the same id waits. The system unlocks the file of a
  * killed process. The name gets a newline once the event is published. Without one, `events/` shows how far the killed
@@ -9,6 +9,7 @@
  * @module
  */
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
+import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
 import { formatTime, millisecondsOf } from "../../../bus/event/time.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
 import { readLocked } from "../../../internal/files/locked_file.ts";
@@ -17,8 +18,16 @@ import { openLockFile } from "../lock_file.ts";
 import { timeOf } from "../name.ts";
 import { makePart } from "../layout.ts";
 
-/** Time in which an event is published once, in milliseconds. It is the default of JetStream, too. */
-const WINDOW_MS = 120_000;
+/** The directory of each window, and the form of the time that names a period between two removals of old files. */
+const WINDOWS = {
+  minutes: { part: "keys", period: "2026-05-08T12:34" },
+  days: { part: "deliveries", period: "2026-05-08T12" },
+} as const;
+
+type Window = keyof typeof WINDOWS;
+
+/** How long a file stays after its window has ended, in milliseconds. A publisher may still have it open. */
+const SPARE_MS = 120_000;
 
 /** Maximum bytes of a file: a name and a newline. */
 const MAX_BYTES = 256;
@@ -26,9 +35,11 @@ const MAX_BYTES = 256;
 /** The locked file of one deduplication id. */
 export class IdempotencyKey implements Disposable {
   readonly #file: Deno.FsFile;
+  readonly #windowMs: number;
 
-  private constructor(file: Deno.FsFile) {
+  private constructor(file: Deno.FsFile, window: Window) {
     this.#file = file;
+    this.#windowMs = 1000 * WINDOW_SECONDS[window];
   }
 
   /**
@@ -36,14 +47,15 @@ export class IdempotencyKey implements Disposable {
    *
    * @param bus the directory of the bus
    * @param deduplicationId any text
+   * @param window how long the id is remembered
    * @throws {Deno.errors.Busy} If another process holds the lock for long.
    */
-  static async open(bus: string, deduplicationId: string): Promise<IdempotencyKey> {
+  static async open(bus: string, deduplicationId: string, window: Window = "minutes"): Promise<IdempotencyKey> {
     const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(deduplicationId));
     const digits = Array.from(new Uint8Array(hash, 0, 16), (byte) => byte.toString(16).padStart(2, "0"));
-    const path = `${bus}/keys/${digits.join("")}`;
-    makePart(bus, "keys");
-    return new IdempotencyKey(await openLockFile(path));
+    const { part } = WINDOWS[window];
+    makePart(bus, part);
+    return new IdempotencyKey(await openLockFile(`${bus}/${part}/${digits.join("")}`), window);
   }
 
   /**
@@ -57,7 +69,7 @@ export class IdempotencyKey implements Disposable {
     const [name, ...rest] = text.split("\n");
     const age = millisecondsOf(formatTime(now)) - millisecondsOf(timeOf(name));
     // The age is NaN if the file is new, or does not hold a name.
-    return Math.abs(age) < WINDOW_MS && (rest.length > 0 || isPublished(name)) ? name : undefined;
+    return Math.abs(age) < this.#windowMs && (rest.length > 0 || isPublished(name)) ? name : undefined;
   }
 
   /** Records the name of an event that is about to be published. */
@@ -90,17 +102,20 @@ function create(path: string): boolean {
 }
 
 /**
- * Removes the files that no publisher needs any more. Of all processes, the first one in each minute does so.
+ * Removes the files that no publisher needs any more. Of all processes, the first one in each period does so.
  *
  * @param bus the directory of the bus
+ * @param window the window whose files to look at
  */
-export async function removeOldKeys(bus: string): Promise<void> {
-  const directory = `${bus}/keys`;
+export async function removeOldKeys(bus: string, window: Window = "minutes"): Promise<void> {
+  const { part, period } = WINDOWS[window];
+  const directory = `${bus}/${part}`;
+  const keptMs = 1000 * WINDOW_SECONDS[window] + SPARE_MS;
   try {
-    if (!create(`${directory}/${new Date().toISOString().slice(0, 16)}`)) return;
+    if (!create(`${directory}/${new Date().toISOString().slice(0, period.length)}`)) return;
     for await (const { name } of Deno.readDir(directory)) {
       const modified = unlessMissing(() => Deno.lstatSync(`${directory}/${name}`))?.mtime?.getTime() ?? Infinity;
-      if (Date.now() - modified > 2 * WINDOW_MS) Deno.removeSync(`${directory}/${name}`);
+      if (Date.now() - modified > keptMs) Deno.removeSync(`${directory}/${name}`);
       if (isTurnOver()) await yieldToEventLoop();
     }
   } catch {

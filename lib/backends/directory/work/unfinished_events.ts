@@ -1,85 +1,49 @@
 /**
  * The events that work groups have not finished, so that prune keeps them: events that have yet to become jobs, jobs
- * that are not done, and dead jobs, which an operator may retry.
+ * that have not ended, and dead jobs, which an operator may retry.
  *
  * @module
  */
-import { isGroupName } from "../../../bus/work.ts";
-import { compileFilters } from "../../../filter/filter.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
+import { messageOf } from "../../../internal/errors.ts";
+import { selectorOf } from "../../../work/end_events.ts";
+import { groupsIn, hasFinished, unfinishedIds } from "../../../work/job_store.ts";
 import type { EventIndex } from "../index/event_index.ts";
-import { isBelowFloor, parsePosition, reachOf } from "../index/position.ts";
-import { keyOf, topicOfName } from "../name.ts";
-import { checkPart } from "../layout.ts";
-import type { Waiting } from "../../../internal/async/event_loop.ts";
-import { DeadLetterQueue } from "./dead_letter_queue.ts";
-import type { GroupPart } from "./group_files.ts";
-import { Journal } from "./journal.ts";
+import { topicOfName } from "../name.ts";
+import { DirectoryGroupDatabase } from "./group_database.ts";
+import { GroupPosition } from "./group_position.ts";
 
-/** Whether a work group has yet to finish an event, by its name. */
-type IsUnfinished = (name: string) => boolean;
+/** The unfinished events of one bus. */
+export interface UnfinishedEvents extends Disposable {
+  /** Whether an event is one of them. */
+  has(name: string): boolean;
+}
 
 /**
  * Finds out which events the work groups of a bus have not finished.
  *
  * @param index the index of the bus
- * @param turn is called and awaited for each group, since clients of a server can create thousands
- * @param waiting is called with each promise that is not work of this process, so that the caller can measure the work
- * @returns whether an event is one of them; `undefined` if there are no groups
- * @throws {Error} If a group cannot be read.
+ * @returns `undefined` if the bus has never had a group
+ * @throws {Error} If the groups cannot be read.
  */
-export async function unfinishedEvents(
-  index: EventIndex,
-  turn: () => Promise<void> | undefined,
-  waiting: Waiting,
-): Promise<IsUnfinished | undefined> {
-  const { bus } = index;
-  if (unlessMissing(() => checkPart(bus, "work")) === undefined) return undefined;
-  const groups: IsUnfinished[] = [];
-  for (const { name, isDirectory } of Deno.readDirSync(`${bus}/work`)) {
-    if (!isDirectory || !isGroupName(name)) continue;
-    await turn();
-    try {
-      const group = await unfinishedBy(index, `work/${name}`, waiting);
-      if (group !== undefined) groups.push(group);
-    } catch (error) {
-      // It is not a group, or has just been deleted.
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
-  }
-  return groups.length === 0 ? undefined : (name) => groups.some((isUnfinished) => isUnfinished(name));
-}
-
-async function unfinishedBy(index: EventIndex, group: GroupPart, waiting: Waiting): Promise<IsUnfinished | undefined> {
-  const { bus } = index;
-  // The journal would create this file.
-  Deno.lstatSync(`${bus}/${group}/jobs`);
-  const journal = new Journal(bus, group);
-  const dead = new DeadLetterQueue(bus, group);
+export async function unfinishedEvents(index: EventIndex): Promise<UnfinishedEvents | undefined> {
+  using opened = new DisposableStack();
   try {
-    const { definition, position } = await journal.refresh();
-    if (definition === undefined) return undefined;
-    const matches = compileFilters(definition.filters);
-    // Without a position, the group has yet to begin.
-    const hasPassed = position === "" ? () => false : passedAt(index, position);
-    // A job may die meanwhile, or be tried again. So this looks for dead ones before and after it looks for the others.
-    const held = new Set([
-      ...await dead.ids(waiting),
-      ...Array.from((await journal.refresh()).jobs.values(), ({ id }) => id),
-      ...await dead.ids(waiting),
-    ]);
-    return (name) => held.has(name) || (matches(topicOfName(name)) && !hasPassed(name));
-  } finally {
-    await journal.close();
+    const { sql } = opened.use(await DirectoryGroupDatabase.open(index.bus));
+    // Read the positions first. An event that becomes a job meanwhile is after them.
+    const groups = groupsIn(sql).map((group) => {
+      return { group: group.name, isSelected: selectorOf(group), position: new GroupPosition(index, group.position) };
+    });
+    const unfinished = unfinishedIds(sql);
+    const has = (name: string) => {
+      const topic = topicOfName(name);
+      return unfinished.has(name) || groups.some(({ group, isSelected, position }) => {
+        return isSelected(topic) && !position.hasPassed(name) && !hasFinished(sql, group, name);
+      });
+    };
+    const kept = opened.move();
+    return { has, [Symbol.dispose]: () => kept.dispose() };
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return undefined;
+    throw new Error(`cannot read its work groups: ${messageOf(error)}`, { cause: error });
   }
-}
-
-/** Returns whether a position has passed an event. If the index does not know the position, it has passed none. */
-function passedAt(index: EventIndex, position: string): (name: string) => boolean {
-  const place = parsePosition(position);
-  if (!index.vouchesFor(reachOf(place))) return () => false;
-  return (name) => {
-    const seq = index.seqOf(name) ?? Infinity;
-    return seq <= place.seq || isBelowFloor(place.selection, seq, keyOf(name));
-  };
 }

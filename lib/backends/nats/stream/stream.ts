@@ -87,16 +87,18 @@ export class Stream {
   readonly prefix: string;
   /** JetStream's management requests. */
   readonly manager: JetStreamManager;
+  readonly #choice: StreamChoice;
   #id = "";
   #duplicateWindowMs = 0;
   /** Whether the stream holds only events of this bus. */
   #isOwn = false;
   readonly #reads = new Semaphore(MAX_READS);
 
-  private constructor(connection: ServerConnection, manager: JetStreamManager, name: string, prefix: string) {
+  private constructor(connection: ServerConnection, manager: JetStreamManager, choice: StreamChoice, prefix: string) {
     this.connection = connection;
     this.manager = manager;
-    this.name = name;
+    this.name = choice.name;
+    this.#choice = choice;
     this.prefix = prefix;
   }
 
@@ -110,8 +112,8 @@ export class Stream {
     const where = `the stream ${JSON.stringify(name)} at ${connection.address}`;
     try {
       const manager = await jetstreamManager(connection.nats, { checkAPI: false });
-      const stream = new Stream(connection, manager, name, prefix);
-      const info = await stream.#find(choice);
+      const stream = new Stream(connection, manager, choice, prefix);
+      const info = await stream.#find();
       stream.#learn(info);
       const subjects = info.config.subjects ?? [];
       if (!subjects.some((subject) => covers(subject, `${prefix}.>`))) {
@@ -151,6 +153,28 @@ export class Stream {
   }
 
   /**
+   * Finds the stream again, and updates {@linkcode id}. Creates a missing stream if the options of the bus allow that.
+   *
+   * @returns whether the stream exists
+   * @throws {Error} If the request fails.
+   */
+  async reopen(): Promise<boolean> {
+    try {
+      this.#learn(await this.#find());
+      return true;
+    } catch (error) {
+      if (isMissing(error)) return false;
+      throw error;
+    }
+  }
+
+  /** Whether the server has at least the release 2.`minor`. */
+  hasRelease(minor: number): boolean {
+    const [ownMajor = 0, ownMinor = 0] = (this.connection.nats.info?.version ?? "").split(".").map(Number);
+    return ownMajor > 2 || (ownMajor === 2 && ownMinor >= minor);
+  }
+
+  /**
    * Returns the topics that the stream has events of.
    *
    * @param subjects the subjects of the events to count
@@ -176,7 +200,7 @@ export class Stream {
   /** Returns the subjects of a consumer that receives all events for some filters. */
   subjectsOf(filters: readonly string[]): string[] {
     // Older servers accept only one subject for a consumer.
-    return subjectsOf(this.prefix, filters, this.#takesManySubjects() ? undefined : 1);
+    return subjectsOf(this.prefix, filters, this.hasRelease(10) ? undefined : 1);
   }
 
   /**
@@ -230,7 +254,8 @@ export class Stream {
     return this.#reads.run(read);
   }
 
-  async #find({ create, config }: StreamChoice): Promise<StreamInfo> {
+  async #find(): Promise<StreamInfo> {
+    const { create, config } = this.#choice;
     const { streams } = this.manager;
     try {
       return await streams.info(this.name);
@@ -267,11 +292,6 @@ export class Stream {
       firstTime: normalTime(`${messages === 0 ? last_ts : first_ts}`),
       last: last_seq,
     };
-  }
-
-  #takesManySubjects(): boolean {
-    const [major = 0, minor = 0] = (this.connection.nats.info?.version ?? "").split(".").map(Number);
-    return major > 2 || (major === 2 && minor >= 10);
   }
 }
 

@@ -2,23 +2,16 @@
  * One delivery of a job to a worker: keeps the job while the worker handles it, and passes the answer on to JetStream.
  *
  * JetStream gives a job to another worker if it hears nothing for the group's ack-wait. So a worker that cannot reach
- * the server for that long must assume that it has lost the job.
+ * the server gives the job up before then, early enough to stop it.
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
 import type { JobAnswer, JobOwner } from "../../../bus/job.ts";
 import { delayAfterFailure, type WorkOptions } from "../../../bus/work.ts";
+import { lostJob, NEVER_MS } from "../../../work/engines.ts";
 import type { GroupConsumer } from "./group_consumer.ts";
 import type { JobRecord, JobRecords } from "./job_records.ts";
-
-/**
- * Time for which a dead job waits for its operator, in milliseconds, and the longest time until another attempt. The
- * job stays with the consumer, so that an operator can have it delivered again. JetStream counts in nanoseconds, and a
- * hundred years fit.
- */
-const NEVER_MS = 100 * 365 * 86_400_000;
 
 /** Time after a reconnection until JetStream should answer, in milliseconds. */
 const RETURN_MS = 10_000;
@@ -98,13 +91,13 @@ export class DeliveredJob implements JobOwner {
     return this.#lost.signal;
   }
 
-  /** Whether another worker can have it by a time, in milliseconds since 1970. */
-  isLostBy(time: number): boolean {
-    return time >= this.#until;
+  /** Whether the worker must have begun to stop it by a time, in milliseconds since 1970. */
+  mustStopBy(time: number): boolean {
+    return time + (this.#options.graceMs ?? 0) >= this.#until;
   }
 
   async extend(): Promise<void> {
-    if (this.signal.aborted || this.#isBack) throw this.#notOurs("extend");
+    if (this.signal.aborted || this.#isBack) throw lostJob("extend", this.group, this.delivery.event.id);
     const now = Date.now();
     await this.#send("+WPI");
     this.#until = now + this.#place.group.ackWaitMs;
@@ -113,7 +106,7 @@ export class DeliveredJob implements JobOwner {
   answer(answer: JobAnswer): Promise<void> {
     // Accept "done" even if the job was lost: a late answer is better than having the event handled again.
     if (this.signal.aborted && (answer.type !== "done" || this.#answering !== undefined)) {
-      return Promise.reject(this.#notOurs(`answer with "${answer.type}"`));
+      return Promise.reject(lostJob("answer", this.group, this.delivery.event.id));
     }
     const answered = this.#answer(answer);
     this.#answering = answered.then(this.#onEnd, () => {
@@ -135,21 +128,20 @@ export class DeliveredJob implements JobOwner {
 
   /**
    * Takes the job from the worker, and gives it back unless the worker is answering it. Resolves even if that fails.
+   *
+   * @param delayMs time until another worker may have it, in milliseconds
    */
-  async giveBack(): Promise<void> {
-    const answering = this.#answering ??= this.#answer({ type: "release" }).then(this.#onEnd, this.#onEnd);
+  async giveBack(delayMs?: number): Promise<void> {
+    const answering = this.#answering ??= this.#answer({ type: "release", delayMs }).then(this.#onEnd, this.#onEnd);
     this.#lost.abort();
     await answering;
   }
 
   async #answer(answer: JobAnswer): Promise<void> {
-    const { subject, sequence, failures, record } = this.delivery;
+    const { failures, record } = this.delivery;
     switch (answer.type) {
       case "done":
-        await this.#place.group.acknowledge(subject, { sequence, since: this.since }, () => this.#isAnswerable());
-        // Such a record would only show an operator a job that is done.
-        if (record !== undefined) await this.#place.records.remove(this.group, sequence).catch(() => {});
-        return;
+        return await this.#acknowledge();
       case "release":
         return await this.#putBack({ failures, delayMs: answer.delayMs ?? 0, reason: record?.reason });
       case "retry": {
@@ -165,6 +157,16 @@ export class DeliveredJob implements JobOwner {
     }
   }
 
+  async #acknowledge(): Promise<void> {
+    const { subject, sequence, record } = this.delivery;
+    const { group, records } = this.#place;
+    // The record goes first. If the worker were killed between the two steps, it would show an open job for good.
+    const removeRecord = () => records.remove(this.group, sequence).then(() => true, () => false);
+    const isRemoved = record === undefined || await removeRecord();
+    await group.acknowledge(subject, { sequence, since: this.since }, () => this.#isAnswerable());
+    if (!isRemoved) await removeRecord();
+  }
+
   /** Records the failures, then gives the job back. It is dead if `delayMs` is `undefined`. */
   async #putBack(
     { failures, delayMs, reason }: { failures: number; delayMs: number | undefined; reason: string | undefined },
@@ -172,6 +174,7 @@ export class DeliveredJob implements JobOwner {
     const { event: { id, time, topic }, deliveries } = this.delivery;
     const since = Date.now();
     const isDead = delayMs === undefined;
+    // A dead job stays with the consumer, so that an operator can have it delivered again.
     const waitMs = Math.min(delayMs ?? NEVER_MS, NEVER_MS);
     const record: JobRecord = {
       id,
@@ -184,11 +187,12 @@ export class DeliveredJob implements JobOwner {
       since,
       due: since + waitMs,
     };
-    const { records } = this.#place;
+    const { group, records } = this.#place;
     await Promise.all([records.write(this.group, record), records.unhandled(this.group).add(1)]);
     // The record is enough: without the message below, JetStream gives the job to a worker after the ack-wait. A late
     // message would take the job from that worker.
-    if (this.isLostBy(Date.now())) return;
+    if (this.since <= group.stream.connection.upSince && await group.hasLostStream().catch(() => true)) return;
+    if (Date.now() >= this.#until) return;
     this.#isBack = true;
     await this.#send(notNow(waitMs)).catch(() => {});
   }
@@ -202,14 +206,6 @@ export class DeliveredJob implements JobOwner {
 
   #send(text: string): Promise<void> {
     return this.#place.group.answer(this.delivery.subject, text);
-  }
-
-  #notOurs(action: string): BusError {
-    return new BusError(
-      `cannot ${action} the job ${
-        JSON.stringify(this.delivery.event.id)
-      } of the group ${this.group}: it is not this worker's any more`,
-    );
   }
 }
 

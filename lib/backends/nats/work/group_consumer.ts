@@ -6,11 +6,13 @@
  * @module
  */
 import { BusError, checkGroupFilters } from "../../../bus/errors.ts";
+import type { WorkOptions } from "../../../bus/work.ts";
 import { compileFilters } from "../../../filter/filter.ts";
+import { checkEngineOptions } from "../../../work/engines.ts";
 import { natsReason } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { CONSUMER_NOT_FOUND, isFinal, type Stream } from "../stream/stream.ts";
+import { CONSUMER_NOT_FOUND, isFinal, isMissing, type Stream } from "../stream/stream.ts";
 
 /**
  * Prefix of the names of consumers that are work groups. Other consumers of the stream may belong to other programs.
@@ -37,6 +39,29 @@ const DOWN = "the connection has ended";
 /** Describes the consumer to the user of other tools, and holds the filters: subjects cannot express all of them. */
 const DESCRIPTION = /^Ollie's work group on (\S+) for (\[.*\])$/;
 
+/**
+ * Checks the options of a worker.
+ *
+ * @param group name of its group
+ * @param options the options
+ * @throws {BusError} If NATS cannot honour one of them.
+ */
+export function checkNatsOptions(group: string, options: WorkOptions): void {
+  checkEngineOptions("NATS", group, options);
+  if (options.order === "topic") {
+    throw new BusError(
+      `cannot work on the group ${group} in the order of topics: JetStream hands the events of one topic to several workers ` +
+        "at a time; leave the order out, or use a directory",
+    );
+  }
+  if (options.limit) {
+    throw new BusError(
+      `cannot work on the group ${group} with the option limit: JetStream's max_ack_pending also counts retrying and ` +
+        "dead jobs, which would stop the group; leave it out, or use a directory or Redis",
+    );
+  }
+}
+
 /** The consumer of one work group. */
 export class GroupConsumer {
   /** The stream. */
@@ -52,9 +77,12 @@ export class GroupConsumer {
    * changed it.
    */
   readonly ackWaitMs: number;
+  /** The id that the stream had when this object was made. */
+  readonly #streamId: string;
 
   private constructor(stream: Stream, group: string, filters: readonly string[], { config }: ConsumerInfo) {
     this.stream = stream;
+    this.#streamId = stream.id;
     this.group = group;
     this.filters = filters;
     this.matches = compileFilters(filters);
@@ -80,14 +108,14 @@ export class GroupConsumer {
    * @param stream the stream of the bus
    * @param group its name
    * @param filters its events; `undefined` stands for those that it has, and for all events if it is new
-   * @param from the events that a new group begins with
+   * @param options the events that a new group begins with, and the worker's time to stop
    * @throws {BusError} If the group has other filters, or JetStream refuses it.
    */
   static async join(
     stream: Stream,
     group: string,
     filters: readonly string[] | undefined,
-    from: "start" | "now" = "start",
+    { from = "start", graceMs = 0 }: Pick<WorkOptions, "from" | "graceMs">,
   ): Promise<GroupConsumer> {
     const info = await consumerInfo(stream, group) ?? await create(stream, group, filters ?? [">"], from);
     const found = GroupConsumer.from(stream, info);
@@ -100,7 +128,11 @@ export class GroupConsumer {
       );
     }
     checkGroupFilters(group, filters, found.filters);
-    return found;
+    // The ack-wait holds the time to stop, and before that as much time to renew a job, up to the usual ack-wait.
+    const neededMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
+    if (found.ackWaitMs >= neededMs) return found;
+    const updated = await stream.manager.consumers.update(stream.name, info.name, { ack_wait: neededMs * 1e6 });
+    return new GroupConsumer(stream, group, found.filters, updated);
   }
 
   /** Name of the consumer. */
@@ -111,6 +143,22 @@ export class GroupConsumer {
   /** Returns the present state of the consumer; `undefined` if it was deleted. */
   info(): Promise<ConsumerInfo | undefined> {
     return consumerInfo(this.stream, this.group);
+  }
+
+  /**
+   * Finds out whether the stream is gone, or another one has its name. An answer would then reach the job of another
+   * event with the same number.
+   *
+   * @throws {Error} If the request fails.
+   */
+  async hasLostStream(): Promise<boolean> {
+    try {
+      await this.stream.info();
+      return this.stream.id !== this.#streamId;
+    } catch (error) {
+      if (isMissing(error)) return true;
+      throw error;
+    }
   }
 
   /**
@@ -158,6 +206,7 @@ export class GroupConsumer {
   async #hasForgotten(sequence: number): Promise<boolean> {
     // The client would keep the request, and wait for its answer in vain.
     if (!this.stream.connection.isUp) throw new Error(DOWN);
+    if (await this.hasLostStream()) return true;
     const info = await this.info();
     return info !== undefined && info.delivered.stream_seq < sequence;
   }

@@ -7,16 +7,14 @@
  * @module
  */
 import type { BusEvent } from "../../../bus/event/event.ts";
-import type { JobState } from "../../../bus/work.ts";
+import type { OpenJobState } from "../../../bus/work.ts";
+import { VANISHED } from "../../../work/engines.ts";
 import { parseEventId } from "../event_id.ts";
 import { asHeaders } from "../headers.ts";
 import { storedEvent, type StreamMessage } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import { SideStream } from "../stream/side_stream.ts";
 import type { Stream } from "../stream/stream.ts";
-
-/** The reason that is recorded for an attempt that no worker has answered. */
-export const VANISHED = "the worker vanished";
 
 /** A job that workers have tried. */
 export interface JobRecord {
@@ -27,7 +25,7 @@ export interface JobRecord {
   /** Topic of its event. */
   readonly topic: string;
   /** Its state once the last attempt had ended. */
-  readonly state: Exclude<JobState, "running">;
+  readonly state: Exclude<OpenJobState, "running">;
   /** Number of deliveries so far. Further ones without a record are attempts whose workers vanished. */
   readonly deliveries: number;
   /** Number of attempts that have failed. */

@@ -4,9 +4,20 @@
  *
  * @module
  */
-import { groupInUse, missingGroup } from "../../../bus/errors.ts";
+import { BusError, groupInUse, missingGroup } from "../../../bus/errors.ts";
+import type { BusEvent } from "../../../bus/event/event.ts";
 import { timeAt } from "../../../bus/event/time.ts";
-import { compareJobs, type GroupStatus, type JobState, type JobStatus, type WorkGroups } from "../../../bus/work.ts";
+import {
+  compareJobs,
+  type GroupStatus,
+  type JobDetails,
+  type JobState,
+  type JobStatus,
+  OPEN_JOB_STATES,
+  type WorkGroups,
+} from "../../../bus/work.ts";
+import { checkOpenStates, finishedJob, NEVER_MS } from "../../../work/engines.ts";
+import { isEventId, parseEventId } from "../event_id.ts";
 import type { ConsumerInfo } from "../library.ts";
 import { storedEvent } from "../message.ts";
 import type { Stream } from "../stream/stream.ts";
@@ -49,17 +60,53 @@ export class NatsGroups implements WorkGroups {
     return await Promise.all(groups.map(statusOf));
   }
 
-  async jobs(name: string, states?: readonly JobState[]): Promise<readonly JobStatus[]> {
+  async jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
+    checkOpenStates("NATS", name, states);
     const group = await this.#find(name);
     const jobs = await triedJobs(group, await askWorkers(group.group));
-    if (states?.includes("waiting") ?? true) jobs.push(...await waitingJobs(group));
-    return jobs.filter(({ state }) => states?.includes(state) ?? true).sort(compareJobs);
+    if (states.includes("waiting")) jobs.push(...await waitingJobs(group));
+    return jobs.filter(({ state }) => states.includes(state)).sort(compareJobs);
+  }
+
+  async job(name: string, id: string): Promise<JobDetails | undefined> {
+    const job = await findJob(await this.#find(name), id);
+    return job && { ...job, attempts: [] };
+  }
+
+  async payload(name: string, id: string): Promise<Uint8Array | undefined> {
+    const group = await this.#find(name);
+    return await findJob(group, id) && (await eventOf(group, id))?.payload;
+  }
+
+  async cancel(name: string, ids: readonly string[]): Promise<number> {
+    const group = await this.#find(name);
+    const reports = await askWorkers(group.group);
+    const running = new Set(reports.flat().map(({ id }) => id));
+    for (const id of ids) {
+      if (!running.has(id) && await unreadJob(group, id) === undefined) continue;
+      throw new BusError(
+        `cannot cancel the job ${JSON.stringify(id)} of the group ${name}: NATS cancels a job only between two ` +
+          "attempts; to cancel a waiting or running job, use a directory or Redis",
+      );
+    }
+    const chosen = (await idleJobs(group, reports, ids)).filter(([, { state }]) => state !== "dead");
+    return await terminate(group, chosen);
+  }
+
+  async pause(name: string): Promise<void> {
+    const { stream, name: consumer } = await this.#findPausable("pause", name);
+    await stream.manager.consumers.pause(stream.name, consumer, new Date(Date.now() + NEVER_MS));
+  }
+
+  async resume(name: string): Promise<void> {
+    const { stream, name: consumer } = await this.#findPausable("resume", name);
+    await stream.manager.consumers.resume(stream.name, consumer);
   }
 
   async retry(name: string, ids?: readonly string[]): Promise<number> {
     const group = await this.#find(name);
     const { records, group: { group: own } } = group;
-    const chosen = await idleJobs(group, ids);
+    const chosen = await idleJobs(group, await askWorkers(group.group), ids);
     for (const [sequence, { reason: _, ...record }] of chosen) {
       await records.write(own, { ...record, state: "waiting", failures: 0, since: Date.now(), due: Date.now() });
       await answer(group, sequence, notNow(0));
@@ -69,12 +116,7 @@ export class NatsGroups implements WorkGroups {
 
   async drop(name: string, ids?: readonly string[]): Promise<number> {
     const group = await this.#find(name);
-    const chosen = await idleJobs(group, ids);
-    for (const [sequence] of chosen) {
-      await answer(group, sequence, "+TERM");
-      await group.records.remove(name, sequence);
-    }
-    return chosen.length;
+    return await terminate(group, await idleJobs(group, await askWorkers(group.group), ids));
   }
 
   async delete(name: string): Promise<void> {
@@ -86,8 +128,18 @@ export class NatsGroups implements WorkGroups {
     await records.remove(name, ">");
   }
 
+  async #findPausable(action: string, name: string): Promise<GroupConsumer> {
+    const { group } = await this.#find(name);
+    if (group.stream.hasRelease(11)) return group;
+    throw new BusError(
+      `cannot ${action} the group ${name}: this server of NATS cannot pause a consumer; use NATS 2.11 or later`,
+    );
+  }
+
   async #find(name: string): Promise<Group> {
     const { stream, records } = await this.#connect();
+    // The ids of events change if the stream was replaced.
+    await stream.info();
     const info = await consumerInfo(stream, name);
     const group = info && GroupConsumer.from(stream, info);
     if (info === undefined || group === undefined) throw missingGroup(name);
@@ -102,13 +154,61 @@ async function answer({ group, info }: Group, sequence: number, text: string): P
   await group.answer(subject, text);
 }
 
+/** Ends jobs that no worker has, and returns their number. */
+async function terminate(group: Group, jobs: readonly [number, JobRecord][]): Promise<number> {
+  for (const [sequence] of jobs) {
+    await answer(group, sequence, "+TERM");
+    await group.records.remove(group.group.group, sequence);
+  }
+  return jobs.length;
+}
+
+/**
+ * Looks a job up.
+ *
+ * @throws {BusError} If the group has delivered the job, and neither a worker nor a record has it.
+ */
+async function findJob(group: Group, id: string): Promise<JobStatus | undefined> {
+  const tried = await triedJobs(group, await askWorkers(group.group));
+  const job = tried.find((job) => job.id === id) ?? await unreadJob(group, id);
+  if (job !== undefined) return job;
+  if ((sequenceOf(group, id) ?? Infinity) > group.info.delivered.stream_seq) return undefined;
+  const event = await eventOf(group, id);
+  if (event !== undefined && !group.group.matches(event.topic)) return undefined;
+  throw finishedJob("NATS", group.group.group, id);
+}
+
+/** Returns a job if no worker has had it yet. */
+async function unreadJob(group: Group, id: string): Promise<JobStatus | undefined> {
+  if ((sequenceOf(group, id) ?? 0) <= group.info.delivered.stream_seq) return undefined;
+  const event = await eventOf(group, id);
+  return event !== undefined && group.group.matches(event.topic) ? waitingJob(event) : undefined;
+}
+
+function waitingJob({ id, time, topic }: BusEvent): JobStatus {
+  return { id, time, topic, state: "waiting", failures: 0 };
+}
+
+/** Returns the number of an event; `undefined` if the text is not the id of an event in the group's stream. */
+function sequenceOf({ group: { stream } }: Group, id: string): number | undefined {
+  if (!isEventId(id)) return undefined;
+  const { sequence, streamId } = parseEventId(id);
+  return streamId === stream.id && sequence > 0 ? sequence : undefined;
+}
+
+async function eventOf(group: Group, id: string): Promise<BusEvent | undefined> {
+  const seq = sequenceOf(group, id);
+  return seq === undefined ? undefined : await storedEvent(group.group.stream, { seq });
+}
+
 /** Returns the records of jobs that no worker has: those with the given ids, or else all dead ones. */
 async function idleJobs(
-  { group, records }: Workplace,
+  group: Group,
+  reports: readonly WorkerReport[],
   ids: readonly string[] | undefined,
 ): Promise<[number, JobRecord][]> {
-  const running = new Set((await askWorkers(group)).flat().map(({ id }) => id));
-  return [...await currentRecords({ group, records })].filter(([, { id, state }]) => {
+  const running = new Set(reports.flat().map(({ id }) => id));
+  return [...await currentRecords(group)].filter(([, { id, state }]) => {
     return !running.has(id) && (ids === undefined ? state === "dead" : ids.includes(id));
   });
 }
@@ -128,10 +228,10 @@ async function currentRecords(
 }
 
 /** Returns the jobs that workers have, or have given back. */
-async function triedJobs(place: Workplace, reports: readonly WorkerReport[]): Promise<JobStatus[]> {
+async function triedJobs(group: Group, reports: readonly WorkerReport[]): Promise<JobStatus[]> {
   const running = reports.flat();
   const ids = new Set(running.map(({ id }) => id));
-  const records = Array.from((await currentRecords(place)).values()).filter(({ id }) => !ids.has(id));
+  const records = Array.from((await currentRecords(group)).values()).filter(({ id }) => !ids.has(id));
   return [...running, ...records.map(statusIn)];
 }
 
@@ -155,7 +255,7 @@ async function waitingJobs({ group: { stream, filters, matches }, info }: Group)
       isLast = batch.isLast;
       for (const event of batch.arrivals) {
         if (event instanceof Error || !matches(event.topic)) continue;
-        jobs.push({ id: event.id, time: event.time, topic: event.topic, state: "waiting", failures: 0 });
+        jobs.push(waitingJob(event));
       }
     }
     return jobs;
@@ -169,7 +269,7 @@ async function statusOf(group: Group): Promise<GroupStatus> {
   const reports = await askWorkers(own);
   const tried = await triedJobs(group, reports);
   const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
-  for (const { state } of tried) jobs[state]++;
+  for (const state of OPEN_JOB_STATES) jobs[state] = tried.filter((job) => job.state === state).length;
   // The jobs of a worker that has vanished are pending, and no worker reports them.
   jobs.running = Math.max(jobs.running, info.num_ack_pending - jobs.waiting - jobs.retrying - jobs.dead);
   jobs.waiting += info.num_pending;
@@ -180,6 +280,7 @@ async function statusOf(group: Group): Promise<GroupStatus> {
     name: own.group,
     filters: own.filters,
     order: "none",
+    paused: info.paused ?? false,
     workers: reports.length,
     jobs,
     done: Math.max(0, info.delivered.consumer_seq - await records.unhandled(own.group).read() - jobs.running),

@@ -8,18 +8,19 @@ import { BusError } from "../../../bus/errors.ts";
 import { withinLimit } from "../../../bus/event/payload.ts";
 import type { Timer } from "../../../bus/event/time.ts";
 import { Job } from "../../../bus/job.ts";
+import { warn } from "../../../bus/subscription/subscription.ts";
 import { delayAfterFailure, type WorkOptions } from "../../../bus/work.ts";
 import { waitAtMost } from "../../../internal/async/timers.ts";
+import { VANISHED } from "../../../work/engines.ts";
 import { WorkerJobs } from "../../../work/worker_jobs.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { DeliveredJob, type Delivery, type Workplace } from "./delivered_job.ts";
-import type { GroupConsumer } from "./group_consumer.ts";
-import { VANISHED } from "./job_records.ts";
+import { GroupConsumer } from "./group_consumer.ts";
 import { reportWorker } from "./worker_reports.ts";
 
-/** Number of signs that a worker gives within the group's ack-wait, so that it keeps its jobs. */
+/** Number of signs that a worker gives within the group's ack-wait, less its time to stop. */
 const SIGNS = 6;
 /** Maximum time for giving jobs back when a worker is cancelled, in milliseconds. */
 const LEAVE_MS = 5000;
@@ -40,6 +41,8 @@ export class NatsWorker implements ConnectionListener, RequestListener {
   /** Sequences of the jobs that had records when the connection began. */
   #recorded: ReadonlySet<number> = new Set();
   #isAsking = false;
+  /** Stands for the latest search for the group. The worker asks for no jobs during a search. */
+  #search: symbol | undefined;
   #hasLeft = false;
   #timer: Timer | undefined;
   #retry: Timer | undefined;
@@ -81,15 +84,20 @@ export class NatsWorker implements ConnectionListener, RequestListener {
     if (this.#hasLeft) return;
     const place = await open();
     if (this.#hasLeft) return;
-    const { stream, ackWaitMs } = place.group;
     this.#recorded = await place.records.sequences(place.group.group);
     if (this.#hasLeft) return;
-    this.#place = place;
-    stream.connection.add(this);
+    place.group.stream.connection.add(this);
     this.#unreport = reportWorker(place.group, this.#options.worker ?? "", () => this.#held);
-    this.#heard = Date.now();
-    this.#timer = setInterval(() => this.#look(), ackWaitMs / SIGNS);
+    this.#settleIn(place);
     this.#ask();
+  }
+
+  #settleIn(place: Workplace): void {
+    this.#place = place;
+    this.#heard = Date.now();
+    const signMs = (place.group.ackWaitMs - (this.#options.graceMs ?? 0)) / SIGNS;
+    clearInterval(this.#timer);
+    this.#timer = setInterval(() => this.#look(signMs), signMs);
   }
 
   async #leave(): Promise<void> {
@@ -108,7 +116,7 @@ export class NatsWorker implements ConnectionListener, RequestListener {
 
   /** Gives back all jobs, also those that are on their way. */
   async #giveBack(): Promise<void> {
-    const giveBackHeld = () => Promise.all(Array.from(this.#held, (job) => job.giveBack()));
+    const giveBackHeld = () => Promise.all(Array.from(this.#held, (job) => job.giveBack(this.#options.graceMs)));
     await Promise.all([giveBackHeld(), ...Array.from(this.#requests, (request) => request.cancel())]);
     await Promise.all(this.#reading);
     await giveBackHeld();
@@ -124,6 +132,7 @@ export class NatsWorker implements ConnectionListener, RequestListener {
       this.#isAsking = false;
       const place = this.#place;
       if (place === undefined || this.#hasLeft || !place.group.stream.connection.isUp) return;
+      if (this.#search !== undefined) return;
       let count = this.jobs.wanted - this.#reading.size;
       for (const { rest } of this.#requests) count -= rest;
       if (count > 0) this.#requests.add(new JobRequest(place.group, count, this));
@@ -144,32 +153,56 @@ export class NatsWorker implements ConnectionListener, RequestListener {
     this.#requests.clear();
   }
 
-  /** Finds out whether the group still exists, then asks for jobs again. */
+  /** Finds the group again, then asks for jobs. */
   async #resume(): Promise<void> {
-    const place = this.#place;
-    if (place === undefined || this.#hasLeft) return;
-    const { group, records } = place;
-    const isWanted = () => !this.#hasLeft && group.stream.connection.isUp;
+    if (this.#place === undefined || this.#hasLeft) return;
+    const { group, records } = this.#place;
+    const { stream } = group;
+    const search = this.#search = Symbol();
+    const isWanted = () => !this.#hasLeft && stream.connection.isUp && this.#search === search;
     try {
-      const info = await group.stream.insist(() => group.info(), isWanted);
-      if (info === undefined) throw new BusError(`the work group ${group.group} was deleted`);
+      if (await stream.insist(() => group.hasLostStream(), isWanted)) await this.#beginAgain(this.#place, isWanted);
+      else if (await stream.insist(() => group.info(), isWanted) === undefined) {
+        throw new BusError(`the work group ${group.group} was deleted`);
+      }
       // A server that was killed may have forgotten the last deliveries. It then counts them from the beginning.
-      this.#recorded = await group.stream.insist(() => records.sequences(group.group), isWanted);
+      this.#recorded = await stream.insist(() => records.sequences(group.group), isWanted);
+      if (!isWanted()) return;
+      this.#search = undefined;
       this.#ask();
     } catch (error) {
       if (isWanted()) this.jobs.fail(error);
     }
   }
 
+  /** Creates the group at the start of a new stream, because the server has lost the old one. */
+  async #beginAgain(
+    { group: { stream, group: name, filters }, records }: Workplace,
+    isWanted: () => boolean,
+  ): Promise<void> {
+    if (!isWanted()) return;
+    this.#dropRequests();
+    for (const job of this.#held) job.lose();
+    for (let looks = 0; !await stream.insist(() => stream.reopen(), isWanted); looks++) {
+      if (looks === 0) {
+        warn({ message: `the stream ${JSON.stringify(stream.name)} is gone; the group ${name} waits for it` });
+      }
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      if (!isWanted()) return;
+    }
+    const options = { ...this.#options, from: "start" } as const;
+    const group = await stream.insist(() => GroupConsumer.join(stream, name, filters, options), isWanted);
+    if (isWanted()) this.#settleIn({ group, records });
+  }
+
   /** Tells the server that the worker still handles its jobs, and finds out which ones it has lost. */
-  #look(): void {
-    const { ackWaitMs } = this.#place?.group ?? { ackWaitMs: 0 };
+  #look(signMs: number): void {
     const now = Date.now();
     // The process was stopped for long. What is on its way may be another worker's by now.
-    if (now - this.#heard > ackWaitMs / 2) this.#dropRequests();
+    if (now - this.#heard > signMs * SIGNS / 2) this.#dropRequests();
     this.#heard = now;
     for (const job of this.#held) {
-      if (job.isLostBy(now + ackWaitMs / SIGNS)) job.lose();
+      if (job.mustStopBy(now + signMs)) job.lose();
       else job.extend().catch(() => {});
     }
     const lost = [...this.#requests].filter((request) => request.isLost);
@@ -226,7 +259,7 @@ export class NatsWorker implements ConnectionListener, RequestListener {
   #deliver(place: Workplace, delivery: Delivery): void {
     const job = this.#newJob(place, delivery);
     // The message has waited for this process for too long.
-    if (job.isLostBy(Date.now())) return;
+    if (job.mustStopBy(Date.now())) return;
     const event = withinLimit(place.group.stream.connection.address, delivery.event);
     this.#held.add(job);
     if (this.#hasLeft) job.giveBack();

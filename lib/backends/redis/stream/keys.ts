@@ -16,8 +16,6 @@ export class StreamKeys {
   readonly identity: string;
   /** The ids of the delayed events, sorted by when they are due. Each event is a hash, whose key ends with its id. */
   readonly later: string;
-  /** The names of the work groups. */
-  readonly groups: string;
 
   /** @param stream the key of the stream */
   constructor(stream: string) {
@@ -25,7 +23,6 @@ export class StreamKeys {
     this.latest = `{${stream}}:latest`;
     this.identity = `{${stream}}:identity`;
     this.later = `{${stream}}:later`;
-    this.groups = `{${stream}}:groups`;
     this.names = `{${stream}}:name:`;
   }
 
@@ -34,8 +31,8 @@ export class StreamKeys {
     return `{${this.stream}}:publisher:${name}`;
   }
 
-  /** Returns the key for the state of a work group. */
-  group(name: string): string {
-    return `{${this.stream}}:group:${name}`;
+  /** Returns the key for a part of a work group. */
+  group(name: string, part: string): string {
+    return `{${this.stream}}:group:${name}:${part}`;
   }
 }

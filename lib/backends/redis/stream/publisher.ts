@@ -7,6 +7,7 @@
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import { newDelayedId } from "../../../bus/delayed.ts";
 import { BusError } from "../../../bus/errors.ts";
+import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
 import { Queue } from "../../../internal/async/queue.ts";
 import { channelOf } from "../channels/name.ts";
 import { channelText } from "../channels/text.ts";
@@ -37,17 +38,15 @@ const BATCH_SECONDS = 300;
 /** Begins the id of a stored event that the user may not publish on its channel. */
 const NOT_ON_CHANNEL = "!";
 
-/** Time for which the server recognizes a deduplication id, in seconds. */
-const NAME_SECONDS = 120;
-
 /**
  * Keys: the stream, the publisher's last batch, the last event of each topic, and the delayed events. In the third key,
  * the field without a name counts the events.
  *
  * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if events go to channels, too. Then
  * for each event: topic, payload, deduplication id, number of further arguments for `XADD`, these arguments, and the
- * channel and its message. A delayed event has its id in place of the deduplication id, and its further arguments
- * begin with `due` and the time in milliseconds since 1970.
+ * channel and its message. After an event with a deduplication id comes its window, in seconds. A delayed event has its
+ * id in place of the deduplication id, and its further arguments begin with `due` and the time in milliseconds since
+ * 1970.
  */
 const PUBLISH_SCRIPT = `
 local last = redis.call('GET', KEYS[2])
@@ -60,6 +59,7 @@ local ids, latest, added = {}, {}, 0
 local at = 4
 while at <= #ARGV do
   local topic, name, more = ARGV[at], ARGV[at + 2], tonumber(ARGV[at + 3])
+  local after = at + 4 + more + 2 * ARGV[3]
   local id = name ~= '' and redis.call('GET', ARGV[2] .. name)
   if more > 0 and ARGV[at + 4] == 'due' then
     local key = KEYS[4] .. ':' .. name
@@ -75,13 +75,13 @@ while at <= #ARGV do
     end
     latest[topic] = id
     added = added + 1
-    if name ~= '' then redis.call('SET', ARGV[2] .. name, id, 'EX', ${NAME_SECONDS}) end
+    if name ~= '' then redis.call('SET', ARGV[2] .. name, id, 'EX', ARGV[after]) end
     if ARGV[3] == '1' and type(redis.pcall('PUBLISH', ARGV[at + 4 + more], ARGV[at + 5 + more])) == 'table' then
       id = '${NOT_ON_CHANNEL}' .. id
     end
   end
   ids[#ids + 1] = id
-  at = at + 4 + more + 2 * ARGV[3]
+  at = name == '' and after or after + 1
 end
 for topic, id in pairs(latest) do redis.call('HSET', KEYS[3], topic, id) end
 if added > 0 then redis.call('HINCRBY', KEYS[3], '', added) end
@@ -157,7 +157,7 @@ export class RedisPublisher {
    */
   publish(topic: string, payload: Uint8Array, options: PublishOptions = {}): Promise<Published> {
     const event = this.#events.add(payload);
-    const { due, deduplicationId = "" } = options;
+    const { due, deduplicationId = "", deduplicationWindow = "minutes" } = options;
     const fields = extraFields(options);
     if (due !== undefined) fields.unshift("due", dueAt(due));
     const name = due === undefined ? deduplicationId : newDelayedId(due);
@@ -166,6 +166,7 @@ export class RedisPublisher {
       // The stream has the bytes themselves.
       command.push(channelOf(topic), channelText(payload) ?? JSON.stringify(payload.toBase64()));
     }
+    if (name !== "") command.push(WINDOW_SECONDS[deduplicationWindow]);
     this.#dropLate();
     this.#waiting.push({ event, command, due });
     this.#running ??= this.#run();

@@ -22,7 +22,7 @@ const GROUP_WRITE = 0o020;
 const OTHERS_WRITE = 0o002;
 
 /** Parts of a bus where several users may write. */
-const SHARED_PARTS: readonly Part[] = ["events", "tmp", "headers", "keys", "via", "later", "work"];
+const SHARED_PARTS: readonly Part[] = ["events", "tmp", "headers", "keys", "deliveries", "via", "later", "work"];
 
 /** File systems whose changes by other machines cause no watch events here. */
 const NETWORK = /^(?:nfs|cifs|smb|9p|v9fs|ceph|afs|lustre|gpfs|gfs|ocfs|fuse$|fuse\.|fuseblk|virtiofs|vboxsf)/i;
@@ -167,7 +167,7 @@ async function checkIndex(path: string): Promise<Finding> {
       return note(
         "index",
         `it was damaged, and has been built anew with ${result.events} events`,
-        "expect each cursor and work group to receive the stored events once more",
+        "expect each cursor to receive the stored events once more",
       );
     case "private":
       return note(

@@ -1,29 +1,45 @@
 /**
- * The options `--in` and `--at` of `ollie pub`, which only a few publishers need.
+ * The options `--in`, `--at` and `--cron` of `ollie pub`, which only a few publishers need.
  *
  * @module
  */
+import type { PublishOptions } from "../../../bus/bus.ts";
+import { RefusedEventError } from "../../../bus/errors.ts";
 import { canonicalTime } from "../../../bus/event/parse_time.ts";
 import { timeAt } from "../../../bus/event/time.ts";
+import { recurrenceOf, scheduleOf } from "../../../bus/recurrence.ts";
 import { UsageError } from "../../errors.ts";
 import { parseDuration } from "../../options/quantity.ts";
 
 /**
  * Reads when events are due.
  *
- * @param values one of the two
- * @returns a function that returns the due time of an event published now. With `--in`, each line of the input gets a
+ * @param topic of the events, for the error
+ * @param values one of the three options, and the zone of `--cron`
+ * @returns a function that returns the options of an event published now. With `--in`, each line of the input gets a
  * time of its own
- * @throws {UsageError} If the option is not a length of time or a time.
+ * @throws {UsageError} If the option is not a length of time, a time, or a cron expression that occurs.
  */
-export function parseDueTime({ in: delay, at }: { readonly in?: string; readonly at?: string }): () => string {
+export async function parseTiming(
+  topic: string,
+  { in: delay, at, cron, tz }: { readonly [_ in "in" | "at" | "cron" | "tz"]?: string },
+): Promise<() => PublishOptions> {
+  try {
+    const recurrence = recurrenceOf(topic, { cron, timeZone: tz });
+    if (recurrence !== undefined) {
+      await scheduleOf(topic, recurrence);
+      return () => recurrence;
+    }
+  } catch (error) {
+    throw error instanceof RefusedEventError ? new UsageError(error.message) : error;
+  }
   if (delay !== undefined) {
     const milliseconds = parseDuration(delay, "--in");
-    return () => timeAt(Date.now() + milliseconds);
+    return () => ({ due: timeAt(Date.now() + milliseconds) });
   }
   const due = canonicalTime(at ?? "");
   if (due === undefined) {
     throw new UsageError(`--at takes a time such as 2026-12-24T18:00 or 2026-12-24T18:00Z, not ${JSON.stringify(at)}`);
   }
-  return () => due;
+  return () => ({ due });
 }

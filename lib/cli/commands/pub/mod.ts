@@ -36,6 +36,8 @@ const options = {
   },
   in: { value: "DURATION", help: "publish later, after DURATION, such as 10m or 2h" },
   at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local)" },
+  cron: { value: "EXPRESSION", help: "publish at each time of EXPRESSION, such as '0 3 * * *' for 3:00 each day" },
+  tz: { value: "ZONE", help: "read the times of --cron in ZONE, such as Europe/Berlin (default: your time zone)" },
   sync: { help: "wait until the event would survive a power cut; only a directory supports this" },
   verbose: { short: "v", help: "print each event's id" },
   ...HELP_OPTION,
@@ -53,6 +55,9 @@ segments joined by dots, such as session.abc123.state (default: event).
 With --in or --at, the event waits on the bus. To list or cancel such events, run \`ollie later\`. The event is
 published while any ollie subscribes to the bus or serves it, or when ollie tick runs.
 
+With --cron, the event recurs in the same way until you cancel it. EXPRESSION is MINUTE HOUR DAY MONTH WEEKDAY, as in a
+crontab. Repeating the command adds no second event. With --id, it replaces the one with the same TOPIC and KEY.
+
 With --json, each line names its topic, as {"topic": "color", "payload": "red"} does. At a line that is not an event, ollie stops and
 names it. The lines before it are published.
 
@@ -68,6 +73,7 @@ their time. It does not store an event again that it already has, even if a hub 
     ["ollie pub --header content-type=image/png /tmp/a photo < photo.png", "add the type of the payload"],
     ["ollie pub --id order-17 /tmp/a order < order.json", "publish once, even if this is repeated"],
     ["ollie pub --in 10m -d 'tea is ready' /tmp/a reminder", "publish in ten minutes"],
+    ["ollie pub --cron '0 3 * * *' --id nightly -d all /tmp/a backup", "publish at 3:00 each day"],
     ["ollie events -f json /tmp/a | ollie pub --json /tmp/b", "copy all events, with their times"],
     ["ollie pub --sync -v /tmp/a order < order.json", "publish a file, safely on the disk, and print its id"],
   ],
@@ -82,6 +88,9 @@ their time. It does not store an event again that it already has, even if a hub 
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
+  if (values.cron !== undefined && !values.cron.includes(" ") && operands.length > 2) {
+    throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
+  }
   checkOperands(operands, 2);
   checkValues(values, operands);
   if (values.topic === undefined && operands.length === 1 && !values.json) checkIsBus(operands[0]);
@@ -90,9 +99,10 @@ export async function run(args: readonly string[]): Promise<number> {
   const found = await findBus(address, given);
   if (found.path !== undefined) checkOrder(found.path, topic);
   else if (values.sync) throw new UsageError("--sync needs a directory");
-  const headers = values.json ? undefined : headersOf(values.header);
-  const dueTime = values.in === undefined && values.at === undefined ? undefined : await loadDueTime(values);
-  const isPlain = headers === undefined && values.id === undefined && !values.json && dueTime === undefined;
+  // The trace of this process would not be that of a recurring event.
+  const headers = values.json ? undefined : headersOf(values.header, values.cron === undefined);
+  const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
+  const isPlain = headers === undefined && values.id === undefined && !values.json && timing === undefined;
   const publisher = found.path === undefined ? found.bus : await openDirectory(found.path, isPlain);
   const eventLines = values.json ? await loadEventLines() : undefined;
   const shown = values.verbose && found.path === undefined && Deno.stdout.isTerminal()
@@ -103,8 +113,7 @@ export async function run(args: readonly string[]): Promise<number> {
 
   if (values.data === undefined) noteInput("ollie pub");
   const publish = async (payload: Uint8Array | string, to = topic, options: PublishOptions = {}) => {
-    const delay = dueTime === undefined ? undefined : { due: dueTime() };
-    const published = await publisher.publish(to, payload, { ...options, ...delay, sync: values.sync });
+    const published = await publisher.publish(to, payload, { ...options, ...timing?.(), sync: values.sync });
     if (payload.length > MAX_PAYLOAD_BYTES) {
       const where =
         `only ollie sub -f raw on this directory prints them: everything else accepts at most ${MAX_PAYLOAD_BYTES}`;
@@ -148,7 +157,7 @@ function checkIsBus(address: string): void {
 
 /** Refuses options that contradict each other. */
 function checkValues(
-  { topic, data, lines, json, id, header, in: delay, at }: OptionValues<typeof options>,
+  { topic, data, lines, json, id, header, in: delay, at, cron, tz }: OptionValues<typeof options>,
   operands: readonly string[],
 ): void {
   if (topic !== undefined && operands.length > 1) {
@@ -169,6 +178,11 @@ function checkValues(
   if (due !== undefined && id !== undefined) {
     throw new UsageError(`${due} and --id do not go together: an id is remembered for two minutes only`);
   }
+  if (tz !== undefined && cron === undefined) throw new UsageError("--tz needs --cron; --at takes its zone in TIME");
+  if (cron !== undefined && due !== undefined) {
+    throw new UsageError(`--cron and ${due} do not go together: the expression sets all times`);
+  }
+  if (cron !== undefined && json) throw new UsageError('--cron does not go with --json: each line can have its "cron"');
   if (json && header.length > 0) throw new UsageError('--header does not go with --json: each line has its "headers"');
   if (json && (topic !== undefined || operands.length > 1)) {
     throw new UsageError('a TOPIC does not go with --json: each line has its "topic"');
@@ -179,11 +193,12 @@ function checkValues(
  * Returns the headers of an event: the values of `--header`, and the trace that this process belongs to.
  *
  * @param texts such as `content-type=image/png`
+ * @param isTraced whether to add the trace
  * @returns `undefined` if there are none
  * @throws {UsageError} If one of them has no name or no value.
  */
-export function headersOf(texts: readonly string[]): EventHeaders | undefined {
-  const traceparent = traceOf(optionalVariable("TRACEPARENT"));
+export function headersOf(texts: readonly string[], isTraced = true): EventHeaders | undefined {
+  const traceparent = isTraced ? traceOf(optionalVariable("TRACEPARENT")) : undefined;
   if (texts.length === 0) return traceparent === undefined ? undefined : { traceparent };
   const named = Object.fromEntries(texts.map((text) => {
     const at = text.indexOf("=");
@@ -202,9 +217,9 @@ async function openDirectory(path: string, isPlain: boolean): Promise<Publisher>
   return new complete.CompletePublisher(path);
 }
 
-async function loadDueTime(values: Pick<OptionValues<typeof options>, "in" | "at">): Promise<() => string> {
-  const { parseDueTime }: typeof import("./due_time.ts") = await import(new URL("./due_time.ts", import.meta.url).href);
-  return parseDueTime(values);
+async function loadTiming(topic: string, values: OptionValues<typeof options>): Promise<() => PublishOptions> {
+  const { parseTiming }: typeof import("./due_time.ts") = await import(new URL("./due_time.ts", import.meta.url).href);
+  return await parseTiming(topic, values);
 }
 
 function loadEventLines(): Promise<typeof import("./json_lines.ts")> {

@@ -6,23 +6,33 @@
  */
 import type { Bus } from "../../../bus/bus.ts";
 import { BusError } from "../../../bus/errors.ts";
-import { answerJob, type Job, type JobAnswer } from "../../../bus/job.ts";
+import type { EventHeaders } from "../../../bus/event/event.ts";
+import { identityOf } from "../../../bus/identity.ts";
+import { answerJob, isLost, type Job, type JobAnswer, type JobOutput } from "../../../bus/job.ts";
 import { reply } from "../../../bus/request.ts";
 import { TopicError } from "../../../bus/event/topic.ts";
 import type { Jobs } from "../../../bus/work.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
+import { Drain } from "./drain.ts";
 import type { WorkerSettings } from "./handler.ts";
+
+/** First and longest time between two checks whether a group is drained, in milliseconds. */
+const DRAIN_MS = [10, 500] as const;
+
+/** Time for which a job waits if the bus has not reported its identity, in milliseconds. */
+const IDENTITY_MS = 1000;
 
 /** A job for the other thread. */
 export interface ReceivedJob {
   /** Identifies this attempt. */
   readonly number: number;
+  /** Identifies the job among those of all buses and groups, at whichever address a worker reaches its bus. */
+  readonly key: string;
   readonly id: string;
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly attempt: number;
-  /** The trace that the event belongs to, as its publisher has sent it. */
-  readonly traceparent: string | undefined;
+  readonly headers: EventHeaders | undefined;
 }
 
 /** A handled job. */
@@ -38,18 +48,18 @@ export interface NewWorker {
   readonly port: MessagePort;
 }
 
-/** A message of the other thread to a worker: a request to take no more jobs, or the result of a job. */
-export type WorkerMessage = "stop" | ({ readonly number: number } & Handled);
+/** A message of the other thread to a worker: a request to take no more jobs, or the output or result of a job. */
+export type WorkerMessage = "stop" | ({ readonly number: number } & (Handled | { readonly output: JobOutput }));
 
 /** A message of a worker to the other thread. */
 export type WorkerReport =
   /** The group exists. */
   | { readonly type: "ready" }
   | { readonly type: "job"; readonly job: ReceivedJob }
-  /** A job is not this worker's any more. */
-  | { readonly type: "lost"; readonly number: number }
-  /** The worker has ended, and why if it failed. */
-  | { readonly type: "ended"; readonly error?: string };
+  /** A job is cancelled, or is not this worker's any more. The worker still waits for its result. */
+  | { readonly type: "aborted"; readonly number: number }
+  /** The worker has ended: with an error, or with the number of jobs that have died if it has drained its group. */
+  | { readonly type: "ended"; readonly error?: string; readonly died?: number };
 
 /** A worker whose jobs the other thread handles. */
 class RemoteWorker {
@@ -57,22 +67,48 @@ class RemoteWorker {
   readonly #port: MessagePort;
   readonly #jobs: Jobs;
   /** The jobs that the other thread has, by their numbers. */
-  readonly #handling = new Map<number, (handled: Handled | undefined) => void>();
+  readonly #handling = new Map<number, { readonly job: Job; readonly resolve: (handled: Handled) => void }>();
   #count = 0;
   #isStopping = false;
+  #died: number | undefined;
 
-  constructor(bus: Bus, { settings, port }: NewWorker) {
+  constructor(bus: Bus, { settings, port }: NewWorker, drain: Drain | undefined) {
     const { group, filters, options, concurrency } = settings;
     this.#bus = bus;
     this.#port = port;
     this.#jobs = bus.work(group, filters, options);
-    port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => {
-      if (data === "stop") this.#stop();
-      else this.#handling.get(data.number)?.(data);
-    };
-    // A failure reaches the calls of next().
-    this.#jobs.ready.then(() => this.#report({ type: "ready" }), () => {});
+    port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => this.#receive(data);
+    this.#jobs.ready.then(async () => {
+      this.#report({ type: "ready" });
+      if (drain !== undefined) await this.#stopWhenDrained(drain);
+    }, () => {
+      // A failure reaches the calls of next().
+    });
     this.#run(concurrency);
+  }
+
+  #receive(message: WorkerMessage): void {
+    if (message === "stop") return this.#stop();
+    const handling = this.#handling.get(message.number);
+    if (handling === undefined) return;
+    if ("output" in message) answerJob(handling.job, { type: "log", ...message.output });
+    else handling.resolve(message);
+  }
+
+  /** Asks the group only while this worker is idle, since counting its jobs takes a while. */
+  async #stopWhenDrained(drain: Drain): Promise<void> {
+    const [firstMs, longestMs] = DRAIN_MS;
+    for (let looks = 0; !this.#isStopping;) {
+      const count = this.#count;
+      await new Promise((resolve) => setTimeout(resolve, Math.min(longestMs, firstMs * 2 ** looks++)));
+      if (this.#count !== count) looks = 0;
+      if (this.#count !== count || this.#handling.size > 0) continue;
+      const died = await drain.result();
+      // A job that has arrived meanwhile is not a part of the result.
+      if (died === undefined || this.#count !== count) continue;
+      this.#died = died;
+      this.#stop();
+    }
   }
 
   #report(report: WorkerReport, ...transferred: Transferable[]): void {
@@ -86,8 +122,9 @@ class RemoteWorker {
       error ??= thrown.message;
     };
     await Promise.all(Array.from({ length: concurrency }, () => this.#handleJobs())).catch(fail);
+    this.#isStopping = true;
     await this.#jobs.return().catch(fail);
-    this.#report({ type: "ended", error });
+    this.#report({ type: "ended", error, died: this.#died });
     this.#port.close();
   }
 
@@ -111,27 +148,36 @@ class RemoteWorker {
 
   async #handle(job: Job): Promise<void> {
     const number = ++this.#count;
-    const { promise, resolve } = Promise.withResolvers<Handled | undefined>();
-    const lose = () => {
-      this.#report({ type: "lost", number });
-      resolve(undefined);
-    };
-    job.signal.addEventListener("abort", lose);
-    this.#handling.set(number, resolve);
+    const { promise, resolve } = Promise.withResolvers<Handled>();
+    const abort = () => this.#report({ type: "aborted", number });
+    job.signal.addEventListener("abort", abort);
+    this.#handling.set(number, { job, resolve });
     try {
+      const key = await this.#keyOf(job);
+      if (key instanceof BusError) return await job.release(IDENTITY_MS, key.message);
+      if (job.signal.aborted) return await job.release();
       // The bus may still need its own copy.
       const payload = job.payload.slice();
       const { id, topic, attempt, headers } = job;
-      const { traceparent } = headers ?? {};
-      this.#report({ type: "job", job: { number, id, topic, attempt, payload, traceparent } }, payload.buffer);
+      this.#report({ type: "job", job: { number, key, id, topic, attempt, payload, headers } }, payload.buffer);
       const handled = await promise;
-      if (handled !== undefined) await answerJob(job, await this.#reply(job, handled));
+      if (!isLost(job)) await answerJob(job, await this.#reply(job, handled));
     } catch (error) {
-      // If another worker has the job now, this one need not answer it.
+      // If another worker has the job now, this one need not answer it. A cancelled job can be lost, too.
       if (!job.signal.aborted) throw error;
     } finally {
-      job.signal.removeEventListener("abort", lose);
+      job.signal.removeEventListener("abort", abort);
       this.#handling.delete(number);
+    }
+  }
+
+  /** Asks for the identity each time, since a server may have restarted with another bus. */
+  async #keyOf({ group, id }: Job): Promise<string | BusError> {
+    try {
+      return await identityOf(`${await this.#bus.identity()} ${group} ${id}`);
+    } catch (error) {
+      if (error instanceof BusError) return error;
+      throw error;
     }
   }
 
@@ -151,9 +197,10 @@ class RemoteWorker {
 }
 
 /** Begins a worker. If the bus refuses it, reports that it has ended. */
-function begin(bus: Bus, worker: NewWorker): void {
+async function begin(bus: Bus, worker: NewWorker): Promise<void> {
+  const { drains, group } = worker.settings;
   try {
-    new RemoteWorker(bus, worker);
+    new RemoteWorker(bus, worker, drains ? await Drain.begin(bus, group) : undefined);
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
     const report: WorkerReport = { type: "ended", error: error.message };

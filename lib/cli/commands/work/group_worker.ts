@@ -3,12 +3,25 @@
  *
  * @module
  */
+import type { Timer } from "../../../bus/event/time.ts";
+import { joinOutput, NO_OUTPUT } from "../../../bus/job.ts";
 import { CommandError } from "../../errors.ts";
 import type { Handled, NewWorker, ReceivedJob, WorkerMessage, WorkerReport } from "./bus_thread.ts";
 import type { Handler } from "./handler.ts";
 
-/** Handles a job. `lost` is aborted when the job is not this worker's any more, or must be given back. */
-export type HandleJob = (job: ReceivedJob, lost: AbortSignal) => Promise<Handled>;
+/** Time for which output is collected before it goes to the other thread, in milliseconds. This bounds its queue. */
+const OUTPUT_MS = 50;
+
+/** The connection of a running job to its worker. */
+export interface JobContext {
+  /** Aborted when the job is cancelled, is not this worker's any more, or must be given back. */
+  readonly signal: AbortSignal;
+  /** Adds text to the output of the attempt. */
+  readonly log: (text: string) => void;
+}
+
+/** Handles a job. */
+export type HandleJob = (job: ReceivedJob, context: JobContext) => Promise<Handled>;
 
 /** One worker. */
 export class GroupWorker {
@@ -16,14 +29,17 @@ export class GroupWorker {
   readonly #handle: HandleJob;
   readonly #cancelled: AbortSignal;
   /** The jobs that are handled now, by their numbers. */
-  readonly #handling = new Map<number, { readonly lost: AbortController; readonly ended: Promise<void> }>();
+  readonly #handling = new Map<number, { readonly controller: AbortController; readonly ended: Promise<void> }>();
   readonly #ready = Promise.withResolvers<void>();
-  readonly #ended = Promise.withResolvers<void>();
+  readonly #ended = Promise.withResolvers<number | undefined>();
   #failure: unknown;
   /** Resolves once the group exists. Stays pending if the worker fails before. */
   readonly ready: Promise<void> = this.#ready.promise;
-  /** Resolves once the worker has no jobs any more. Rejects with a {@linkcode CommandError} if it could not go on. */
-  readonly ended: Promise<void> = this.#ended.promise;
+  /**
+   * Resolves once the worker has no jobs any more; if it has drained its group, with the number of jobs that have died.
+   * Rejects with a {@linkcode CommandError} if it could not go on.
+   */
+  readonly ended: Promise<number | undefined> = this.#ended.promise;
 
   /**
    * Begins to take jobs.
@@ -40,8 +56,8 @@ export class GroupWorker {
     this.#cancelled = cancelled;
     cancelled.addEventListener("abort", this.#cancel);
     port1.onmessage = ({ data }: MessageEvent<WorkerReport>) => this.#receive(data);
-    const { group, filters, concurrency, options } = handler;
-    const message: NewWorker = { settings: { group, filters, concurrency, options }, port: port2 };
+    const { group, filters, concurrency, options, drains } = handler;
+    const message: NewWorker = { settings: { group, filters, concurrency, options, drains }, port: port2 };
     thread.postMessage(message, [port2]);
   }
 
@@ -51,7 +67,7 @@ export class GroupWorker {
   }
 
   readonly #cancel = (): void => {
-    for (const { lost } of this.#handling.values()) lost.abort();
+    for (const { controller } of this.#handling.values()) controller.abort();
   };
 
   #send(message: WorkerMessage): void {
@@ -64,40 +80,54 @@ export class GroupWorker {
         return this.#ready.resolve();
       case "job":
         return this.#begin(report.job);
-      case "lost":
-        return this.#handling.get(report.number)?.lost.abort();
+      case "aborted":
+        return this.#handling.get(report.number)?.controller.abort();
       case "ended":
-        return void this.#end(report.error);
+        return void this.#end(report.error, report.died);
     }
   }
 
-  async #end(error: string | undefined): Promise<void> {
+  async #end(error: string | undefined, died: number | undefined): Promise<void> {
     // The commands of lost jobs are being ended.
     await Promise.all(Array.from(this.#handling.values(), ({ ended }) => ended));
     this.#port.close();
     this.#cancelled.removeEventListener("abort", this.#cancel);
     if (error !== undefined) this.#failure ??= new CommandError(error);
-    if (this.#failure === undefined) this.#ended.resolve();
+    if (this.#failure === undefined) this.#ended.resolve(died);
     else this.#ended.reject(this.#failure);
   }
 
   #begin(job: ReceivedJob): void {
     // The job may have been in flight when the user cancelled the commands.
     if (this.#cancelled.aborted) return this.#send({ number: job.number, answer: { type: "release" } });
-    const lost = new AbortController();
-    this.#handling.set(job.number, { lost, ended: this.#answer(job, lost.signal) });
+    const controller = new AbortController();
+    this.#handling.set(job.number, { controller, ended: this.#answer(job, controller.signal) });
   }
 
-  async #answer(job: ReceivedJob, lost: AbortSignal): Promise<void> {
+  async #answer(job: ReceivedJob, signal: AbortSignal): Promise<void> {
+    let output = NO_OUTPUT;
+    let timer: Timer | undefined;
+    const flush = () => {
+      clearTimeout(timer);
+      if (output !== NO_OUTPUT) this.#send({ number: job.number, output });
+      [output, timer] = [NO_OUTPUT, undefined];
+    };
+    const log = (text: string) => {
+      // A program that the command has left in the background may print more.
+      if (!this.#handling.has(job.number)) return;
+      output = joinOutput(output, { text, skipped: 0 });
+      timer ??= setTimeout(flush, OUTPUT_MS);
+    };
     let handled: Handled = { answer: { type: "release" } };
     try {
-      handled = await this.#handle(job, lost);
+      handled = await this.#handle(job, { signal, log });
     } catch (error) {
       // The next job would meet the same failure.
       this.#failure ??= error;
       this.stop();
     }
     this.#handling.delete(job.number);
+    flush();
     this.#send({ number: job.number, ...handled });
   }
 }

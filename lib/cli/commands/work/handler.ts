@@ -4,9 +4,10 @@
  *
  * @module
  */
-import { checkGroupName, type WorkOptions, type WorkOrder } from "../../../bus/work.ts";
+import { checkGroupName, HISTORY, type Rate, type WorkOptions, type WorkOrder } from "../../../bus/work.ts";
 import { filterList } from "../../../filter/filter.ts";
 import { messageOf } from "../../../internal/errors.ts";
+import { parseDuration as parseDurationText } from "../../../internal/text/duration.ts";
 import { parseWord } from "../../options/args.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
 import { UsageError } from "../../errors.ts";
@@ -33,6 +34,11 @@ export const HANDLER_OPTIONS = {
     suggestions: Object.keys(ORDERS),
     help: "topic: handle one event of each topic at a time; in order",
   },
+  rate: { value: "N/PERIOD", help: "limit the attempts of the whole group, such as 10/m; also 5/30s, or none" },
+  limit: { value: "N", help: "let the whole group run N jobs at a time; or none" },
+  announce: { help: "publish an event when a job ends; its topic is ollie.job.GROUP.STATE" },
+  "no-announce": { help: "undo --announce" },
+  history: { value: "N", help: `remember N finished jobs (default: ${HISTORY})` },
   reply: { help: "answer requests with the output of the command" },
   sync: { help: "record the jobs so that they survive a power cut" },
 } as const satisfies OptionTable;
@@ -46,7 +52,9 @@ export interface WorkerSettings {
   /** Maximum number of jobs at a time. */
   readonly concurrency: number;
   /** Options of the worker. */
-  readonly options: Pick<WorkOptions, "from" | "retries" | "backoffMs" | "order" | "sync">;
+  readonly options: Omit<WorkOptions, "signal">;
+  /** Whether the worker stops when its group has no work left. */
+  readonly drains?: boolean;
 }
 
 /** A command for jobs. */
@@ -73,8 +81,9 @@ export function readHandler(
   values: OptionValues<typeof HANDLER_OPTIONS>,
   command: readonly string[],
 ): Handler {
-  const { group, event, jobs, timeout, retries, backoff, order, reply, sync } = values;
+  const { group, event, jobs, timeout, retries, backoff, order, rate, limit, announce, history, reply, sync } = values;
   if (group === undefined) throw new UsageError("name the work group: -g GROUP");
+  if (announce && values["no-announce"]) throw new UsageError("use either --announce or --no-announce");
   try {
     checkGroupName(group);
   } catch (error) {
@@ -93,6 +102,10 @@ export function readHandler(
       ...retries === undefined ? {} : { retries: parseCount(retries, "--retries", 0) },
       ...backoff === undefined ? {} : { backoffMs: parseBackoff(backoff) },
       ...order === undefined ? {} : { order: parseWord(ORDERS, order, "--order") },
+      ...rate === undefined ? {} : { rate: rate === "none" ? null : parseRate(rate) },
+      ...limit === undefined ? {} : { limit: limit === "none" ? null : parseCount(limit, "--limit") },
+      ...announce || values["no-announce"] ? { announce } : {},
+      ...history === undefined ? {} : { history: parseCount(history, "--history", 0) },
       sync,
     },
   };
@@ -102,6 +115,14 @@ function parseStatus(text: string): number {
   const status = parseCount(text, "--dead-on");
   if (status > MAX_STATUS) throw new UsageError(`--dead-on takes an exit status up to ${MAX_STATUS}, not ${status}`);
   return status;
+}
+
+/** Reads a number of attempts and a period, whose number may be missing: `10/m` is `10/1m`. */
+function parseRate(text: string): Rate {
+  const [, jobs, length, unit] = /^(\d{1,9})\/([\d.]*)([a-z]+)$/.exec(text) ?? [];
+  const periodMs = Math.round(parseDurationText(`${length || 1}${unit}`)?.milliseconds ?? 0);
+  if (Number(jobs) > 0 && periodMs > 0 && Number.isSafeInteger(periodMs)) return { jobs: Number(jobs), periodMs };
+  throw new UsageError(`--rate takes a rate such as 10/s, 10/m or 5/30s, or none, not ${JSON.stringify(text)}`);
 }
 
 /** Reads the first and the longest time between two tries, or one for both. */

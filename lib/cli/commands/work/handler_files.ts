@@ -16,6 +16,7 @@ import { checkOperands, parseArgs } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";
 import type { GroupWorker } from "./group_worker.ts";
 import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
+import { libc } from "./system.ts";
 
 /** Time between two looks at the directory, in milliseconds. */
 const LOOK_MS = 1000;
@@ -56,7 +57,7 @@ interface Running {
 export async function runHandlerFiles(bus: string, start: StartHandler, stopped: AbortSignal): Promise<void> {
   // Resolve links once, so that a later change of one has no effect.
   const path = Deno.realPathSync(bus);
-  const files = new HandlerFiles(`${path}/handlers`, await ownUserId(), start);
+  const files = new HandlerFiles(`${path}/handlers`, libc().getuid(), start);
   files.look();
   const looking = setInterval(() => files.look(), LOOK_MS);
   await new Promise<void>((resolve) => {
@@ -73,7 +74,7 @@ class HandlerFiles {
   readonly #user: number;
   readonly #start: StartHandler;
   readonly #running = new Map<string, Running>();
-  readonly #ending = new Set<Promise<void>>();
+  readonly #ending = new Set<Promise<unknown>>();
   /** The last report on each file. */
   readonly #reported = new Map<string, string>();
 
@@ -190,12 +191,6 @@ function readOptionLines(path: string): string[] {
 const STICKY = 0o1000;
 
 const ROOT_USER = 0;
-
-/** Returns the id of the user that runs this program. `Deno.uid` needs a permission that `id` does not. */
-async function ownUserId(): Promise<number> {
-  const { stdout } = await new Deno.Command("id", { args: ["-u"], stdin: "null", stderr: "inherit" }).output();
-  return Number(new TextDecoder().decode(stdout));
-}
 
 /**
  * Checks that a file or directory belongs to a user, and that no other user can write to it.

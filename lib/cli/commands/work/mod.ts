@@ -17,19 +17,31 @@ import { CommandError, UsageError } from "../../errors.ts";
 import { logLine, reportFailure } from "../../output/failure.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";
 import { stopSignals } from "../../signals.ts";
+import { Attempts, END_MS } from "./attempts.ts";
+import { Children } from "./children.ts";
+import { workerEnvironment } from "./environment.ts";
 import { GroupWorker } from "./group_worker.ts";
 import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
 import { runHandlerFiles, type StartHandler } from "./handler_files.ts";
 import { JobHandler } from "./job_handler.ts";
-import { GroupGuard } from "./process_group.ts";
+import { checkSystem } from "./system.ts";
 
 const WHO = "ollie work";
 
 /** Maximum time to end the commands and to give their jobs back after a second signal, in milliseconds. */
 const GIVE_BACK_MS = 10_000;
 
+/** Time for which a server keeps the jobs of a worker that it has lost, in milliseconds. */
+const GRACE_MS = END_MS + 1000;
+
+// The short help describes only the first options.
+const { group, event, jobs, ...otherOptions } = HANDLER_OPTIONS;
 const options = {
-  ...HANDLER_OPTIONS,
+  group,
+  event,
+  jobs,
+  drain: { help: "exit when no job is left, with 1 if one has died" },
+  ...otherOptions,
   handlers: { help: "run the executable files in BUS/handlers instead" },
   ...HELP_OPTION,
 } as const;
@@ -44,6 +56,7 @@ Each event goes to one worker of each group.`,
   options,
   examples: [
     ["ollie work -g resize -e 'image.*' -j 4 /tmp/a -- ./resize.sh", "handle images, four at a time"],
+    ["ollie work -g mail --rate 10/m --drain /tmp/a -- ./send.sh", "handle ten jobs a minute, until none is left"],
     ["ollie work --handlers /tmp/a", "run the files in /tmp/a/handlers"],
   ],
 };
@@ -63,28 +76,34 @@ export async function run(args: readonly string[]): Promise<number> {
   const handler = findHandler(values, end < 0 ? [] : args.slice(end + 1), address);
   checkShared(address);
   if (handler !== undefined) checkProgram(handler.command[0]);
+  checkSystem();
   const served = await readServedBus(address, given, undefined);
 
   using signals = stopSignals();
   const { stopped, cancelled } = signals;
-  await using guard = new GroupGuard();
+  const environment = workerEnvironment(address);
+  using children = new Children();
+  await using attempts = new Attempts(children, environment);
+  // The workers of a directory share a machine, where the lock of a job keeps its attempts apart.
+  const graceMs = pathOfBus(address) === undefined ? GRACE_MS : undefined;
   const { port1: thread, port2: remote } = new MessageChannel();
   let running = 0;
   const start: StartHandler = (handler) => {
-    const commands = new JobHandler(handler, guard);
-    return new GroupWorker(thread, handler, cancelled, (job, lost) => {
+    const commands = new JobHandler(handler, { children, attempts, environment });
+    const options = { ...handler.options, graceMs };
+    return new GroupWorker(thread, { ...handler, options }, cancelled, (job, context) => {
       running++;
-      return commands.handle(job, lost).finally(() => running--);
+      return commands.handle(job, context).finally(() => running--);
     });
   };
   let failure = 0;
   const finished = Promise.withResolvers<Deno.Signal>();
   const finish = () => finished.resolve(stopped.reason ?? "SIGTERM");
   const work = async () => {
-    keepPermissions("run", ...handler === undefined ? ["read"] as const : []);
+    keepPermissions("run", "ffi", ...handler === undefined ? ["read"] as const : []);
     try {
       if (handler === undefined) await runHandlerFiles(pathOfBus(address) ?? address, start, stopped);
-      else await runHandler(handler, start, stopped);
+      else failure = await runHandler(handler, address, start, stopped);
     } catch (error) {
       failure = reportFailure(WHO, error);
     }
@@ -122,7 +141,7 @@ function findHandler(
   if (values.sync && !isDirectory) throw new UsageError("--sync needs a directory");
   if (!handlers) {
     if (command.length === 0) throw new UsageError("name the command after --");
-    return readHandler(values, command);
+    return { ...readHandler(values, command), drains: values.drain };
   }
   const isGiven = Object.values(values).some((value) => Array.isArray(value) ? value.length > 0 : value);
   if (isGiven || command.length > 0) {
@@ -144,11 +163,22 @@ function checkProgram(program: string): void {
   throw new CommandError(`cannot run ${program}: there is no such program${where}`);
 }
 
-/** Runs the handler of the command line. */
-async function runHandler(handler: Handler, start: StartHandler, stopped: AbortSignal): Promise<void> {
+/** Runs the handler of the command line, and returns the exit status. */
+async function runHandler(
+  handler: Handler,
+  address: string,
+  start: StartHandler,
+  stopped: AbortSignal,
+): Promise<number> {
   const worker = start(handler);
   if (stopped.aborted) worker.stop();
   stopped.addEventListener("abort", () => worker.stop());
   worker.ready.then(() => logLine(WHO, `working on the group ${handler.group}`));
-  await worker.ended;
+  const died = await worker.ended;
+  if (died === undefined) return 0;
+  const deaths = `; ${died} ${
+    died === 1 ? "job has" : "jobs have"
+  } died: see ollie jobs -g ${handler.group} ${address}`;
+  logLine(WHO, `the group ${handler.group} has no work left${died > 0 ? deaths : ""}`);
+  return died > 0 ? 1 : 0;
 }

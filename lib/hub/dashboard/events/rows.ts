@@ -8,7 +8,7 @@
 import { millisecondsOf } from "../../../bus/event/time.ts";
 import { arrange, made, setName, setText } from "../elements.ts";
 import { clockText, countText, sizeText, things } from "../words.ts";
-import { payloadInFull, payloadLine } from "./payload.ts";
+import { type FullPayload, payloadInFull, payloadLine } from "./payload.ts";
 import type { PageEvent } from "./ring.ts";
 
 /** Callbacks of the rows. */
@@ -74,7 +74,8 @@ export class EventRows<Shown extends PageEvent> {
   }
 
   #detail({ id, topic, time, line }: Shown): HTMLElement {
-    const { value, shown, whole, kind, size } = payloadInFull(line);
+    const payload = payloadInFull(line);
+    const { whole, kind, size } = payload;
     const { headers = {} } = JSON.parse(line);
     const detail = made("div", "detail");
     const facts = made("dl");
@@ -89,9 +90,14 @@ export class EventRows<Shown extends PageEvent> {
     const only = button("Only this topic", () => this.#listener.choose(topic));
     actions.append(only, copyButton("Copy payload", whole), copyButton("Copy topic", topic));
     // The payload is last, since it may be long.
-    detail.append(facts, actions, isBranch(value) ? jsonTree(value) : made("pre", "", shown));
+    detail.append(facts, actions, payloadElement(payload));
     return detail;
   }
+}
+
+/** Creates the element of a payload in full: a tree for JSON with members, and text for any other. */
+export function payloadElement({ value, shown }: FullPayload): HTMLElement {
+  return isBranch(value) ? jsonTree(value) : made("pre", "", shown);
 }
 
 /** Creates a row without an event. */

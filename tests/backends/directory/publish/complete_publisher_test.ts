@@ -206,6 +206,25 @@ for (
   });
 }
 
+Deno.test("a key that lasts for days outlives prune, and is removed after its window", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  const publish = (id: string) => bus.publish("n", id, { deduplicationId: id, deduplicationWindow: "days" });
+  await publish("a");
+  for (const [days, isKept] of [[3.9, true], [4.1, false]] as const) {
+    const files = Array.from(Deno.readDirSync(`${path}/deliveries`), ({ name }) => name);
+    const keys = files.filter((name) => name.length === 32).map((name) => `${path}/deliveries/${name}`);
+    const then = new Date(Date.now() - days * 86_400_000);
+    for (const key of keys) Deno.utimeSync(key, then, then);
+    // The other files show that a publisher has removed the old keys in this hour.
+    for (const name of files) if (name.length !== 32) Deno.removeSync(`${path}/deliveries/${name}`);
+    await prune(path, {});
+    await publish(`${days}`);
+    assert.deepEqual(new Set(keys.map(exists)), new Set([isKept]));
+  }
+});
+
 Deno.test("a link in the place of a key is refused, and its target is not written to", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/bus`;

@@ -1,0 +1,282 @@
+/**
+ * The recurring events of a directory. Each has a directory in `DIR/later/recurring/`, named by its id:
+ *
+ * ```
+ * event.json      the event with its expression and zone, as a line of `ollie pub --json`
+ * last-CLAIM      an empty file, whose name has the time of the last occurrence
+ * CLAIM.payload   that occurrence, until a rename publishes it as any delayed event
+ * CLAIM.json      its topic and headers
+ * ```
+ *
+ * When an occurrence is due, each process writes it under a claim of its own, and renames `last-OLD` to `last-CLAIM`.
+ * That succeeds in one process only, since no name is used twice. Any process may then publish the occurrence. So a
+ * process holds no lock, may be killed or stopped anywhere, and never asks `events/` what has been published.
+ *
+ * Cancelling renames the whole directory. After that, each step of an occurrence fails.
+ *
+ * @module
+ */
+import type { Published, PublishOptions } from "../../../bus/bus.ts";
+import type { DelayedEvent } from "../../../bus/delayed.ts";
+import { BusError } from "../../../bus/errors.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
+import { type EventLine, parseEventLine } from "../../../bus/event/line.ts";
+import { type Clock, formatTime, millisecondsOf, timeAt } from "../../../bus/event/time.ts";
+import { checkTopic } from "../../../bus/event/topic.ts";
+import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../../bus/recurrence.ts";
+import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
+import { reasonOf } from "../../../internal/errors.ts";
+import { syncPath, unlessMissing } from "../../../internal/files/paths.ts";
+import { isSharedDirectory, readPlain } from "../../../internal/files/plain_file.ts";
+import { checkPart, fewFilesIn, makePart, UNFINISHED } from "../layout.ts";
+
+const EVENT = "event.json";
+const LAST = /^last-(\d{15}-[0-9a-f-]{36})$/;
+
+/** Maximum bytes of a file with an event: its payload in base64, and its headers. */
+const MAX_BYTES = 2 * MAX_PAYLOAD_BYTES;
+
+/** The content of `event.json`. Its `time` is when it got its expression and zone. */
+type StoredEvent = EventLine & Recurrence & { readonly time: string };
+
+/** A recurring event, as its files were at one moment. */
+interface Series {
+  readonly event: StoredEvent;
+  /** The files in its directory. */
+  readonly files: readonly string[];
+  /** The claim of the last occurrence. */
+  readonly claim: string;
+  /** When the next occurrence is due. */
+  readonly next: string;
+}
+
+/** An occurrence that has been claimed, and not published yet. */
+export interface Occurrence extends Pick<EventLine, "topic" | "headers" | "via"> {
+  /** The file with its payload. */
+  readonly path: string;
+}
+
+/** The recurring events of one directory. */
+export class RecurringEvents {
+  readonly #bus: string;
+  readonly #later: string;
+  readonly #path: string;
+  readonly #clock: Clock;
+
+  /**
+   * @param bus the directory of the bus
+   * @param clock returns the time
+   */
+  constructor(bus: string, clock: Clock) {
+    this.#bus = bus;
+    this.#later = `${bus}/later`;
+    this.#path = `${this.#later}/recurring`;
+    this.#clock = clock;
+  }
+
+  /**
+   * Adds an event, or replaces the one with the same id.
+   *
+   * @param topic of the event, which has been checked
+   * @param payload of the event
+   * @param options of the event, which have been checked, with its recurrence
+   * @returns its id, and when it is due next
+   * @throws {RefusedEventError} If the expression or the zone is invalid.
+   * @throws {Error} If it cannot be written.
+   */
+  async add(topic: string, payload: Uint8Array, options: PublishOptions & Recurrence): Promise<Published> {
+    const { cron, timeZone, headers, via, sync = false } = options;
+    const schedule = await scheduleOf(topic, options);
+    const id = await recurringIdOf(topic, payload, options);
+    // Without `events/`, the directory is not a bus yet, and subscribers would not look into `later/`.
+    makePart(this.#bus, "events");
+    makePart(this.#bus, "later");
+    makePart(this.#later, "recurring");
+    const old = await this.#read(id);
+    // A deployment that runs during a downtime must not drop the occurrence that was missed.
+    const kept = old?.event.cron === cron && old.event.timeZone === timeZone ? old : undefined;
+    const time = kept?.event.time ?? formatTime(this.#clock());
+    const line = JSON.stringify({ topic, cron, tz: timeZone, time, headers, via, payload_base64: payload.toBase64() });
+    while (!this.#store(id, `${line}\n`, sync));
+    if (sync) [`${this.#path}/${id}`, this.#path, this.#later, this.#bus, `${this.#bus}/..`].forEach(syncPath);
+    return { id, time: kept?.next ?? timeAt(schedule.next(millisecondsOf(time))) };
+  }
+
+  /** Stores an event with one rename. Returns `false` if another process has created its directory meanwhile. */
+  #store(id: string, line: string, sync: boolean): boolean {
+    // The last rename changes the time of `recurring/`, which tells running processes to list it again.
+    const [file, directory] = [unfinishedName(), unfinishedName()];
+    const path = (...names: string[]) => [this.#path, ...names].join("/");
+    try {
+      Deno.writeTextFileSync(path(file), line, { createNew: true });
+      if (sync) syncPath(path(file));
+      if (this.#check(id) !== undefined && renamed(path(file), path(id, EVENT))) return true;
+      makePart(this.#later, `recurring/${directory}`);
+      Deno.renameSync(path(file), path(directory, EVENT));
+      Deno.writeTextFileSync(path(directory, `last-${newClaim(0)}`), "", { createNew: true });
+      Deno.renameSync(path(directory), path(id));
+      return true;
+    } catch (error) {
+      if (error instanceof Error && "code" in error && error.code === "ENOTEMPTY") return false;
+      throw error;
+    } finally {
+      for (const name of [file, directory]) discard(path(name));
+    }
+  }
+
+  /**
+   * Looks at the directory of the recurring events. Its time changes when one is added, replaced or cancelled.
+   *
+   * @returns `undefined` if it is missing
+   * @throws {Error} If it is a link or another kind of file.
+   */
+  look(): Deno.FileInfo | undefined {
+    return unlessMissing(() => {
+      checkPart(this.#bus, "later");
+      return checkPart(this.#later, "recurring");
+    });
+  }
+
+  /**
+   * Lists the events, in no order.
+   *
+   * @param onFailure receives the error of an event that cannot be read, which must not hide the others
+   */
+  async list(onFailure: (error: unknown) => void): Promise<DelayedEvent[]> {
+    const events: DelayedEvent[] = [];
+    if (this.look() === undefined) return events;
+    for await (const { name: id } of Deno.readDir(this.#path)) {
+      try {
+        const series = isRecurringId(id) ? await this.#read(id) : undefined;
+        if (series === undefined) continue;
+        const { event: { topic, cron, timeZone }, claim, next } = series;
+        const isWaiting = unlessMissing(() => Deno.lstatSync(`${this.#path}/${id}/${claim}.payload`)) !== undefined;
+        events.push({ id, time: isWaiting ? timeAt(parseInt(claim)) : next, topic, cron, timeZone });
+      } catch (error) {
+        onFailure(error);
+      }
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+    return events;
+  }
+
+  /** Cancels an event, also an occurrence of it that has been claimed. Returns whether it was there. */
+  cancel(id: string): boolean {
+    const cancelled = `${this.#path}/${unfinishedName()}`;
+    if (this.look() === undefined || !renamed(`${this.#path}/${id}`, cancelled)) return false;
+    discard(cancelled);
+    return true;
+  }
+
+  /**
+   * Claims an occurrence of an event if one is due. It stands for all that were missed, also for one that a killed
+   * process has claimed.
+   *
+   * @param id of the event
+   * @param publish receives the occurrence that waits, whichever process has claimed it
+   * @returns when the next one is due; `undefined` if the event has been cancelled
+   */
+  async advance(id: string, publish: (occurrence: Occurrence) => void): Promise<string | undefined> {
+    const before = await this.#read(id);
+    const now = formatTime(this.#clock());
+    const isDue = before !== undefined && before.next <= now;
+    if (isDue) unlessMissing(() => this.#claim(id, before, now));
+    const series = isDue ? await this.#read(id) : before;
+    if (series === undefined) return undefined;
+    const { claim, next } = series;
+    const path = `${this.#path}/${id}/${claim}.payload`;
+    const head = unlessMissing(() => Deno.lstatSync(path).isFile ? this.#readLine(id, `${claim}.json`) : undefined);
+    if (head !== undefined) publish({ path, topic: head.topic, headers: head.headers, via: head.via });
+    return next;
+  }
+
+  /** @throws {Deno.errors.NotFound} If another process was faster, or has cancelled the event. */
+  #claim(id: string, { event: { topic, payload, headers, via }, files, claim: last }: Series, now: string): void {
+    const path = (name: string) => `${this.#path}/${id}/${name}`;
+    const claim = newClaim(millisecondsOf(now));
+    // A process with more rights must not show a private event to other users.
+    const options = { createNew: true, mode: (Deno.lstatSync(path(EVENT)).mode ?? 0o666) & 0o666 };
+    try {
+      const bytes = typeof payload === "string" ? new TextEncoder().encode(payload) : payload;
+      Deno.writeFileSync(path(`${claim}.payload`), bytes, options);
+      Deno.writeTextFileSync(path(`${claim}.json`), JSON.stringify({ topic, headers, via, payload: "" }), options);
+      Deno.renameSync(path(`last-${last}`), path(`last-${claim}`));
+    } catch (error) {
+      for (const ending of ["payload", "json"]) discard(path(`${claim}.${ending}`));
+      throw error;
+    }
+    // These files were there before the rename, so their claims can never succeed.
+    for (const name of files) if (name !== EVENT) discard(path(name));
+  }
+
+  /**
+   * Reads an event. Returns `undefined` if it is missing.
+   *
+   * @throws {BusError} If it cannot be read.
+   */
+  async #read(id: string): Promise<Series | undefined> {
+    const directory = this.#check(id);
+    if (directory === undefined) return undefined;
+    try {
+      // Read the claim first. If the event is cancelled and added again meanwhile, the old claim fails.
+      const files = fewFilesIn(`${this.#path}/${id}`).map(({ name }) => name);
+      const event = this.#readLine(id, EVENT);
+      const { cron, timeZone, time } = event;
+      if (cron === undefined || timeZone === undefined || time === undefined) {
+        throw new Error(`${EVENT} lacks "cron", "tz" or "time"`);
+      }
+      const schedule = await scheduleOf(event.topic, { cron, timeZone });
+      // A listing during a rename may show both names.
+      const claim = files.flatMap((name) => LAST.exec(name)?.[1] ?? []).sort().at(-1);
+      if (claim === undefined) throw new Error("the file with its last occurrence is missing");
+      const next = timeAt(schedule.next(Math.max(millisecondsOf(time), parseInt(claim))));
+      return { event: { ...event, cron, timeZone, time }, files, claim, next };
+    } catch (error) {
+      if (this.#check(id)?.ino !== directory.ino) return undefined;
+      throw new BusError(
+        `cannot read the recurring event ${id} in ${this.#bus}: ${reasonOf(error, this.#bus)}; ` +
+          "to remove it, run ollie later cancel",
+        { cause: error },
+      );
+    }
+  }
+
+  #readLine(id: string, name: string): EventLine {
+    const directory = this.#check(id);
+    if (directory === undefined) throw new Deno.errors.NotFound(`${id} has been cancelled`);
+    const bytes = readPlain(`${this.#path}/${id}/${name}`, isSharedDirectory(directory), MAX_BYTES);
+    const event = parseEventLine(new TextDecoder().decode(bytes));
+    checkTopic(event.topic);
+    return event;
+  }
+
+  /** Checks that no link leads to the directory of an event. Returns `undefined` if it is missing. */
+  #check(id: string): Deno.FileInfo | undefined {
+    return this.look() && unlessMissing(() => checkPart(this.#later, `recurring/${id}`));
+  }
+}
+
+/** Returns a name that no other claim has. It begins with a time in milliseconds, by which claims sort. */
+function newClaim(milliseconds: number): string {
+  return `${String(milliseconds).padStart(15, "0")}-${crypto.randomUUID()}`;
+}
+
+function unfinishedName(): string {
+  return `${UNFINISHED}${crypto.randomUUID()}`;
+}
+
+/** Renames a file. Returns `false` if it is missing, or its new directory is. */
+function renamed(from: string, to: string): boolean {
+  return unlessMissing(() => {
+    Deno.renameSync(from, to);
+    return true;
+  }) ?? false;
+}
+
+function discard(path: string): void {
+  try {
+    Deno.removeSync(path, { recursive: true });
+  } catch {
+    // It is missing, or the next occurrence or prune removes it.
+  }
+}

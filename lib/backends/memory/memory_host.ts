@@ -1,0 +1,243 @@
+/**
+ * A bus in memory as the host of work groups. A group exists from its first worker on, and keeps its events until their
+ * jobs are finished.
+ *
+ * @module
+ */
+import { BusError, SlowConsumerError } from "../../bus/errors.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import type { Backlog, QueuedEvent } from "../../bus/subscription/queued.ts";
+import { FilterTree } from "../../filter/filter.ts";
+import type { BudgetedQueue } from "../../internal/memory.ts";
+import { Sqlite } from "../../internal/sqlite.ts";
+import { selectorOf } from "../../work/end_events.ts";
+import {
+  type EventPage,
+  failureOf,
+  type GroupDatabase,
+  type GroupHost,
+  type GroupListener,
+  type GroupPlace,
+  type Lease,
+} from "../../work/group_host.ts";
+import { SCHEMA } from "../../work/job_store.ts";
+
+/** Maximum number of groups. They stay when their workers have left, and clients of a server can create them. */
+const MAX_GROUPS = 1000;
+
+/** Number of events that become jobs at once. */
+const PAGE = 256;
+
+/** The host of one bus's groups. */
+export class MemoryHost implements GroupHost {
+  readonly name = "mem:";
+  readonly publish: GroupHost["publish"];
+  readonly #backlog: Backlog;
+  readonly #groups = new Map<string, GroupEvents>();
+  readonly #matching = new FilterTree<GroupEvents>();
+  readonly #leases = new Set<string>();
+  #database: GroupDatabase | undefined;
+
+  /**
+   * @param backlog the events that the bus keeps
+   * @param publish publishes an event
+   */
+  constructor(backlog: Backlog, publish: GroupHost["publish"]) {
+    this.#backlog = backlog;
+    this.publish = publish;
+  }
+
+  /** Gives an event to the groups of its topic. */
+  deliver(event: QueuedEvent<BusEvent>): void {
+    if (this.#groups.size === 0) return;
+    for (const group of this.#matching.match(event.arrival.topic)) group.add(event);
+  }
+
+  open(): Promise<GroupDatabase | undefined> {
+    return Promise.resolve(this.#database);
+  }
+
+  create(): Promise<GroupDatabase> {
+    return Promise.resolve(this.#created());
+  }
+
+  #created(): GroupDatabase {
+    if (this.#database === undefined) {
+      const sql = new Sqlite(":memory:");
+      sql.exec(SCHEMA.join(";"));
+      this.#database = {
+        sql,
+        lacksRoom: false,
+        read: (query) => query(),
+        write: (change) => new Promise((resolve) => resolve(sql.transaction(change))),
+      };
+    }
+    return this.#database;
+  }
+
+  /** Deletes all groups. */
+  close(): void {
+    for (const name of this.#groups.keys()) this.release(name);
+    this.#database?.sql.close();
+    this.#database = undefined;
+  }
+
+  update(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  start(group: Omit<GroupPlace, "position">): string {
+    this.collect(group);
+    return "0";
+  }
+
+  /**
+   * Keeps the events of a group from now on, unless that is so already. Its first worker takes some turns to join.
+   *
+   * @throws {BusError} If there are too many groups, or this runtime has no SQLite.
+   */
+  collect(group: Omit<GroupPlace, "position">): void {
+    const { name, filters } = group;
+    if (this.#groups.has(name)) return;
+    if (this.#groups.size >= MAX_GROUPS) {
+      throw new BusError(
+        `cannot create the group ${name}: this bus has ${MAX_GROUPS} groups; delete one of them first`,
+      );
+    }
+    let database: GroupDatabase;
+    try {
+      database = this.#created();
+    } catch (error) {
+      throw failureOf(this, error);
+    }
+    const forgetJobs = () => database.sql.run("DELETE FROM jobs WHERE name = ?", name);
+    const events = new GroupEvents(group, this.#backlog, forgetJobs);
+    this.#groups.set(name, events);
+    for (const filter of filters) this.#matching.add(filter, events);
+  }
+
+  after({ name, position }: GroupPlace): EventPage | undefined {
+    return this.#groups.get(name)?.after(Number(position));
+  }
+
+  findAfter({ name }: GroupPlace, id: string): EventHead | undefined {
+    const event = this.read(name, id);
+    return event && headOf(event);
+  }
+
+  follow({ name }: GroupPlace, listener: GroupListener, signal: AbortSignal): void {
+    this.#groups.get(name)?.follow(listener, signal);
+  }
+
+  isStored(): boolean {
+    return false;
+  }
+
+  read(group: string, id: string): BusEvent | undefined {
+    return this.#groups.get(group)?.read(id);
+  }
+
+  release(name: string, id?: string): void {
+    const events = this.#groups.get(name);
+    if (events === undefined) return;
+    if (id !== undefined) return events.delete(id);
+    this.#groups.delete(name);
+    for (const filter of events.filters) this.#matching.delete(filter, events);
+    events.close();
+  }
+
+  lease(): Lease {
+    const key = crypto.randomUUID();
+    this.#leases.add(key);
+    return { key, renew: () => true, [Symbol.dispose]: () => void this.#leases.delete(key) };
+  }
+
+  isAlive(key: string): boolean {
+    return this.#leases.has(key);
+  }
+}
+
+/** The events of one group. A position is the number of those that have arrived. */
+class GroupEvents implements BudgetedQueue {
+  readonly filters: readonly string[];
+  heldBytes = 0;
+  readonly #backlog: Backlog;
+  readonly #isSelected: (topic: string) => boolean;
+  readonly #forgetJobs: () => void;
+  readonly #byId = new Map<string, { readonly number: number; readonly queued: QueuedEvent<BusEvent> }>();
+  readonly #byNumber = new Map<number, BusEvent>();
+  #arrived = 0;
+  #listener: GroupListener | undefined;
+  /** The loss that the next workers have yet to learn of. */
+  #loss: SlowConsumerError | undefined;
+
+  constructor(group: Omit<GroupPlace, "position">, backlog: Backlog, forgetJobs: () => void) {
+    this.filters = group.filters;
+    this.#isSelected = selectorOf(group);
+    this.#backlog = backlog;
+    this.#forgetJobs = forgetJobs;
+    backlog.join(this);
+  }
+
+  add(queued: QueuedEvent<BusEvent>): void {
+    const event = queued.arrival;
+    if (!this.#isSelected(event.topic)) return;
+    this.#byId.set(event.id, { number: ++this.#arrived, queued });
+    this.#byNumber.set(this.#arrived, event);
+    this.heldBytes += queued.bytes;
+    this.#backlog.add(queued);
+    this.#listener?.arrived();
+  }
+
+  after(position: number): EventPage | undefined {
+    if (position >= this.#arrived) return undefined;
+    const numbers = Array.from({ length: Math.min(PAGE, this.#arrived - position) }, (_, at) => position + 1 + at);
+    const events = numbers.flatMap((number) => this.#byNumber.get(number) ?? []).map(headOf);
+    return { events, removed: [], position: `${position + numbers.length}` };
+  }
+
+  read(id: string): BusEvent | undefined {
+    return this.#byId.get(id)?.queued.arrival;
+  }
+
+  delete(id: string): void {
+    const kept = this.#byId.get(id);
+    if (kept === undefined) return;
+    this.#byId.delete(id);
+    this.#byNumber.delete(kept.number);
+    this.heldBytes -= kept.queued.bytes;
+    this.#backlog.delete(kept.queued);
+  }
+
+  follow(listener: GroupListener, signal: AbortSignal): void {
+    this.#listener = listener;
+    signal.addEventListener("abort", () => this.#listener = undefined);
+    this.#reportLoss();
+  }
+
+  evict(): void {
+    const { size } = this.#byId;
+    if (size === 0) return;
+    for (const id of this.#byId.keys()) this.delete(id);
+    this.#forgetJobs();
+    this.#loss = new SlowConsumerError(
+      `this work group has lost its ${size} jobs: too many events wait in memory; work faster, or use a bus that stores events`,
+    );
+    this.#reportLoss();
+  }
+
+  #reportLoss(): void {
+    if (this.#loss === undefined || this.#listener === undefined) return;
+    this.#listener.failed(this.#loss);
+    this.#loss = undefined;
+  }
+
+  close(): void {
+    for (const id of this.#byId.keys()) this.delete(id);
+    this.#backlog.leave(this);
+  }
+}
+
+function headOf({ id, time, topic }: BusEvent): EventHead {
+  return { id, time, topic };
+}

@@ -1,0 +1,40 @@
+/**
+ * Groups and jobs as `ollie jobs` and the dashboard describe them to an operator.
+ *
+ * @module
+ */
+import { type Attempt, type GroupStatus, JOB_STATES, type JobDetails, type JobState, type Rate } from "./work.ts";
+
+/** The states in which an operator looks for the latest jobs. A backlog of waiting ones would hide these. */
+export const RECENT_STATES: readonly JobState[] = JOB_STATES.filter((state) => state !== "waiting");
+
+/** Units of a rate's period, the longest first, with their milliseconds. */
+const UNITS = [["d", 86_400_000], ["h", 3_600_000], ["m", 60_000], ["s", 1000]] as const;
+
+/** Whether no attempt follows a state, unless an operator retries the job. */
+export function hasEnded(state: JobState): boolean {
+  return state === "done" || state === "dead" || state === "cancelled";
+}
+
+/** Whether a worker has tried a job, and its bus has not kept the attempt. */
+export function lacksAttempts({ attempts, failures, state }: JobDetails): boolean {
+  return attempts.length === 0 && (failures > 0 || state === "running");
+}
+
+/** Names the pause and the limits of a group, such as `paused, 10/m, 4 at once`. The text is empty without any. */
+export function limitsText({ paused, rate, limit }: GroupStatus): string {
+  return [paused && "paused", rate && rateText(rate), limit && `${limit} at once`].filter(Boolean).join(", ");
+}
+
+function rateText({ jobs, periodMs }: Rate): string {
+  const [unit, unitMs] = UNITS.find(([, unitMs]) => periodMs % unitMs === 0) ?? ["ms", 1];
+  return `${jobs}/${periodMs === unitMs ? "" : periodMs / unitMs}${unit}`;
+}
+
+/** Names the result of an attempt, such as `failed after 1.2 s: exit status 1`. */
+export function resultText({ status, started, ended, reason }: Attempt): string {
+  if (ended === undefined) return status;
+  const ms = Math.max(0, Date.parse(ended) - Date.parse(started));
+  const duration = ms < 1000 ? `${ms} ms` : `${(ms / 1000).toFixed(1)} s`;
+  return `${status} after ${duration}${reason ? `: ${reason}` : ""}`;
+}

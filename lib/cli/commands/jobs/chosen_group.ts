@@ -1,0 +1,102 @@
+/**
+ * The group and the jobs that a command line of `ollie jobs` means, also if it does not name them.
+ *
+ * @module
+ */
+import type { JobDetails, JobState, WorkGroups } from "../../../bus/work.ts";
+import { RECENT_STATES } from "../../../bus/work_words.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import { listed } from "../../options/args.ts";
+import { logLine } from "../../output/failure.ts";
+
+/** The prefix of the subcommand's messages. */
+export const WHO = "ollie jobs";
+
+/** Why a group lacks a job that it has had. */
+const FORGOTTEN = "a group forgets finished jobs beyond its --history, and on NATS and Redis at once";
+
+/**
+ * Finds the group for a command line without `-g`: the only one of the bus, or the only one that has the first job.
+ *
+ * @param groups the groups of the bus
+ * @param address the bus's address, for messages
+ * @param action the action, for messages
+ * @param ids the ids on the command line
+ * @returns the group's name
+ * @throws {CommandError} If the bus has no group.
+ * @throws {UsageError} If the user may mean several groups.
+ */
+export async function chooseGroup(
+  groups: WorkGroups,
+  address: string,
+  action: string,
+  ids: readonly string[],
+): Promise<string> {
+  const all = await groups.names?.() ?? (await groups.list()).map(({ name }) => name);
+  if (all.length === 0) throw new CommandError(`${address} has no work group; start one with ollie work -g GROUP`);
+  const owners = [];
+  if (all.length > 1 && ids.length > 0) {
+    for (const name of all) {
+      // NATS and Redis reject for a job that the group has finished. The user gets that error if the group is chosen.
+      if (await groups.job(name, ids[0]).then((job) => job !== undefined, () => true)) owners.push(name);
+    }
+    if (owners.length === 0) {
+      throw new CommandError(`cannot find the job ${JSON.stringify(ids[0])} in any group: ${FORGOTTEN}`);
+    }
+  }
+  const names = owners.length > 0 ? owners : all;
+  if (names.length === 1) return names[0];
+  throw new UsageError(`name the work group, ${listed(names, "or")}: ollie jobs ${action} -g ${names[0]} ${address}`);
+}
+
+/** One group, whose jobs the user looks up. */
+export class ChosenGroup {
+  /** The groups of its bus. */
+  readonly groups: WorkGroups;
+  /** Its name. */
+  readonly name: string;
+  /** The command that lists its jobs, for messages. */
+  readonly listCommand: string;
+
+  /**
+   * @param groups the groups of its bus
+   * @param name its name
+   * @param address the bus's address
+   */
+  constructor(groups: WorkGroups, name: string, address: string) {
+    this.groups = groups;
+    this.name = name;
+    this.listCommand = `ollie jobs list -g ${name} ${address}`;
+  }
+
+  /** Returns the ids of the jobs in some states. Reports on standard error if there are none. */
+  async idsIn(states: readonly JobState[]): Promise<readonly string[]> {
+    const jobs = await this.groups.jobs(this.name, states);
+    if (jobs.length === 0) logLine(WHO, `no job of ${this.name} is ${listed(states, "or")}; see ${this.listCommand}`);
+    return jobs.map(({ id }) => id);
+  }
+
+  /**
+   * Returns the id of the newest job that is not waiting. If all jobs are waiting, returns the id of the next one.
+   *
+   * @throws {CommandError} If the group has no job.
+   */
+  async newest(): Promise<string> {
+    // A waiting job may begin between two lists, so the second one has all states.
+    const job = (await this.groups.jobs(this.name, RECENT_STATES)).at(-1) ??
+      (await this.groups.jobs(this.name, ["waiting", ...RECENT_STATES])).at(0);
+    if (job === undefined) {
+      throw new CommandError(`cannot find a job in ${this.name}: it has had none, or ${FORGOTTEN}`);
+    }
+    return job.id;
+  }
+
+  /** Looks a job up. Reports on standard error if the group does not have it. */
+  async job(id: string): Promise<JobDetails | undefined> {
+    const job = await this.groups.job(this.name, id);
+    if (job === undefined) {
+      logLine(WHO, `cannot find the job ${JSON.stringify(id)} in ${this.name}: ${FORGOTTEN}; see ${this.listCommand}`);
+    }
+    return job;
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * `ollie jobs logs`: prints the output of jobs. Standard output has only that, and standard error names the attempts.
+ *
+ * @module
+ */
+import type { Attempt } from "../../../bus/work.ts";
+import { hasEnded, lacksAttempts, resultText } from "../../../bus/work_words.ts";
+import { inOneLine, printable } from "../../../internal/text/printable.ts";
+import { logLine } from "../../output/failure.ts";
+import { print } from "../../output/stdout.ts";
+import { type ChosenGroup, WHO } from "./chosen_group.ts";
+
+/** Time between two looks at a job, in milliseconds. */
+const FOLLOW_MS = 250;
+
+/**
+ * Prints the output of jobs, one job after the other.
+ *
+ * @param group their group
+ * @param ids their ids
+ * @param follow whether to print new output until each job has ended
+ * @returns the exit status
+ */
+export async function printLogs(group: ChosenGroup, ids: readonly string[], follow: boolean): Promise<number> {
+  let status = 0;
+  try {
+    for (const id of ids) if (!await printLog(group, id, follow)) status = 1;
+  } catch (error) {
+    if (!(error instanceof Deno.errors.BrokenPipe)) throw error;
+  }
+  return status;
+}
+
+/** Returns whether the group has the job and its output. */
+async function printLog(group: ChosenGroup, id: string, follow: boolean): Promise<boolean> {
+  const name = inOneLine(id);
+  const printer = new AttemptPrinter(name);
+  for (let isFirst = true;; isFirst = false) {
+    const job = await group.job(id);
+    if (job === undefined) return false;
+    if (lacksAttempts(job)) {
+      logLine(
+        WHO,
+        `cannot print the output of ${name}: NATS and Redis keep none, and a directory only that of recent jobs; read the output of its worker`,
+      );
+      return false;
+    }
+    if (isFirst && job.attempts.length === 0) logLine(WHO, `${name} is ${job.state}, and has had no attempt`);
+    for (const attempt of job.attempts) await printer.print(attempt);
+    if (!follow || hasEnded(job.state)) break;
+    await new Promise((resolve) => setTimeout(resolve, FOLLOW_MS));
+  }
+  await printer.endLine();
+  return true;
+}
+
+/** Prints the parts of a job's attempts that it has not printed yet. */
+class AttemptPrinter {
+  readonly #job: string;
+  /** Number of the last attempt that it has begun to print. */
+  #number = 0;
+  /** Number of characters of that attempt which it has printed or reported as cut. */
+  #position = 0;
+  #hasEnded = true;
+  #isInLine = false;
+
+  /** @param job the job's id, on one line */
+  constructor(job: string) {
+    this.#job = job;
+  }
+
+  async print(attempt: Attempt): Promise<void> {
+    const { number, output, skipped, status } = attempt;
+    if (number < this.#number || (number === this.#number && this.#hasEnded)) return;
+    if (number > this.#number) {
+      if (number > this.#number + 1) await this.#note(`the group has forgotten the attempts before ${number}`);
+      await this.#note(`attempt ${number} of ${this.#job}`);
+      this.#number = number;
+      this.#position = 0;
+    }
+    if (skipped > this.#position) await this.#note(`${skipped - this.#position} characters of output are cut here`);
+    await this.#write(output.slice(Math.max(0, this.#position - skipped)));
+    this.#position = skipped + output.length;
+    this.#hasEnded = status !== "running";
+    if (this.#hasEnded) await this.#note(`attempt ${number} ${resultText(attempt)}`);
+  }
+
+  /** Ends a line that the output has begun. */
+  async endLine(): Promise<void> {
+    if (this.#isInLine) await this.#write("\n");
+  }
+
+  async #note(message: string): Promise<void> {
+    await this.endLine();
+    logLine(WHO, message);
+  }
+
+  async #write(text: string): Promise<void> {
+    if (text === "") return;
+    await print(Deno.stdout.isTerminal() ? printable(text) : text);
+    this.#isInLine = !text.endsWith("\n");
+  }
+}

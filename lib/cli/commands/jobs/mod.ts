@@ -1,0 +1,248 @@
+/**
+ * `ollie jobs`: looks up the work groups of a bus and their jobs, and lets an operator change them.
+ *
+ * @module
+ */
+import { existsSync } from "node:fs";
+import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
+import { isPath } from "../../../bus/address.ts";
+import type { Bus } from "../../../bus/bus.ts";
+import { BusError } from "../../../bus/errors.ts";
+import { safeJson } from "../../../bus/event/json.ts";
+import { JOB_STATES, type JobState, type WorkGroups } from "../../../bus/work.ts";
+import { UsageError } from "../../errors.ts";
+import { HELP_OPTION, nearest, parseArgs, printHelp } from "../../options/args.ts";
+import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../../options/backend.ts";
+import { BUS_VARIABLE, defaultBus } from "../../options/bus.ts";
+import type { Command, OptionValues } from "../../options/command.ts";
+import { requireBus } from "../../options/missing_bus.ts";
+import { logLine } from "../../output/failure.ts";
+import { printAnswer } from "../../output/stdout.ts";
+import { watchText } from "../../output/terminal.ts";
+import { keepPermissions } from "../../sandbox/permissions.ts";
+import { chooseGroup, ChosenGroup, WHO } from "./chosen_group.ts";
+import { describeJob, groupTable, jobAsJson, jobTable } from "./format.ts";
+import { printLogs } from "./logs.ts";
+
+const ACTIONS = {
+  list: "list the jobs of a group, also the finished ones",
+  show: "print a job with its payload and attempts (default: the newest)",
+  logs: "print the output of a job (default: the newest)",
+  cancel: "cancel a job that waits or runs",
+  retry: "let workers try a job again, now (default: all dead jobs)",
+  drop: "drop a job; its event stays (default: all dead jobs)",
+  pause: "let no job of the group begin; running ones go on",
+  resume: "end a pause",
+  delete: "delete the group; its events stay",
+} as const;
+type Action = keyof typeof ACTIONS;
+
+/** The actions that change jobs, with the words that report their number. */
+const CHANGES = { cancel: "cancelled", retry: "trying again", drop: "dropped" } as const;
+
+/** Why such an action leaves out a job that exists. */
+const OBSTACLES = {
+  cancel: "they have ended",
+  retry: "they are waiting, running or done",
+  drop: "a worker has them, or none has tried them yet",
+} as const;
+
+const STATES = {
+  waiting: "waits for a worker",
+  running: "has a worker",
+  retrying: "waits for its next attempt",
+  dead: "has failed, and waits for an operator",
+  done: "has succeeded",
+  cancelled: "was cancelled by an operator",
+} as const satisfies Record<JobState, string>;
+
+const options = {
+  group: { short: "g", value: "GROUP", help: "name the group (default: the only one)" },
+  state: {
+    short: "s",
+    value: "STATE",
+    words: STATES,
+    many: true,
+    help: "take the jobs in STATE; it may be repeated, and takes the place of IDs",
+  },
+  follow: { short: "f", help: "print new logs until the job has ended" },
+  watch: { short: "w", help: "show a table that follows changes, until Ctrl-C" },
+  json: { help: "print each group or job as an object, on a line" },
+  ...HELP_OPTION,
+} as const;
+type Values = OptionValues<typeof options>;
+
+/** Its command line, for help, completions and the manual. */
+export const command: Command = {
+  name: "jobs",
+  operands: [
+    { value: "ACTION", words: ACTIONS, skippable: true },
+    { value: "BUS", optional: true },
+    { value: "ID...", optional: true },
+  ],
+  description: `Look up and change the jobs that the IDs name. Without an ACTION, list the work groups of a bus, or
+with -g the jobs of one that are neither done nor cancelled.
+
+A group remembers its last 1000 done jobs (ollie work --history), 25 attempts of a job, and the last 65,536 characters
+of an attempt's output. NATS and Redis keep no attempts and no output.`,
+  options,
+  examples: [
+    ["ollie jobs /tmp/a", "list the groups, with the number of their jobs"],
+    ["ollie jobs list -g resize /tmp/a", "list the jobs of a group, with their ids"],
+    ["ollie jobs logs -f -g resize /tmp/a", "follow the output of the newest job"],
+    ["ollie jobs show --state dead -g resize /tmp/a", "print each dead job with its payload and attempts"],
+    ["ollie jobs retry -g resize /tmp/a", "try all dead jobs again"],
+    ["ollie jobs cancel --state waiting -g resize /tmp/a", "cancel all jobs that wait for a worker"],
+  ],
+};
+
+/**
+ * Runs `ollie jobs`.
+ *
+ * @param args the arguments after the subcommand
+ * @returns the exit status
+ */
+export async function run(args: readonly string[]): Promise<number> {
+  const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  if (values.help) return await printHelp(command);
+  const action = isAction(operands[0]) ? operands[0] : undefined;
+  const [address = defaultBus(), ...ids] = action === undefined ? operands : withBus(action, operands.slice(1));
+  checkIds(values, action, address, ids);
+  checkOptions(values, action);
+  const found = await findAnyBus(address, given);
+  keepPermissions(...found.permissions);
+  await using bus = open(found);
+  const { groups } = bus;
+  if (groups === undefined) {
+    throw new BusError(
+      `cannot list the work groups of ${address}: this bus has none; on NATS, name a JetStream stream with --stream`,
+    );
+  }
+  const states = JOB_STATES.filter((state) => values.state.includes(state));
+  if (action === undefined && values.group === undefined && states.length === 0) {
+    return await list(() => groups.list(), groupTable, values);
+  }
+  const name = values.group ?? await chooseGroup(groups, address, action ?? "list", ids);
+  const group = new ChosenGroup(groups, name, address);
+  if (action === undefined || action === "list") {
+    const listed = states.length > 0 ? states : action === "list" ? JOB_STATES : undefined;
+    return await list(() => groups.jobs(name, listed), jobTable, values);
+  }
+  if (isForGroup(action)) return await changeGroup(groups, action, name);
+  const named = states.length > 0 ? await group.idsIn(states) : ids.length > 0 ? [...new Set(ids)] : undefined;
+  if (action === "show") return await show(group, named ?? [await group.newest()], values.json);
+  if (action === "logs") return await printLogs(group, named ?? [await group.newest()], values.follow);
+  return await changeJobs(group, action, named);
+}
+
+function isAction(word: string | undefined): word is Action {
+  return word !== undefined && Object.hasOwn(ACTIONS, word);
+}
+
+function isForGroup(action: Action | undefined): action is "pause" | "resume" | "delete" {
+  return action === "pause" || action === "resume" || action === "delete";
+}
+
+/** Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no file. */
+function withBus(action: Action, operands: readonly string[]): readonly string[] {
+  const [first = ""] = operands;
+  const isId = isPath(first) && !first.includes("/") && !existsSync(first);
+  if (!isId || action === "list" || isForGroup(action)) return operands;
+  const address = defaultBus();
+  if (address !== "." || existsSync("events")) return [address, ...operands];
+  throw new UsageError(
+    `there is no bus at ${JSON.stringify(first)}: write ollie jobs ${action} BUS ID, or set ${BUS_VARIABLE}`,
+  );
+}
+
+function checkIds({ state }: Values, action: Action | undefined, address: string, ids: readonly string[]): void {
+  if (ids.length === 0) {
+    if (action !== "cancel" || state.length > 0) return;
+    throw new UsageError(
+      `name the jobs to cancel: add --state waiting, or their ids, which ollie jobs list ${address} prints`,
+    );
+  }
+  const unexpected = `unexpected argument ${JSON.stringify(ids[0])}`;
+  if (action === undefined) {
+    const meant = nearest(address, Object.keys(ACTIONS)) ?? "show";
+    throw new UsageError(`${unexpected}: write an action, such as ${meant}, before the bus`);
+  }
+  if (action === "list") throw new UsageError(`${unexpected}: list takes no ID; use show for a job`);
+  if (isForGroup(action)) {
+    const forJob = { pause: "cancel", resume: "retry", delete: "drop" }[action];
+    throw new UsageError(`${unexpected}: ${action} is for a whole group, which -g names; use ${forJob} for a job`);
+  }
+  if (state.length > 0) throw new UsageError(`${unexpected}: name the jobs by either --state or their ids`);
+}
+
+function checkOptions({ group, state, follow, watch, json }: Values, action: Action | undefined): void {
+  const isList = action === undefined || action === "list";
+  if (action === "delete" && group === undefined) throw new UsageError("name the work group: delete -g GROUP");
+  if (state.length > 0 && isForGroup(action)) throw new UsageError(`${action} is for a whole group: omit --state`);
+  if (follow && action !== "logs") throw new UsageError("--follow goes with logs; a table follows with --watch");
+  if (json && action === "logs") throw new UsageError("logs prints text; use show --json for the output as JSON");
+  if (watch && (!isList || json || !Deno.stdout.isTerminal())) {
+    throw new UsageError("--watch draws a table on a terminal, and goes with neither --json nor an action but list");
+  }
+}
+
+function open(found: FoundBus): Bus {
+  if (found.path === undefined) return found.bus;
+  requireBus(found.path);
+  return new DirectoryBus(found.path);
+}
+
+async function list<Row>(
+  read: () => Promise<readonly Row[]>,
+  table: (rows: readonly Row[], now: number, isShown: boolean) => string,
+  { watch, json }: Values,
+): Promise<number> {
+  if (watch) return await watchText(async () => table(await read(), Date.now(), true));
+  const rows = await read();
+  await printAnswer(
+    json
+      ? safeJson(rows.map((row) => `${JSON.stringify(row)}\n`).join(""))
+      : table(rows, Date.now(), Deno.stdout.isTerminal()),
+  );
+  return 0;
+}
+
+async function show(group: ChosenGroup, ids: readonly string[], json: boolean): Promise<number> {
+  let shown = 0;
+  for (const id of ids) {
+    const job = await group.job(id);
+    if (job === undefined) continue;
+    const payload = await group.groups.payload(group.name, id);
+    const found = { group: group.name, job, payload };
+    await printAnswer(json ? jobAsJson(found) : `${shown === 0 ? "" : "\n\n"}${describeJob(found)}`);
+    shown++;
+  }
+  return shown === ids.length ? 0 : 1;
+}
+
+async function changeGroup(groups: WorkGroups, action: "pause" | "resume" | "delete", name: string): Promise<number> {
+  await groups[action](name);
+  await printAnswer(`${action}d the group ${name}\n`);
+  return 0;
+}
+
+/** Changes the jobs with some ids, or else all dead jobs. Reports how many of them the action has left out. */
+async function changeJobs(
+  { groups, name, listCommand }: ChosenGroup,
+  action: keyof typeof CHANGES,
+  ids: readonly string[] | undefined,
+): Promise<number> {
+  const count = action === "cancel" ? await groups.cancel(name, ids ?? []) : await groups[action](name, ids);
+  await printAnswer(`${CHANGES[action]}: ${count}\n`);
+  if (ids === undefined && count === 0) {
+    logLine(WHO, `no job of ${name} is dead; name others by their ids, which ${listCommand} prints`);
+  }
+  if (ids === undefined || count >= ids.length) return 0;
+  logLine(
+    WHO,
+    `cannot ${action} ${ids.length - count} of the jobs: they do not exist, or ${
+      OBSTACLES[action]
+    }; see ${listCommand}`,
+  );
+  return 1;
+}

@@ -1,0 +1,255 @@
+/**
+ * Keeps two attempts of a job from running at once on one machine.
+ *
+ * Each job has a lock, which its command inherits. So the lock is free only when the worker and all processes of the
+ * last attempt have closed it. It is the name of a socket in the abstract namespace of Linux: all users share these
+ * names, and they need no disk and leave no file behind. macOS has no such lock.
+ *
+ * The processes of an attempt that has not succeeded are ended. They may have left the command's process group, and
+ * closed descriptors or cleared their environment. So each of these marks identifies them:
+ *
+ * - the process group,
+ * - the label of the attempt in the variable `OLLIE_LOCK`,
+ * - the file with the payload, which has the label as its name, as standard input or beside the lock.
+ *
+ * @module
+ */
+import { awaitFiles } from "../../../internal/files/await_files.ts";
+import { cString } from "../../../internal/libc.ts";
+import type { Child, Children } from "./children.ts";
+import { Descriptor, IS_LINUX, libc, openNamelessFile, openPipe, SystemError, type Variable } from "./system.ts";
+
+/** Time that a process has to exit after SIGTERM, in milliseconds. Then it gets SIGKILL. */
+const TERM_MS = 5000;
+
+/** Maximum time to end the processes of an attempt, in milliseconds. One of another user cannot be ended at all. */
+export const END_MS = TERM_MS + 1000;
+
+/** First and longest time between two checks whether processes have exited, in milliseconds. */
+const LOOK_MS = [5, 250] as const;
+
+/** The descriptors of the lock and the payload in a command. Shell scripts use those up to 9 for themselves. */
+const LOCK = 10;
+const PAYLOAD = 11;
+
+const AF_UNIX = 1;
+const SOCK_STREAM = 1;
+const EADDRINUSE = 98;
+
+/**
+ * A function for `sh` that prints the ids of the processes whose label begins with its argument. Deno lets no program
+ * with restricted permissions read `/proc`, and the guard needs this function after the worker has vanished.
+ */
+const MARKED = IS_LINUX
+  ? `marked() {
+  grep -laF "OLLIE_LOCK=$1" /proc/[0-9]*/environ | while IFS=/ read -r _ _ pid _; do echo "$pid"; done
+  ls -l /proc/[0-9]*/fd/0 /proc/[0-9]*/fd/${PAYLOAD} | grep -aF "memfd:$1" | while IFS=/ read -r _ _ pid _; do
+    # Any user can open a file whose path has a newline, and so forge a line with the id of another process.
+    case $(ls -l "/proc/$pid/fd/0" "/proc/$pid/fd/${PAYLOAD}") in *"memfd:$1"*) echo "$pid" ;; esac
+  done
+} 2>/dev/null`
+  : `marked() { ps -axEww -o pid= -o command= | grep "[O]LLIE_LOCK=$1" | while read -r pid _; do echo "$pid"; done; }`;
+
+/**
+ * The guard, which kills the commands when their worker vanishes, for example by SIGKILL. It sleeps until its input ends,
+ * which happens when the worker exits. Then it reads a line of marks: labels, and negative numbers of process groups.
+ */
+const GUARD = `${MARKED}
+cd /
+read -r _
+read -r marks <&3
+exec 2>/dev/null
+for mark in $marks; do case $mark in -*) kill -s KILL -- "$mark" ;; esac; done
+for mark in $marks; do
+  case $mark in -*) continue ;; esac
+  # A process may start another one between the search and the signal.
+  for _ in 1 2 3 4 5; do
+    found=$(marked "$mark")
+    [ -n "$found" ] || break
+    kill -s KILL $found
+  done
+done`;
+
+/** Width of a mark in that line. SIGKILL can cut a write at the end of a page, and must not leave half a number. */
+const MARK_WIDTH = 64;
+
+/** One attempt, which has the lock of its job until it is disposed of. */
+export interface Attempt extends Disposable {
+  /**
+   * Starts the command.
+   *
+   * @param command the program and its arguments
+   * @param environment its variables
+   * @param input its standard input, which is complete before it starts
+   * @param stdout its standard output
+   * @param stderr its standard error
+   * @throws {CommandError} If it cannot be started.
+   */
+  start(
+    command: readonly string[],
+    environment: readonly Variable[],
+    input: Uint8Array,
+    [stdout, stderr]: readonly Descriptor[],
+  ): Child;
+  /** Ends the command and all processes that it has started: with SIGTERM, and after five seconds with SIGKILL. */
+  end(): Promise<void>;
+}
+
+/** The attempts of this process. */
+export class Attempts implements AsyncDisposable {
+  readonly #children: Children;
+  readonly #environment: readonly Variable[];
+  readonly #guard: Child;
+  readonly #toGuard: Descriptor;
+  /** The marks of the running attempts, and the file in which the guard finds them. */
+  readonly #marks = new Set<string>();
+  readonly #marksFile = openNamelessFile("ollie-guard", new Uint8Array());
+
+  /**
+   * Starts the guard.
+   *
+   * @param children starts the processes
+   * @param environment the variables for `sh`
+   * @throws {CommandError} If there is no shell.
+   */
+  constructor(children: Children, environment: readonly Variable[]) {
+    this.#children = children;
+    this.#environment = environment;
+    const [reader, writer] = openPipe();
+    using input = reader;
+    this.#toGuard = writer;
+    this.#guard = children.start(["/bin/sh", "-c", GUARD], environment, { 0: input, 3: this.#marksFile });
+  }
+
+  /**
+   * Begins an attempt, once the processes of earlier ones have been ended.
+   *
+   * @param key identifies the job among those of all buses and groups, in letters and digits
+   * @param isRepeated whether an attempt has failed. Its processes may have closed the lock
+   * @param signal ends the wait
+   * @returns `undefined` if the signal is aborted, or an earlier attempt could not be ended in time
+   * @throws {SystemError} If there are too many open files.
+   */
+  async begin(key: string, isRepeated: boolean, signal: AbortSignal): Promise<Attempt | undefined> {
+    const name = `ollie-${key}`;
+    using held = new DisposableStack();
+    const lock = IS_LINUX ? held.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0))) : undefined;
+    let isLocked = lock === undefined || tryLock(lock, name);
+    if (!isLocked || isRepeated) {
+      const hasEnded = await endProcesses(async () => {
+        const found = await this.#marked(name);
+        // By now, the job may belong to a later attempt.
+        if (signal.aborted) return undefined;
+        isLocked ||= lock !== undefined && found.length === 0 && tryLock(lock, name);
+        return isLocked && found.length === 0 ? undefined : found;
+      });
+      if (!hasEnded || signal.aborted) return undefined;
+    }
+    // The id of this process keeps its guard from killing a later attempt.
+    return this.#attempt(`${name}-${Deno.pid}-`, lock, held.move());
+  }
+
+  #attempt(label: string, lock: Descriptor | undefined, held: DisposableStack): Attempt {
+    const guard = (mark: string) => {
+      this.#marks.add(mark);
+      held.defer(() => this.#marks.delete(mark));
+      this.#writeMarks();
+    };
+    held.defer(() => this.#writeMarks());
+    let group: number | undefined;
+    return {
+      start: (command, environment, input, [stdout, stderr]) => {
+        using payload = openNamelessFile(label, input);
+        const descriptors = { 0: payload, 1: stdout, 2: stderr, [LOCK]: lock, [PAYLOAD]: payload };
+        guard(label);
+        const child = this.#children.start(command, [...environment, cString(`OLLIE_LOCK=${label}`)], descriptors);
+        group = child.pid;
+        guard(`-${group}`);
+        return child;
+      },
+      end: () => group === undefined ? Promise.resolve() : this.#end(group, label),
+      [Symbol.dispose]: () => held.dispose(),
+    };
+  }
+
+  #writeMarks(): void {
+    const line = Array.from(this.#marks, (mark) => mark.padEnd(MARK_WIDTH)).join("");
+    this.#marksFile.overwrite(new TextEncoder().encode(`${line}\n`));
+  }
+
+  async #end(group: number, label: string): Promise<void> {
+    await Promise.all([
+      // A stopped process gets SIGTERM only when it continues. SIGCONT changes nothing in a running process.
+      endProcesses(() => send(-group, "SIGCONT") ? [-group] : undefined),
+      endProcesses(async () => {
+        const found = await awaitFiles(() => this.#marked(label), () => true);
+        // A second SIGTERM would interrupt a process that is cleaning up.
+        return found.length === 0 ? undefined : found.filter((pid) => libc().getpgid(pid) !== group);
+      }),
+    ]);
+  }
+
+  /** Returns the ids of the processes whose label begins with a text. */
+  async #marked(label: string): Promise<number[]> {
+    const [reader, writer] = openPipe();
+    let text = "";
+    const reading = this.#children.read(reader, (bytes) => void (text += new TextDecoder().decode(bytes)));
+    {
+      using output = writer;
+      this.#children.start(["/bin/sh", "-c", `${MARKED}\nmarked ${label}`], this.#environment, { 1: output });
+    }
+    await reading;
+    return Array.from(new Set(text.match(/^\d+$/gm)), Number);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#toGuard[Symbol.dispose]();
+    this.#marksFile[Symbol.dispose]();
+    await this.#guard.status;
+  }
+}
+
+/** Gives a socket a name, and returns whether no other socket has it. */
+function tryLock(socket: Descriptor, name: string): boolean {
+  // A `struct sockaddr_un`. The NUL before the name selects the abstract namespace.
+  const address = Uint8Array.of(AF_UNIX, 0, 0, ...new TextEncoder().encode(name));
+  if (libc().bind(socket.number, address, address.length) === 0) return true;
+  const error = new SystemError();
+  if (error.number === EADDRINUSE) return false;
+  throw error;
+}
+
+/**
+ * Ends processes: with one SIGTERM, and after five seconds with SIGKILL.
+ *
+ * @param find returns the ids of the processes that are left, or the negative one of a group; `undefined` ends the wait
+ * @returns whether the wait has ended in time
+ */
+async function endProcesses(find: () => number[] | undefined | Promise<number[] | undefined>): Promise<boolean> {
+  const start = performance.now();
+  const [firstMs, longestMs] = LOOK_MS;
+  for (let looks = 0, isKilled = false;; looks++) {
+    const found = await find();
+    if (found === undefined) return true;
+    const elapsed = performance.now() - start;
+    if (isKilled && elapsed > END_MS) return false;
+    isKilled = elapsed > TERM_MS;
+    // A process that appears later may be a part of another one's cleanup.
+    const signals: Deno.Signal[] = isKilled ? ["SIGKILL"] : looks === 0 ? ["SIGTERM", "SIGCONT"] : [];
+    for (const signal of signals) for (const pid of found) send(pid, signal);
+    await new Promise((resolve) => setTimeout(resolve, Math.min(longestMs, firstMs * 2 ** looks)));
+  }
+}
+
+/** Sends a signal to a process, or with a negative id to a group. Returns whether that exists. */
+function send(pid: number, signal: Deno.Signal): boolean {
+  try {
+    Deno.kill(pid, signal);
+    return true;
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return false;
+    // It belongs to another user.
+    if (error instanceof Deno.errors.PermissionDenied) return true;
+    throw error;
+  }
+}

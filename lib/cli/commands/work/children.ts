@@ -1,0 +1,150 @@
+/**
+ * The child processes of `ollie work`: starts them, reads their output, and collects their exit statuses.
+ *
+ * @module
+ */
+import { reasonOf } from "../../../internal/errors.ts";
+import { CommandError } from "../../errors.ts";
+import { onSignal } from "../../signals.ts";
+import { type Descriptor, type Descriptors, libc, openPipe, spawn, SystemError, type Variable } from "./system.ts";
+
+const ENOENT = 2;
+const ENOEXEC = 8;
+const WNOHANG = 1;
+const POLLIN = 1;
+
+/** Names of the signals that have the same numbers on Linux and macOS. */
+const SIGNALS: Readonly<Record<number, Deno.Signal | undefined>> = {
+  1: "SIGHUP",
+  2: "SIGINT",
+  3: "SIGQUIT",
+  4: "SIGILL",
+  6: "SIGABRT",
+  8: "SIGFPE",
+  9: "SIGKILL",
+  11: "SIGSEGV",
+  13: "SIGPIPE",
+  14: "SIGALRM",
+  15: "SIGTERM",
+  24: "SIGXCPU",
+  25: "SIGXFSZ",
+};
+
+/** The end of a process. */
+export interface ExitStatus {
+  /** Its exit status, unless a signal has ended it. */
+  readonly code: number;
+  /** The signal that has ended it, such as `SIGKILL` or `signal 10`. */
+  readonly signal: string | undefined;
+}
+
+/** A process that has been started. */
+export interface Child {
+  /** Its process id, which is also the number of its process group. */
+  readonly pid: number;
+  readonly status: Promise<ExitStatus>;
+}
+
+/** All child processes of this process. It collects each one that exits, so `Deno.Command` cannot be used beside it. */
+export class Children implements Disposable {
+  readonly #running = new Map<number, (status: ExitStatus) => void>();
+  readonly #listener = onSignal("SIGCHLD", () => this.#collect());
+  /** The pipes that are empty, by their descriptors. */
+  readonly #awaited = new Map<number, () => void>();
+  /** A byte in this pipe interrupts poll(2), so that the next call includes another pipe. */
+  readonly #wake = openPipe();
+  /** As large as a pipe of Linux. */
+  readonly #buffer = new Uint8Array(65_536);
+  #isPolling = false;
+
+  constructor() {
+    // The shell that has become this process may have left children.
+    this.#collect();
+  }
+
+  /**
+   * Starts a program, as {@linkcode spawn} does.
+   *
+   * @throws {CommandError} If it cannot be started.
+   */
+  start(command: readonly string[], environment: readonly Variable[], descriptors: Descriptors): Child {
+    try {
+      const pid = spawn(command, environment, descriptors);
+      return { pid, status: new Promise((resolve) => this.#running.set(pid, resolve)) };
+    } catch (error) {
+      if (!(error instanceof SystemError)) throw error;
+      // Only a shell runs a script without `#!`.
+      if (error.number === ENOEXEC && command[0] !== "/bin/sh") {
+        return this.start(["/bin/sh", "-c", 'exec "$@"', "sh", ...command], environment, descriptors);
+      }
+      const missing = /\s/.test(command[0])
+        ? "there is no such program; to run a command line, write -- sh -c 'COMMAND'"
+        : "there is no such program, or its first line names one that is missing";
+      const reason = error.number === ENOENT ? missing : reasonOf(error);
+      throw new CommandError(`cannot run ${command[0]}: ${reason}`, { cause: error });
+    }
+  }
+
+  /** Collects all that have exited. Process 1 also inherits the orphans of others, which would stay as zombies. */
+  #collect(): void {
+    const status = new Int32Array(1);
+    for (let pid; (pid = libc().waitpid(-1, status, WNOHANG)) > 0;) {
+      const signal = status[0] & 0x7f;
+      this.#running.get(pid)?.({
+        code: status[0] >> 8,
+        signal: signal === 0 ? undefined : SIGNALS[signal] ?? `signal ${signal}`,
+      });
+      this.#running.delete(pid);
+    }
+  }
+
+  /**
+   * Reads a pipe until its last writer has closed it, and then closes it.
+   *
+   * @param reader its end for reading
+   * @param take gets each piece; the next one is read when this has returned
+   */
+  async read(reader: Descriptor, take: (bytes: Uint8Array) => void | Promise<void>): Promise<void> {
+    using _ = reader;
+    for (;;) {
+      await this.#readable(reader);
+      const count = this.#readNow(reader);
+      if (count <= 0) return;
+      await take(this.#buffer.slice(0, count));
+    }
+  }
+
+  #readNow({ number }: Descriptor): number {
+    return Number(libc().read(number, this.#buffer, BigInt(this.#buffer.length)));
+  }
+
+  #readable({ number }: Descriptor): Promise<void> {
+    return new Promise((resolve) => {
+      this.#awaited.set(number, resolve);
+      if (this.#isPolling) libc().write(this.#wake[1].number, this.#buffer, 1n);
+      else this.#poll();
+    });
+  }
+
+  /** Waits for all pipes in one thread. Deno has too few threads to give each pipe its own. */
+  async #poll(): Promise<void> {
+    this.#isPolling = true;
+    const [wake] = this.#wake;
+    while (this.#awaited.size > 0) {
+      const numbers = [wake.number, ...this.#awaited.keys()];
+      // A `struct pollfd` has the descriptor, 16 bits of requested events, and 16 bits of returned ones.
+      const list = Int32Array.from(numbers.flatMap((number) => [number, POLLIN]));
+      await libc().poll(list, numbers.length, -1);
+      for (const number of numbers.filter((_, i) => list[2 * i + 1] !== POLLIN)) {
+        if (number === wake.number) this.#readNow(wake);
+        this.#awaited.get(number)?.();
+        this.#awaited.delete(number);
+      }
+    }
+    this.#isPolling = false;
+  }
+
+  [Symbol.dispose](): void {
+    this.#listener[Symbol.dispose]();
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * The environment of a command: that of the worker, with the address of the bus and the fields of the job.
+ *
+ * @module
+ */
+import { pathOfBus } from "../../../backends/registry.ts";
+import type { EventHeaders } from "../../../bus/event/event.ts";
+import { wordOfTopic } from "../../../bus/event/topic.ts";
+import { cString } from "../../../internal/libc.ts";
+import { BUS_VARIABLE } from "../../options/bus.ts";
+import { traceOf } from "../../options/environment.ts";
+import type { ReceivedJob } from "./bus_thread.ts";
+import { ownEnvironment, type Variable } from "./system.ts";
+
+/** The variables that a worker sets. If the command of another worker has started it, they describe another job. */
+const SET_BY_WORKER = /^OLLIE_(?:BUS|TOPIC|ID|ATTEMPT|GROUP|LOCK|HEADER_\w*)=/;
+
+/**
+ * Returns the variables that all commands have.
+ *
+ * @param address the address of the bus, as the user has written it
+ */
+export function workerEnvironment(address: string): Variable[] {
+  const inherited = ownEnvironment().filter((variable) => !SET_BY_WORKER.test(new TextDecoder().decode(variable)));
+  return [...inherited, cString(`${BUS_VARIABLE}=${publicAddress(address)}`)];
+}
+
+/** Returns an address without secrets, which is also valid in another working directory. */
+function publicAddress(address: string): string {
+  const path = pathOfBus(address);
+  if (path !== undefined) return absolute(path);
+  const [, socket] = /^unix[:!](.+)$/s.exec(address) ?? [];
+  if (socket !== undefined) return `unix:${absolute(socket)}`;
+  if (!/^wss?:/i.test(address)) return address.replace(/(?<=:\/\/).*@/s, "");
+  // A proxy may take a secret in the query.
+  return URL.canParse(address) ? Object.assign(new URL(address), { username: "", password: "", search: "" }).href : "";
+}
+
+function absolute(path: string): string {
+  return path.startsWith("/") ? path : `${Deno.cwd()}/${path}`.replace(/\/\.(?=\/|$)/g, "") || "/";
+}
+
+/**
+ * Returns all variables of a command.
+ *
+ * @param shared those that all commands have
+ * @param group name of the group
+ * @param job the job
+ */
+export function jobEnvironment(shared: readonly Variable[], group: string, job: ReceivedJob): Variable[] {
+  const trace = traceOf(job.headers?.traceparent);
+  const own = {
+    // A script may have put any characters into the topic, and no variable can hold a NUL.
+    OLLIE_TOPIC: wordOfTopic(job.topic),
+    OLLIE_ID: job.id,
+    OLLIE_ATTEMPT: job.attempt,
+    OLLIE_GROUP: group,
+    ...headerVariables(job.headers ?? {}),
+    // What the command publishes then belongs to the same trace.
+    ...trace === undefined ? {} : { TRACEPARENT: trace },
+  };
+  const isTrace = (variable: Variable) => new TextDecoder().decode(variable).startsWith("TRACEPARENT=");
+  return [
+    ...trace === undefined ? shared : shared.filter((variable) => !isTrace(variable)),
+    ...Object.entries(own).map(([name, value]) => cString(`${name}=${value}`)),
+  ];
+}
+
+/**
+ * Returns headers as variables. Like nginx, it omits those whose names have other characters than letters, digits and
+ * dashes. Otherwise, a publisher could pass `published_by` off as the `published-by` that a server sets.
+ */
+function headerVariables(headers: EventHeaders): Record<string, string> {
+  const plain = Object.entries(headers).filter(([name]) => /^[a-z\d-]+$/.test(name));
+  return Object.fromEntries(
+    plain.map(([name, value]) => [`OLLIE_HEADER_${name.toUpperCase().replaceAll("-", "_")}`, value]),
+  );
+}

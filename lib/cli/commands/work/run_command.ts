@@ -1,0 +1,135 @@
+/**
+ * Runs the command of one attempt to its end, and passes its output on.
+ *
+ * @module
+ */
+import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
+import { waitAtMost } from "../../../internal/async/timers.ts";
+import { concatenated } from "../../../internal/bytes.ts";
+import { writeAll } from "../../output/stdout.ts";
+import type { Attempt } from "./attempts.ts";
+import type { Children, ExitStatus } from "./children.ts";
+import { type Descriptor, openPipe, type Variable } from "./system.ts";
+
+/** Maximum characters of standard error that are kept. */
+const KEPT_CHARACTERS = 3000;
+
+/**
+ * Time to read what is left of the output once the command has ended, in milliseconds. A program that the command has
+ * left in the background may keep the pipe open for ever.
+ */
+const REST_MS = 1000;
+
+/** A command and its environment. */
+export interface CommandRun {
+  /** The program and its arguments. */
+  readonly command: readonly string[];
+  /** Its standard input. */
+  readonly input: Uint8Array;
+  /** All its variables. */
+  readonly environment: readonly Variable[];
+  /** Whether to keep its standard output. Otherwise, it is logged, and copied to that of this process. */
+  readonly keepsOutput: boolean;
+  /** Gets its output as text. */
+  readonly log: (text: string) => void;
+  /** Maximum time that it may take, in milliseconds. Then it is ended, with all programs that it has started. */
+  readonly timeoutMs: number | undefined;
+  /** Ends it in the same way. */
+  readonly signal: AbortSignal;
+}
+
+/** The result of a command. */
+export interface CommandEnd {
+  readonly status: ExitStatus;
+  /** Why it was ended, if it did not exit before. */
+  readonly endedBy: "timeout" | "signal" | undefined;
+  /** The end of its standard error, which has been logged, and copied to that of this process. */
+  readonly errors: string;
+  /**
+   * Its standard output, if it was kept. If the command printed more than {@linkcode MAX_PAYLOAD_BYTES}, the end is cut
+   * off. What remains is still longer than that, so the caller can see that it was too much.
+   */
+  readonly output: Uint8Array;
+}
+
+/**
+ * Runs a command to its end. Unless it succeeds, the processes that it leaves behind are ended.
+ *
+ * @param run the command
+ * @param attempt starts and ends it
+ * @param children reads its output
+ * @throws {CommandError} If the command cannot be started.
+ * @throws {SystemError} If there are too many open files, or there is no memory for the input.
+ */
+export async function runCommand(run: CommandRun, attempt: Attempt, children: Children): Promise<CommandEnd> {
+  const { command, input, environment, keepsOutput, log, timeoutMs, signal } = run;
+  let errors = "";
+  const output: Uint8Array[] = [];
+  let outputBytes = 0;
+  const keep = (bytes: Uint8Array) => {
+    if (outputBytes <= MAX_PAYLOAD_BYTES) output.push(bytes);
+    outputBytes += bytes.length;
+  };
+  const logError = (text: string) => {
+    errors = (errors + text).slice(-KEPT_CHARACTERS);
+    log(text);
+  };
+  using stdout = new OutputPipe(children, keepsOutput ? keep : copyTo(Deno.stdout, log));
+  using stderr = new OutputPipe(children, copyTo(Deno.stderr, logError));
+  const child = attempt.start(command, environment, input, [stdout.writer, stderr.writer]);
+  for (const pipe of [stdout, stderr]) pipe[Symbol.dispose]();
+
+  const first = Promise.withResolvers<CommandEnd["endedBy"]>();
+  const aborted = Promise.withResolvers<void>();
+  signal.addEventListener("abort", () => aborted.resolve());
+  aborted.promise.then(() => first.resolve("signal"));
+  child.status.then(() => first.resolve(undefined));
+  const timer = timeoutMs === undefined ? undefined : setTimeout(first.resolve, timeoutMs, "timeout");
+  const endedBy = await first.promise;
+  clearTimeout(timer);
+
+  if (endedBy !== undefined) await attempt.end();
+  const status = await child.status;
+  await Promise.all([stdout.readRest(aborted.promise), stderr.readRest(aborted.promise)]);
+  if (endedBy === undefined && (status.code !== 0 || status.signal !== undefined)) await attempt.end();
+  return { status, endedBy, errors: errors.trim(), output: concatenated(output) };
+}
+
+/** Returns a function that logs bytes, and writes them to a stream. Without a reader of the stream, the job goes on. */
+function copyTo(stream: Pick<typeof Deno.stdout, "write">, log: (text: string) => void) {
+  let utf8: TextDecoder | undefined;
+  return (bytes: Uint8Array): Promise<void> => {
+    log((utf8 ??= new TextDecoder()).decode(bytes, { stream: true }));
+    return writeAll(stream, bytes).catch(() => {});
+  };
+}
+
+/** A pipe for output. It is not a file, which would grow without a limit, and which `>/dev/stderr` would truncate. */
+class OutputPipe implements Disposable {
+  /** The end for the command. Disposing of the pipe closes only this end. */
+  readonly writer: Descriptor;
+  readonly #reading: Promise<void>;
+  #taking: void | Promise<void> = undefined;
+
+  constructor(children: Children, take: (bytes: Uint8Array) => void | Promise<void>) {
+    const [reader, writer] = openPipe();
+    this.writer = writer;
+    this.#reading = children.read(reader, (bytes) => this.#taking = take(bytes));
+  }
+
+  /**
+   * Waits for the output of a command that has exited.
+   *
+   * @param aborted ends the wait for a slow reader of this process's output
+   */
+  async readRest(aborted: Promise<void>): Promise<void> {
+    // The time for that reader does not count. One more piece empties the pipe.
+    await Promise.race([this.#taking, aborted]);
+    await waitAtMost(REST_MS, this.#reading);
+    await Promise.race([this.#taking, aborted]);
+  }
+
+  [Symbol.dispose](): void {
+    this.writer[Symbol.dispose]();
+  }
+}

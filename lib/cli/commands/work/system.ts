@@ -1,0 +1,240 @@
+/**
+ * The system calls with which `ollie work` starts commands, from the C library of Linux or macOS.
+ *
+ * `Deno.Command` and `node:child_process` copy this process with fork(2) to start a command in a session of its own.
+ * That takes 3 to 4 ms of processor time, where posix_spawn(3) takes 0.2 ms.
+ *
+ * @module
+ */
+import { withoutPermission } from "../../../internal/errors.ts";
+import { cString, LIBRARY } from "../../../internal/libc.ts";
+import { CommandError } from "../../errors.ts";
+
+/** Whether the system has `/proc`, files in memory, and names of sockets that are not files. */
+export const IS_LINUX = Deno.build.os === "linux";
+
+/** The names and numbers in which the systems differ. */
+const { errno, FIOCLEX, POSIX_SPAWN_SETSID } = IS_LINUX
+  ? { errno: "__errno_location", FIOCLEX: 0x5451n, POSIX_SPAWN_SETSID: 0x80 }
+  : { errno: "__error", FIOCLEX: 0x20006601n, POSIX_SPAWN_SETSID: 0x400 };
+
+const POSIX_SPAWN_SETSIGDEF = 4;
+const POSIX_SPAWN_SETSIGMASK = 8;
+
+/** Size that suffices for each opaque structure of the C library, in bytes. */
+const STRUCTURE_BYTES = 512;
+
+const SYMBOLS = {
+  environ: { type: "pointer" },
+  errno: { name: errno, parameters: [], result: "pointer" },
+  strerror: { parameters: ["i32"], result: "pointer" },
+  getuid: { parameters: [], result: "u32" },
+  getpgid: { parameters: ["i32"], result: "i32" },
+  waitpid: { parameters: ["i32", "buffer", "i32"], result: "i32" },
+  pipe: { parameters: ["buffer"], result: "i32" },
+  memfd_create: { parameters: ["buffer", "u32"], result: "i32", optional: true },
+  mkstemp: { parameters: ["buffer"], result: "i32" },
+  unlink: { parameters: ["buffer"], result: "i32" },
+  socket: { parameters: ["i32", "i32", "i32"], result: "i32" },
+  bind: { parameters: ["i32", "buffer", "u32"], result: "i32" },
+  ioctl: { parameters: ["i32", "u64"], result: "i32" },
+  poll: { parameters: ["buffer", "u32", "i32"], result: "i32", nonblocking: true },
+  read: { parameters: ["i32", "buffer", "usize"], result: "isize" },
+  write: { parameters: ["i32", "buffer", "usize"], result: "isize" },
+  pwrite: { parameters: ["i32", "buffer", "usize", "i64"], result: "isize" },
+  close: { parameters: ["i32"], result: "i32" },
+  sigfillset: { parameters: ["buffer"], result: "i32" },
+  posix_spawnattr_init: { parameters: ["buffer"], result: "i32" },
+  posix_spawnattr_setflags: { parameters: ["buffer", "i16"], result: "i32" },
+  posix_spawnattr_setsigdefault: { parameters: ["buffer", "buffer"], result: "i32" },
+  posix_spawn_file_actions_init: { parameters: ["buffer"], result: "i32" },
+  posix_spawn_file_actions_adddup2: { parameters: ["buffer", "i32", "i32"], result: "i32" },
+  posix_spawn_file_actions_destroy: { parameters: ["buffer"], result: "i32" },
+  posix_spawnp: { parameters: ["buffer", "buffer", "buffer", "buffer", "buffer", "buffer"], result: "i32" },
+} as const;
+
+let opened: Deno.DynamicLibrary<typeof SYMBOLS> | undefined;
+
+/** Returns the functions of the C library. */
+export function libc(): Deno.DynamicLibrary<typeof SYMBOLS>["symbols"] {
+  return (opened ??= Deno.dlopen(LIBRARY, SYMBOLS)).symbols;
+}
+
+/**
+ * Checks that this process can run commands.
+ *
+ * @throws {CommandError} On another system, or without a permission.
+ */
+export function checkSystem(): void {
+  if (!IS_LINUX && Deno.build.os !== "darwin") {
+    throw new CommandError(`cannot run commands on ${Deno.build.os}: use Linux or macOS, or bus.work() in a program`);
+  }
+  for (const name of ["run", "ffi"] as const) {
+    if (Deno.permissions.querySync({ name }).state === "granted") continue;
+    throw new CommandError(`cannot run commands: ${withoutPermission(name, undefined)}`);
+  }
+}
+
+/** A failed system call. Its message has the form of Deno's own. */
+export class SystemError extends Error {
+  override name = "SystemError";
+  /** The value of `errno`. */
+  readonly number: number;
+
+  /** @param number the value of `errno` `@default` that of the last call */
+  constructor(number = viewOf(libc().errno()).getInt32()) {
+    super(`${viewOf(libc().strerror(number)).getCString()} (os error ${number})`);
+    this.number = number;
+  }
+}
+
+function viewOf(pointer: Deno.PointerValue): Deno.UnsafePointerView {
+  if (pointer === null) throw new TypeError("the C library has returned a null pointer");
+  return new Deno.UnsafePointerView(pointer);
+}
+
+/**
+ * Returns the result of a system call.
+ *
+ * @throws {SystemError} If the call has failed.
+ */
+function checked(result: number | bigint): number {
+  if (result < 0) throw new SystemError();
+  return Number(result);
+}
+
+/** An open file descriptor. A program inherits it only if {@linkcode spawn} passes it. */
+export class Descriptor implements Disposable {
+  readonly number: number;
+  #isOpen = true;
+
+  /**
+   * @param result of the call that has opened it
+   * @throws {SystemError} If that call has failed.
+   */
+  constructor(result: number) {
+    this.number = checked(result);
+    libc().ioctl(this.number, FIOCLEX);
+  }
+
+  /**
+   * Replaces the first bytes of a file. The position of its readers stays.
+   *
+   * @throws {SystemError} If there is no space.
+   */
+  overwrite(bytes: Uint8Array): void {
+    for (let done = 0; done < bytes.length;) {
+      done += checked(libc().pwrite(this.number, bytes.subarray(done), BigInt(bytes.length - done), BigInt(done)));
+    }
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#isOpen) libc().close(this.number);
+    this.#isOpen = false;
+  }
+}
+
+/**
+ * Opens a pipe.
+ *
+ * @throws {SystemError} If there are too many open files.
+ */
+export function openPipe(): [reader: Descriptor, writer: Descriptor] {
+  const ends = new Int32Array(2);
+  checked(libc().pipe(ends));
+  return [new Descriptor(ends[0]), new Descriptor(ends[1])];
+}
+
+/**
+ * Opens a file that is in no directory, and vanishes with its last descriptor. On Linux, it needs no space on a disk.
+ *
+ * @param label the name that `/proc` shows for it
+ * @param content its bytes, which a reader gets from the first one on
+ * @throws {SystemError} If it cannot be written.
+ */
+export function openNamelessFile(label: string, content: Uint8Array): Descriptor {
+  const { memfd_create, mkstemp, unlink } = libc();
+  const path = cString(memfd_create ? label : `/tmp/${label}XXXXXX`);
+  using unfinished = new DisposableStack();
+  const file = unfinished.use(new Descriptor(memfd_create ? memfd_create(path, 0) : mkstemp(path)));
+  if (!memfd_create) unlink(path);
+  file.overwrite(content);
+  unfinished.move();
+  return file;
+}
+
+/** A variable of an environment: `NAME=VALUE` with a NUL at its end. It need not be UTF-8. */
+export type Variable = Uint8Array<ArrayBuffer>;
+
+/** Returns the environment of this process. */
+export function ownEnvironment(): Variable[] {
+  const list = viewOf(viewOf(libc().environ).getPointer());
+  const variables = [];
+  for (let entry; (entry = list.getPointer(variables.length * BigUint64Array.BYTES_PER_ELEMENT)) !== null;) {
+    const view = viewOf(entry);
+    let length = 0;
+    while (view.getUint8(length++) !== 0);
+    variables.push(new Uint8Array(view.getArrayBuffer(length).slice(0)));
+  }
+  return variables;
+}
+
+/** Returns texts as C takes a list of them: their addresses, a null pointer, and then the texts themselves. */
+function cList(texts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
+  let offset = (texts.length + 1) * BigUint64Array.BYTES_PER_ELEMENT;
+  const list = new Uint8Array(new ArrayBuffer(texts.reduce((sum, { length }) => sum + length, offset)));
+  const addresses = new BigUint64Array(list.buffer, 0, texts.length);
+  const start = Deno.UnsafePointer.value(Deno.UnsafePointer.of(list));
+  for (const [i, text] of texts.entries()) {
+    list.set(text, offset);
+    addresses[i] = start + BigInt(offset);
+    offset += text.length;
+  }
+  return list;
+}
+
+let attributes: Uint8Array<ArrayBuffer> | undefined;
+
+/** Returns the attributes of a program with a session of its own, which neither ignores nor blocks a signal. */
+function newAttributes(): Uint8Array<ArrayBuffer> {
+  const made = new Uint8Array(new ArrayBuffer(STRUCTURE_BYTES));
+  const signals = new Uint8Array(STRUCTURE_BYTES);
+  libc().sigfillset(signals);
+  libc().posix_spawnattr_init(made);
+  libc().posix_spawnattr_setsigdefault(made, signals);
+  libc().posix_spawnattr_setflags(made, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
+  return made;
+}
+
+/** The descriptors that a program gets, by its numbers for them. It also inherits the other standard streams. */
+export type Descriptors = Readonly<Record<number, Descriptor | undefined>>;
+
+/**
+ * Starts a program as the leader of a session and a process group. So Ctrl-C in this terminal does not reach it.
+ *
+ * @param command its name or path, and its arguments
+ * @param environment all its variables
+ * @param descriptors its open files
+ * @returns its process id
+ * @throws {SystemError} If it cannot be started.
+ */
+export function spawn(command: readonly string[], environment: readonly Variable[], descriptors: Descriptors): number {
+  const actions = new Uint8Array(new ArrayBuffer(STRUCTURE_BYTES));
+  libc().posix_spawn_file_actions_init(actions);
+  for (const [target, source] of Object.entries(descriptors)) {
+    if (source !== undefined) libc().posix_spawn_file_actions_adddup2(actions, source.number, Number(target));
+  }
+  const pid = new Int32Array(1);
+  const words = command.map(cString);
+  const error = libc().posix_spawnp(
+    pid,
+    words[0],
+    actions,
+    attributes ??= newAttributes(),
+    cList(words),
+    cList(environment),
+  );
+  libc().posix_spawn_file_actions_destroy(actions);
+  if (error !== 0) throw new SystemError(error);
+  return pid[0];
+}

@@ -1,0 +1,63 @@
+/**
+ * Asks a hub over its HTTP, for what a WebSocket does not carry: its work groups and its delayed events.
+ *
+ * @module
+ */
+import { BusError } from "../../bus/errors.ts";
+import { messageOf, missingPermission } from "../../internal/errors.ts";
+import type { HubResponse } from "./http_request.ts";
+import type { Transport } from "./transport.ts";
+
+/** The requests to one hub about one subject. Each failure is a {@linkcode BusError}. */
+export class HubApi {
+  readonly #transport: Transport;
+  readonly #subject: string;
+
+  /**
+   * @param transport transport to the hub
+   * @param subject for errors, such as `work groups`
+   */
+  constructor(transport: Transport, subject: string) {
+    this.#transport = transport;
+    this.#subject = subject;
+  }
+
+  /** Sends a request, and parses its response. */
+  async ask<Answer>(method: string, path: string, body?: string): Promise<Answer> {
+    return this.parse(this.#checked(await this.#request(method, path, body)));
+  }
+
+  /** Sends a request. Returns `undefined` if the hub responds with 404. */
+  async find(method: string, path: string): Promise<HubResponse | undefined> {
+    const response = await this.#request(method, path);
+    return response.status === 404 ? undefined : this.#checked(response);
+  }
+
+  /** Parses a response. A hub responds with the types of its bus, and without a body for `void`. */
+  parse<Answer>({ text }: HubResponse): Answer {
+    const { name } = this.#transport;
+    try {
+      return text === "" ? undefined as Answer : JSON.parse(text);
+    } catch (error) {
+      throw new BusError(`${name} has answered with a text that is not JSON, so it is not a hub`, { cause: error });
+    }
+  }
+
+  async #request(method: string, path: string, body?: string): Promise<HubResponse> {
+    const failure = `cannot ask ${this.#transport.name} for its ${this.#subject}`;
+    let answer;
+    try {
+      answer = await this.#transport.request?.(method, path, body);
+    } catch (error) {
+      throw new BusError(`${failure}: ${missingPermission(messageOf(error)) ?? messageOf(error)}`, { cause: error });
+    }
+    if (answer === undefined) throw new BusError(`${failure}: use the hub's URL`);
+    return answer;
+  }
+
+  #checked(response: HubResponse): HubResponse {
+    const { status, text } = response;
+    if (status >= 200 && status <= 299) return response;
+    throw new BusError(`${this.#transport.name}: ${text.trimEnd() || `the answer was ${status}`}`);
+  }
+}

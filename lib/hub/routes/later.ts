@@ -1,0 +1,42 @@
+/**
+ * The path `/later`: lists the delayed and the recurring events of the hub's bus, and cancels them. A client sees those
+ * that it may read. It may cancel one of these if it may also publish it.
+ *
+ * @module
+ */
+import { checkMayPublish } from "../../auth/client_access.ts";
+import { type DelayedEvent, type DelayedEvents, jsonOfDelayed } from "../../bus/delayed.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
+import type { RequestContext } from "./stream.ts";
+
+/** Returns the body for `GET /later`: a JSON array. */
+export async function listDelayed(context: RequestContext): Promise<string> {
+  return `[${(await readableEvents(context)).map(jsonOfDelayed).join()}]\n`;
+}
+
+/**
+ * Responds to `DELETE /later?id=ID`.
+ *
+ * @throws {HttpError} If the client sees no event with this id, or may not cancel it.
+ */
+export async function cancelDelayed(request: Request, context: RequestContext): Promise<Response> {
+  const id = new URL(request.url).searchParams.get("id");
+  if (id === null) throw new HttpError(400, "the event to cancel is missing; write /later?id=ID");
+  const missing = new HttpError(404, `cannot cancel ${JSON.stringify(id)}: it is not a delayed event; see GET /later`);
+  if (context.access?.mayDoEverything === false) {
+    const event = (await readableEvents(context)).find((event) => event.id === id);
+    if (event === undefined) throw missing;
+    checkMayPublish(context.access, event.topic);
+  }
+  if (!await delayedOf(context).cancel(id)) throw missing;
+  return new Response(null, { status: 204 });
+}
+
+async function readableEvents(context: RequestContext): Promise<DelayedEvent[]> {
+  return (await delayedOf(context).list()).filter(({ topic }) => context.access?.mayRead(topic) ?? true);
+}
+
+function delayedOf({ bus }: RequestContext): DelayedEvents {
+  if (bus.later !== undefined) return bus.later;
+  throw new HttpError(501, "the bus of this hub cannot list delayed events; serve a directory or a stream");
+}

@@ -1,0 +1,128 @@
+/**
+ * A connection to a SQLite database, and the kinds of its errors.
+ *
+ * No code may open the files of an open database except through SQLite. To close any descriptor of a file would release
+ * all locks that this process has on it.
+ *
+ * @module
+ */
+import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
+import { isDiskFull } from "./errors.ts";
+
+/**
+ * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
+ *
+ * @see https://sqlite.org/rescode.html
+ */
+function says(error: unknown, messages: RegExp): boolean {
+  return error instanceof Error && "code" in error && error.code === "ERR_SQLITE_ERROR" && messages.test(error.message);
+}
+
+/** Whether another process holds a lock that is needed. */
+export function isLocked(error: unknown): boolean {
+  return says(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
+}
+
+/** Whether the disk has no room. SQLite reports a missing inode and a side file that cannot grow in other ways. */
+export function lacksRoom(error: unknown): boolean {
+  return says(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
+}
+
+/** Whether the files are not those of a sound database. Rows that contradict each other break a constraint. */
+export function isCorrupt(error: unknown): boolean {
+  return says(error, /malformed|not a database|unsupported file|constraint failed/);
+}
+
+/** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
+export class Sqlite {
+  readonly #connection: DatabaseSync;
+  readonly #statements = new Map<string, StatementSync>();
+
+  /**
+   * @param location the path of the file, or `:memory:`
+   * @param readOnly whether the connection cannot write
+   * @throws {Error} If this runtime has no SQLite.
+   */
+  constructor(location: string, readOnly = false) {
+    const sqlite = globalThis.process?.getBuiltinModule?.("node:sqlite");
+    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
+    this.#connection = new sqlite.DatabaseSync(location, { readOnly });
+    // Some versions of Deno would block the event loop while they wait for a lock.
+    this.exec("PRAGMA busy_timeout = 0");
+  }
+
+  /** The file that was opened. SQLite follows links, but reads and writes nothing before the first query. */
+  get path(): string | undefined {
+    return this.get<{ file: string }>("PRAGMA database_list")?.file;
+  }
+
+  /** Returns the statements that have created the tables, with commas between them. */
+  schema(): string {
+    return this.all<{ sql: string }>(
+      "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND name != 'sqlite_sequence' ORDER BY rowid",
+    ).map(({ sql }) => sql).join();
+  }
+
+  /** Runs statements that return nothing. */
+  exec(sql: string): void {
+    this.#connection.exec(sql);
+  }
+
+  /** Runs a statement that changes rows. */
+  run(sql: string, ...values: SQLInputValue[]): void {
+    this.#prepared(sql).run(...values);
+  }
+
+  /** Returns the first row of a query. */
+  get<Row>(sql: string, ...values: SQLInputValue[]): Row | undefined {
+    // The tables are strict, so the query decides the types.
+    return this.#prepared(sql).get(...values) as Row | undefined;
+  }
+
+  /** Returns all rows of a query. */
+  all<Row>(sql: string, ...values: SQLInputValue[]): Row[] {
+    // As above.
+    return this.#prepared(sql).all(...values) as Row[];
+  }
+
+  /** Runs a transaction that writes. If anything throws, nothing has changed. */
+  transaction<Result>(change: () => Result): Result {
+    this.run("BEGIN IMMEDIATE");
+    try {
+      const result = change();
+      this.run("COMMIT");
+      return result;
+    } catch (error) {
+      // After some errors, SQLite has rolled back already.
+      this.attempt("ROLLBACK");
+      throw error;
+    }
+  }
+
+  /** Hides the changes of other processes until the result is disposed. Do not write meanwhile. */
+  snapshot(): Disposable {
+    this.run("BEGIN");
+    return { [Symbol.dispose]: () => this.attempt("ROLLBACK") };
+  }
+
+  /** Runs statements after a failure, which the caller reports. Returns whether they succeeded. */
+  attempt(sql: string): boolean {
+    try {
+      this.exec(sql);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Closes the connection. */
+  close(): void {
+    this.#connection.close();
+  }
+
+  #prepared(sql: string): StatementSync {
+    let statement = this.#statements.get(sql);
+    if (statement === undefined) this.#statements.set(sql, statement = this.#connection.prepare(sql));
+    return statement;
+  }
+}

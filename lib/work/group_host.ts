@@ -1,0 +1,105 @@
+/**
+ * The interface between work groups and the bus that hosts them: a database, the events, and the other processes.
+ *
+ * @module
+ */
+import { BusError } from "../bus/errors.ts";
+import { reasonOf } from "../internal/errors.ts";
+import type { BusEvent, EventHead } from "../bus/event/event.ts";
+import { isCorrupt, type Sqlite } from "../internal/sqlite.ts";
+
+/** The database of the groups. */
+export interface GroupDatabase {
+  readonly sql: Sqlite;
+  /** Whether the disk is full, and little of the room for the groups is left. They then give up their history. */
+  readonly lacksRoom: boolean;
+  /** Runs a query. Returns `undefined` in the rare moments in which another process keeps readers out. */
+  read<Result>(query: () => Result): Result | undefined;
+  /**
+   * Runs a transaction. It waits for other processes, and for room on the disk.
+   *
+   * @param change may be called several times
+   */
+  write<Result>(change: () => Result): Promise<Result>;
+}
+
+/** The place of a group among the events of its bus. */
+export interface GroupPlace {
+  readonly name: string;
+  readonly filters: readonly string[];
+  /** The position after the events that have become jobs. Only the host reads it. */
+  readonly position: string;
+}
+
+/** Some events after a position. Their topics may not match, and they may have become jobs before. */
+export interface EventPage {
+  readonly events: readonly EventHead[];
+  /** The events that were removed before they became jobs. */
+  readonly removed: readonly EventHead[];
+  /** The position after both. */
+  readonly position: string;
+}
+
+/** Receives the news for the workers of one group. */
+export interface GroupListener {
+  /** There may be new events. */
+  arrived(): void;
+  /** The group cannot go on. */
+  failed(error: unknown): void;
+}
+
+/** Shows other processes that this one has workers, until it is disposed or the process ends. */
+export interface Lease extends Disposable {
+  readonly key: string;
+  /** Keeps it valid. Returns `false` if it or the database has been removed. */
+  renew(): boolean;
+}
+
+/** A bus that keeps its groups in SQLite. */
+export interface GroupHost {
+  /** Names the bus in messages. */
+  readonly name: string;
+  /** Opens the database, or returns the one that is open. Returns `undefined` if there is none. */
+  open(): Promise<GroupDatabase | undefined>;
+  /** Opens the database, which is created if it is missing. */
+  create(): Promise<GroupDatabase>;
+  /** Makes the changes from now on survive a power cut, if the database is on a disk. */
+  sync?(): void;
+
+  /** Resolves when the methods below know each event that has been published. */
+  update(): Promise<void>;
+  /** Whether they have lost that knowledge since the last update. */
+  readonly needsUpdate?: boolean;
+  /** Returns the first position of a new group. */
+  start(group: Omit<GroupPlace, "position">, from: "start" | "now"): string;
+  /** Returns the next events of a group; `undefined` if there are none. */
+  after(group: GroupPlace): EventPage | undefined;
+  /** Returns an event, if it is stored and comes after the position of a group. */
+  findAfter(group: GroupPlace, id: string): EventHead | undefined;
+  /** Reports the news for a group until the signal is aborted. */
+  follow(group: GroupPlace, listener: GroupListener, signal: AbortSignal): void;
+  /** Whether an event is still stored. */
+  isStored(id: string): boolean;
+  /**
+   * Reads the event of a job. Returns `undefined` if it has been removed.
+   *
+   * @throws {BusError} If it cannot be read.
+   */
+  read(group: string, id: string): BusEvent | undefined;
+  /** Learns that a group needs an event no more. Without an id, the group has been deleted. */
+  release?(group: string, id?: string): void;
+  /** Publishes an event, once for each `deduplicationId`. */
+  publish(topic: string, payload: string, options: { readonly deduplicationId: string }): Promise<unknown>;
+
+  /** Takes a lease for the workers of this process. */
+  lease(): Lease;
+  /** Whether the process with a lease still exists. */
+  isAlive(key: string): boolean;
+}
+
+/** Returns the error for a caller that has used the groups of a bus. */
+export function failureOf({ name }: GroupHost, error: unknown): BusError {
+  if (error instanceof BusError) return error;
+  const remedy = isCorrupt(error) ? `; restore ${name}/work from a backup, or remove it to begin all groups anew` : "";
+  return new BusError(`cannot use the work groups of ${name}: ${reasonOf(error, name)}${remedy}`, { cause: error });
+}

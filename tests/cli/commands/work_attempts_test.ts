@@ -1,0 +1,93 @@
+/** `ollie work`: a command has its whole payload, and two attempts of a job never run at once. */
+import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { until } from "../../support/deadline.ts";
+import { Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { checkAlone, isRunning, jobThatIs, startWork } from "./working.ts";
+
+/**
+ * A script that starts three processes in sessions of their own, each of which prints its id. The first has only the
+ * environment of the command, the second only its standard input, and the third only its other descriptors.
+ */
+const ESCAPING = `
+  endless='echo $$; exec sleep 1000 >/dev/null 2>&1'
+  bash -c 'exec 10<&- 11<&- 8<&0; setsid sh -c "$0" & env -i setsid sh -c "$0" <&8 8<&- &' "$endless"
+  env -i setsid sh -c "$endless" &`;
+
+/** Kills the process that would kill the commands of a worker. */
+function killGuard(worker: number): void {
+  const [guard] = Deno.readTextFileSync(`/proc/${worker}/task/${worker}/children`).split(" ");
+  Deno.kill(Number(guard), "SIGKILL");
+}
+
+Deno.test("--timeout ends a child that has a process group of its own, before the next attempt", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  const script = `${checkAlone(`${directory.path}/lock`)}; timeout 20 sleep 6; exit $?`;
+  await using running = await startWork(directory.path, ["--timeout", "1s", "--backoff", "1ms"], script);
+  assert.deepEqual(await running.stdout.take(2), ["alone", "alone"]);
+});
+
+Deno.test("the processes that a failed command leaves in other sessions are ended", async () => {
+  using directory = temporaryDirectory();
+  const go = `${directory.path}/go`;
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  const script = `${ESCAPING} until [ -e ${go} ]; do sleep 0.01; done; exit 1`;
+  await using running = await startWork(directory.path, ["--retries", "0"], script);
+  const pids = (await running.stdout.take(3)).map(Number);
+  assert.deepEqual(pids.filter(isRunning), pids);
+  Deno.writeTextFileSync(go, "");
+  await jobThatIs("dead", bus);
+  assert.deepEqual(pids.filter(isRunning), []);
+});
+
+Deno.test("the processes that a command has in other sessions are killed with the worker", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using running = await startWork(directory.path, [], `${ESCAPING} wait`);
+  const pids = (await running.stdout.take(3)).map(Number);
+  running.signal("SIGKILL");
+  await until("the end of the processes", () => !pids.some(isRunning));
+});
+
+Deno.test("a command that survives its worker reads its whole payload, and the next attempt ends it", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await bus.publish("image", new Uint8Array(200_000));
+  const alone = checkAlone(`${path}/lock`);
+  const script = `${alone}; ${ESCAPING} until [ -e ${path}/go ]; do sleep 0.01; done; wc -c >>${path}/go; wait`;
+  await using killed = await startWork(path, [], script);
+  await killed.stdout.take(4);
+  killGuard(killed.pid);
+  killed.signal("SIGKILL");
+  await killed.status;
+  Deno.writeTextFileSync(`${path}/go`, "", { append: true });
+  await until("the count", () => Deno.readTextFileSync(`${path}/go`) !== "");
+  assert.equal(Deno.readTextFileSync(`${path}/go`), "200000\n");
+  await using other = await startWork(path, ["--backoff", "1ms"], `${alone}; wc -c`);
+  assert.deepEqual(await other.stdout.take(2), ["alone", "200000"]);
+});
+
+Deno.test("a worker does not end a process whose id is in the path of another one's input", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await using bus = new DirectoryBus(path);
+  await bus.publish("color", "red");
+  const script = `echo $OLLIE_LOCK; until [ -e ${path}/go ]; do sleep 0.01; done; exit 1`;
+  await using running = await startWork(path, ["--retries", "0"], script);
+  await using victim = new Running(["sleep", "1000"]);
+  const forged = `${path}/a\n/proc/${victim.pid}`;
+  Deno.mkdirSync(forged, { recursive: true });
+  const input = `${forged}/memfd:${await running.stdout.next()}`;
+  Deno.writeTextFileSync(input, "");
+  await using attacker = new Running(["sh", "-c", 'exec <"$0"; echo open; exec sleep 1000', input]);
+  await attacker.stdout.next();
+  Deno.writeTextFileSync(`${path}/go`, "");
+  await jobThatIs("dead", bus);
+  assert(isRunning(victim.pid));
+});
