@@ -44,34 +44,30 @@ export async function redis(): Promise<Row[]> {
     return [];
   }
   using directory = temporaryDirectory();
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  await using server = startRedis(directory.path);
+  const url = `redis://127.0.0.1:${server.port}`;
+  return [
+    ...await buses(url),
+    ...await hubOn("Redis", [`${url}/hub`], directory.path),
+    ...await againstSocketIo(url, directory.path),
+  ];
+}
+
+/** Starts a server that logs its changes to a directory. It runs until the end of the block. */
+export function startRedis(directory: string): AsyncDisposable & { readonly port: number } {
+  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = listener.addr;
   listener.close();
-  const options = [
-    "--port",
-    `${port}`,
-    "--bind",
-    "127.0.0.1",
-    "--dir",
-    directory.path,
-    "--save",
-    "",
-    "--appendonly",
-    "yes",
-  ];
+  const options = ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", directory, "--save", "", "--appendonly", "yes"];
   const [program, ...args] = on(LOAD_CORE, ["redis-server", ...options]);
   const server = new Deno.Command(program, { args, stdout: "null" }).spawn();
-  try {
-    const url = `redis://127.0.0.1:${port}`;
-    return [
-      ...await buses(url),
-      ...await hubOn("Redis", [`${url}/hub`], directory.path),
-      ...await againstSocketIo(url, directory.path),
-    ];
-  } finally {
-    server.kill("SIGKILL");
-    await server.status;
-  }
+  return {
+    port,
+    async [Symbol.asyncDispose]() {
+      server.kill("SIGKILL");
+      await server.status;
+    },
+  };
 }
 
 async function buses(url: string): Promise<Row[]> {

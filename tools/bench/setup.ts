@@ -4,7 +4,7 @@
 import { ROOT } from "../release/program.ts";
 import { BUN } from "./hub.ts";
 import { SOCKET_IO } from "./redis.ts";
-import { PERSIST_QUEUE } from "./work.ts";
+import { BULLMQ, HUEY } from "./work.ts";
 
 /**
  * The programs that each benchmark uses: commands that print a version, packages with their version, and packages of
@@ -16,7 +16,7 @@ const PEERS: Readonly<Record<string, readonly string[]>> = {
   link: ["nats-server --version"],
   nats: ["nats-server --version", "npm:@nats-io/transport-node"],
   redis: ["redis-server --version", "npm:@redis/client", ...SOCKET_IO],
-  work: ["python3 --version", PERSIST_QUEUE],
+  work: ["python3 --version", HUEY, "node --version", BULLMQ, "redis-server --version"],
 };
 
 /**

@@ -1,88 +1,109 @@
 /**
- * Work groups: jobs a second compared with a queue on SQLite, the time until a worker receives a job, and the effect of
- * killed workers.
+ * Work groups in a directory: jobs a second through the API, beside huey and BullMQ; commands a second, beside `xargs`;
+ * and the time until a worker receives a job. Each queue is filled first, and its jobs do nothing.
  */
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { killWorkers } from "../../tests/work/killed_workers.ts";
-import { OldEvents } from "./lateness/old_events.ts";
-import { execute, quantile, type Row, temporaryDirectory, thousands, timed } from "./measure.ts";
+import { execute, median, quantile, type Row, temporaryDirectory, thousands, timed } from "./measure.ts";
+import { OLLIE } from "./ollie.ts";
+import { installPeers, PEERS } from "./peers.ts";
+import { startRedis } from "./redis.ts";
+import { has } from "./server.ts";
 
-/** The queue on SQLite that work groups are compared with, as pip takes it. */
-export const PERSIST_QUEUE = "persist-queue==1.1.0";
+/** The queues that work groups are compared with, as pip and npm take them. */
+export const HUEY = "huey==3.5.5";
+export const BULLMQ = "bullmq@6.9.0";
 
-const JOBS = 20_000;
-const PEER_JOBS = 5000;
-const WAKE_UPS = 1000;
-const RUNS = 3;
-
-/** Numbers of old events in two directories. The cost of a job must be the same in both. */
-const FEW_EVENTS = 1000;
-const MANY_EVENTS = 1_000_000;
+const JOBS = 5000;
+const COMMANDS = 1500;
+const WAKE_UPS = 500;
+const ROUNDS = 3;
 
 /** Returns rows for the table of docs/benchmarks.md. */
 export async function work(): Promise<Row[]> {
-  const rate = await jobsPerSecond(JOBS, 0);
-  const peer = await persistQueue();
-  const wakeUps = await latencies();
-  const few = await jobsPerSecond(JOBS, FEW_EVENTS);
-  const many = await jobsPerSecond(JOBS, MANY_EVENTS);
-  return [
-    {
-      what: "jobs of a work group in a directory, one worker, each acknowledged before the next",
-      target: "at least 5,000 jobs/s, and 1 × persist-queue on SQLite",
-      measured: `${thousands(rate)} jobs/s, ${(rate / peer).toFixed(1)} ×`,
-    },
-    {
-      what: `the same with ${thousands(MANY_EVENTS)} old events in the directory`,
-      target: `at most 1.5 × the time with ${thousands(FEW_EVENTS)}`,
-      measured: `${(few / many).toFixed(2)} ×`,
-    },
-    {
-      what: "from `publish` until a waiting worker has the job, 99th percentile",
-      target: "under 10 ms",
-      measured: `${quantile(wakeUps, 0.99).toFixed(1)} ms; median ${quantile(wakeUps, 0.5).toFixed(2)} ms`,
-    },
-    await killed(),
-  ];
-}
-
-/** Measures how fast one worker is in a directory with old events: the best of some runs, since another program may slow one down. */
-async function jobsPerSecond(count: number, oldEvents: number): Promise<number> {
-  using directory = temporaryDirectory();
-  const old = new OldEvents(`${directory.path}/bus`);
-  await old.growTo(oldEvents);
-  await using bus = new DirectoryBus(old.path);
-  let best = 0;
-  for (let run = 0; run < RUNS; run++) {
-    await using jobs = bus.work(`group-${run}`, "job", { from: "now" });
-    await jobs.ready;
-    for (let job = 0; job < count; job++) await bus.publish("job", `${job}`);
-    const took = await timed(async () => {
-      for (let done = 0; done < count; done++) await (await jobs.next()).value?.ack();
-    });
-    best = Math.max(best, count / took * 1000);
+  const packages = await installPeers(BULLMQ, "ioredis@5.6.0");
+  if (packages === undefined || !has("redis-server") || !has("python3")) {
+    console.error("skipped work: it needs redis-server, python3 with pip, and npm");
+    return [];
   }
-  return best;
+  using directory = temporaryDirectory();
+  const wakeUps = await latencies(`${directory.path}/latency`);
+  return [...await againstQueues(directory.path, packages), await againstXargs(`${directory.path}/commands`), {
+    what: "from `publish` until a waiting worker has the job, 99th percentile",
+    target: "under 10 ms",
+    measured: `${quantile(wakeUps, 0.99).toFixed(1)} ms; median ${median(wakeUps).toFixed(2)} ms`,
+  }];
 }
 
-/** Measures the peer, which is installed for the run. */
-async function persistQueue(): Promise<number> {
-  using directory = temporaryDirectory();
-  const library = `${directory.path}/library`;
-  await execute(["python3", "-m", "pip", "install", "--quiet", "--target", library, PERSIST_QUEUE]);
-  const { stdout } = await new Deno.Command("python3", {
-    args: [new URL("peers/persist_queue.py", import.meta.url).pathname, `${directory.path}/queue`, `${PEER_JOBS}`],
-    env: { PYTHONPATH: library },
-    stderr: "inherit",
-  }).output();
+async function againstQueues(directory: string, packages: string): Promise<Row[]> {
+  const library = `${directory}/library`;
+  await execute(["python3", "-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--target", library, HUEY]);
+  await using redis = startRedis(directory);
+  await using bus = await filledBus(`${directory}/bus`, JOBS);
+  const rows = [];
+  for (const atOnce of [1, 8]) {
+    const rates: Record<"ollie" | "huey" | "bullmq", number[]> = { ollie: [], huey: [], bullmq: [] };
+    for (let round = 0; round < ROUNDS; round++) {
+      const name = `${atOnce}-${round}`;
+      const load = [`${JOBS}`, `${atOnce}`];
+      rates.ollie.push(await jobsPerSecond(bus, name, atOnce));
+      rates.huey.push(await printed("python3", [`${PEERS}/huey_jobs.py`, `${directory}/${name}`, ...load], library));
+      rates.bullmq.push(await printed("node", [`${PEERS}/bullmq.mjs`, packages, `${redis.port}`, ...load]));
+    }
+    const own = median(rates.ollie);
+    const against = (peer: number[]) => `${(own / median(peer)).toFixed(2)} × (${thousands(median(peer))}/s)`;
+    rows.push({
+      what: `jobs through the API, ${atOnce} at a time`,
+      target: "at least 5,000 jobs/s; ahead of huey on SQLite, and of BullMQ on Redis",
+      measured: `${thousands(own)} jobs/s; huey ${against(rates.huey)}; BullMQ ${against(rates.bullmq)}`,
+    });
+  }
+  return rows;
+}
+
+async function filledBus(path: string, count: number): Promise<DirectoryBus> {
+  const bus = new DirectoryBus(path);
+  for (let job = 0; job < count; job++) await bus.publish("job", `${job}`);
+  return bus;
+}
+
+async function jobsPerSecond(bus: DirectoryBus, group: string, atOnce: number): Promise<number> {
+  await using jobs = bus.work(group, "job");
+  await jobs.ready;
+  let begun = 0;
+  const handleJobs = async () => {
+    while (begun++ < JOBS) await (await jobs.next()).value?.ack();
+  };
+  return JOBS / await timed(() => Promise.all(Array.from({ length: atOnce }, handleJobs))) * 1000;
+}
+
+/** Runs a peer, and returns the number that it prints. */
+async function printed(program: string, args: string[], library = ""): Promise<number> {
+  const { stdout } = await new Deno.Command(program, { args, env: { PYTHONPATH: library }, stderr: "inherit" })
+    .output();
   return Number(new TextDecoder().decode(stdout));
 }
 
+async function againstXargs(path: string): Promise<Row> {
+  await using _ = await filledBus(path, COMMANDS);
+  const [own, peer]: number[][] = [[], []];
+  for (let round = 0; round < ROUNDS; round++) {
+    own.push(
+      await timed(() => execute([...OLLIE, "work", "-g", `${round}`, "-j", "2", "--drain", path, "--", "true"])),
+    );
+    peer.push(await timed(() => execute(["sh", "-c", `seq ${COMMANDS} | xargs -P 2 -n 1 true`])));
+  }
+  const [rate, peerRate] = [own, peer].map((times) => COMMANDS / median(times) * 1000);
+  return {
+    what: "`ollie work -j 2 --drain -- true`, start-up included",
+    target: "at least 0.25 × `xargs -P 2`",
+    measured: `${(rate / peerRate).toFixed(2)} × (${thousands(rate)}/s to ${thousands(peerRate)}/s)`,
+  };
+}
+
 /** Measures the time from an event to a waiting worker in milliseconds. The publisher uses a separate bus object. */
-async function latencies(): Promise<number[]> {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  await using publisher = new DirectoryBus(directory.path);
+async function latencies(path: string): Promise<number[]> {
+  await using bus = new DirectoryBus(path);
+  await using publisher = new DirectoryBus(path);
   await using jobs = bus.work("g", "job");
   await jobs.ready;
   const took: number[] = [];
@@ -96,19 +117,4 @@ async function latencies(): Promise<number[]> {
     await value?.ack();
   }
   return took;
-}
-
-/** Kills workers while they share jobs. Once a second, since ten starts a second would use two cores. */
-async function killed(): Promise<Row> {
-  using directory = temporaryDirectory();
-  const faults = { workers: 100, jobs: 50_000, killEvery: { ms: 1000 }, stopForMs: 200, longestMs: 2 };
-  const { lost, shared, repeated, kills, status, tookMs } = await killWorkers(directory.path, faults);
-  return {
-    what: `${
-      thousands(faults.jobs)
-    } jobs, ${faults.workers} workers, one killed and one stopped every ${faults.killEvery.ms} ms`,
-    target: "none lost, none with two workers at once, each acknowledged once",
-    measured: `${lost.length} lost, ${shared.length} shared, ${thousands(status.done)} acknowledged; ` +
-      `${thousands(kills)} kills in ${thousands(tookMs / 1000)} s, after which ${repeated} jobs were handled again`,
-  };
 }
