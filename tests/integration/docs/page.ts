@@ -38,7 +38,7 @@ export function examplesOf(page: string): Example[] {
 
 /** Returns whether {@linkcode runPage} runs an example. */
 export function runsHere({ language, mark, code }: Example): boolean {
-  // `.ci/run` and `tests/tools/demo_test.ts` run the set-up of the README.
+  // `.ci/run` and `tests/stress/demo_test.ts` run the set-up of the README.
   return ["sh", "cron"].includes(language) && ["", "background"].includes(mark) && !code.includes("npx ");
 }
 

@@ -5,7 +5,7 @@ import { startInvoices } from "../../tools/demo/invoices.ts";
 import { until } from "../support/deadline.ts";
 import { shell } from "../support/ollie.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";
-import { DEMO, startDemo, TASK } from "./running_demo.ts";
+import { DEMO, startDemo, TASK } from "../tools/running_demo.ts";
 
 Deno.test("each command that the demo suggests works from any directory", async () => {
   await using demo = await startDemo();

@@ -1,9 +1,9 @@
 /** Subscribers of a directory receive what a plain list says, under publishing, late files, prune and kills. */
 import fc from "fast-check";
-import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
-import type { Subscription } from "../../../../mod.ts";
-import { temporaryDirectory } from "../../../support/temporary.ts";
-import { make, nameAt, namesIn } from "../bus_files.ts";
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import type { Subscription } from "../../../mod.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
 import assert from "node:assert/strict";
 
 const FILTERS = [">", "a.x", "a.*", "b"];
