@@ -283,6 +283,11 @@ export interface WorkGroups {
   delete(group: string): Promise<void>;
 }
 
+/** Returns the names of a bus's groups, in order, in the fastest way that it has. */
+export async function groupNames(groups: WorkGroups): Promise<readonly string[]> {
+  return await groups.names?.() ?? (await groups.list()).map(({ name }) => name);
+}
+
 /** Names that every backend takes: as a file, in a URL and as a consumer of NATS. */
 const GROUP_NAME = /^[A-Za-z0-9_-]{1,64}$/;
 

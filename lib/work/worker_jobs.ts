@@ -7,6 +7,9 @@ import type { Job } from "../bus/job.ts";
 import type { Timer } from "../bus/event/time.ts";
 import type { Jobs } from "../bus/work.ts";
 
+/** Maximum time to give back the jobs of a worker that leaves, in milliseconds. Then it counts as vanished. */
+export const LEAVE_MS = 5000;
+
 /** Time for which a job waits for a call of `next()`, in milliseconds. */
 const AHEAD_MS = 10;
 

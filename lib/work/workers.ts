@@ -15,13 +15,10 @@ import { waitAtMost } from "../internal/async/timers.ts";
 import { isOutOfFiles, messageOf } from "../internal/errors.ts";
 import { failureOf, type GroupHost, type Lease } from "./group_host.ts";
 import { type JobRow, JobStore, type Member, type Refusal } from "./job_store.ts";
-import { WorkerJobs } from "./worker_jobs.ts";
+import { LEAVE_MS, WorkerJobs } from "./worker_jobs.ts";
 
 /** Time between two looks at the changes of other processes, in milliseconds. New events are reported at once. */
 const LOOK_MS = 100;
-
-/** Maximum time to give back the jobs of a worker that leaves, in milliseconds. A full disk may prevent it. */
-const LEAVE_MS = 5000;
 
 /** Time until another attempt if an event could not be read because of too many open files, in milliseconds. */
 const RETRY_MS = 1000;

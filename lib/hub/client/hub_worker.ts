@@ -12,7 +12,7 @@ import { topicOf } from "../../bus/event/type_and_id.ts";
 import { Job, type JobAnswer, JobCancelledError, type JobOutput } from "../../bus/job.ts";
 import type { Jobs, WorkOptions } from "../../bus/work.ts";
 import { ExactJson } from "../../internal/text/json.ts";
-import { WorkerJobs } from "../../work/worker_jobs.ts";
+import { LEAVE_MS, WorkerJobs } from "../../work/worker_jobs.ts";
 import { lacks } from "./bare_server.ts";
 import type { Ending } from "./connection.ts";
 import { connectError, isForbidden } from "./connect_error.ts";
@@ -23,12 +23,6 @@ import type { Transport } from "./transport.ts";
 
 /** `ref` of the `__work` that joins the group. */
 const JOIN = "join";
-
-/**
- * Maximum time for the hub to record that the worker leaves, in milliseconds. The end of the connection has the same
- * effect.
- */
-const LEAVE_MS = 5000;
 
 /**
  * Shares of the time after which the hub gives up a silent client. The worker sends a ping after each `ping`, whatever

@@ -8,7 +8,7 @@ import type { BusEvent } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
 import { textLineOf } from "../../bus/event/text.ts";
 import { answerJob, isAnswer, isLost, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
-import { isGroupName, type Jobs, type WorkGroups } from "../../bus/work.ts";
+import { groupNames, isGroupName, type Jobs, type WorkGroups } from "../../bus/work.ts";
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
@@ -65,7 +65,7 @@ export function workDirectory(bus: Bus, stat: Stat): Directory {
 }
 
 async function namesOf(groups: WorkGroups | undefined): Promise<readonly string[]> {
-  return await groups?.names?.() ?? (await groups?.list() ?? []).map(({ name }) => name);
+  return groups === undefined ? [] : await groupNames(groups);
 }
 
 function groupFile(bus: Bus, group: string, format: JobFormat, stat: Stat): File {

@@ -12,7 +12,7 @@ import { warn } from "../../../bus/subscription/subscription.ts";
 import { delayAfterFailure, type WorkOptions } from "../../../bus/work.ts";
 import { waitAtMost } from "../../../internal/async/timers.ts";
 import { VANISHED } from "../../../work/engines.ts";
-import { WorkerJobs } from "../../../work/worker_jobs.ts";
+import { LEAVE_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
@@ -22,8 +22,6 @@ import { reportWorker } from "./worker_reports.ts";
 
 /** Number of signs that a worker gives within the group's ack-wait, less its time to stop. */
 const SIGNS = 6;
-/** Maximum time for giving jobs back when a worker is cancelled, in milliseconds. */
-const LEAVE_MS = 5000;
 /** Time until a worker asks again after the server has refused its request, in milliseconds. */
 const RETRY_MS = 250;
 

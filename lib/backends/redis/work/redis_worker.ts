@@ -13,7 +13,7 @@ import { warn } from "../../../bus/subscription/subscription.ts";
 import { delayAfterFailure, MAX_WORKER_NAME, type WorkOptions } from "../../../bus/work.ts";
 import { waitAtMost } from "../../../internal/async/timers.ts";
 import { VANISHED } from "../../../work/engines.ts";
-import { WorkerJobs } from "../../../work/worker_jobs.ts";
+import { LEAVE_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
 import type { RedisConnection } from "../connection.ts";
 import { countInAttempt } from "../redis_server.ts";
 import { itemsOf, type Reply, textOf } from "../resp.ts";
@@ -30,8 +30,6 @@ const RENEW_MS = 1000;
 const LEASE_MS = 10_000;
 /** Time after a request until the worker stops its jobs, in milliseconds. It is shorter, since timers can be late. */
 const STOP_MS = LEASE_MS - 1000;
-/** Maximum time for giving jobs back when a worker is cancelled, in milliseconds. */
-const LEAVE_MS = 5000;
 
 /** The group's reply to a request. */
 interface Report {

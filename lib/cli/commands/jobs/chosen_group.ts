@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { JobDetails, JobState, WorkGroups } from "../../../bus/work.ts";
+import { groupNames, type JobDetails, type JobState, type WorkGroups } from "../../../bus/work.ts";
 import { RECENT_STATES } from "../../../bus/work_words.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { listed } from "../../options/args.ts";
@@ -32,7 +32,7 @@ export async function chooseGroup(
   action: string,
   ids: readonly string[],
 ): Promise<string> {
-  const all = await groups.names?.() ?? (await groups.list()).map(({ name }) => name);
+  const all = await groupNames(groups);
   if (all.length === 0) throw new CommandError(`${address} has no work group; start one with ollie work -g GROUP`);
   const owners = [];
   if (all.length > 1 && ids.length > 0) {
