@@ -1,7 +1,7 @@
 /** Messages for property tests, generated from the table that also encodes them. */
 import { FILE_NAMES } from "../../lib/ninep/tree/file_names.ts";
 import fc from "fast-check";
-import { type Dialect, type Message, type MessageName, MESSAGES } from "../../lib/ninep/protocol/message.ts";
+import { type Dialect, layoutOf, type Message, type MessageName, MESSAGES } from "../../lib/ninep/protocol/message.ts";
 
 // Generates objects of the kind that the decoder returns.
 const PLAIN = { noNullPrototype: true } as const;
@@ -23,7 +23,7 @@ function stat(dialect: Dialect): fc.Arbitrary<object> {
     uid: text,
     gid: text,
     muid: text,
-    ...(dialect === "9P2000.u" ? { extension: text, n_uid: u32, n_gid: u32, n_muid: u32 } : {}),
+    ...(dialect !== "9P2000" ? { extension: text, n_uid: u32, n_gid: u32, n_muid: u32 } : {}),
   }, PLAIN);
 }
 
@@ -34,6 +34,7 @@ function kind(name: string, dialect: Dialect): fc.Arbitrary<unknown> {
     case "u16":
       return fc.integer({ min: 0, max: 0xffff });
     case "u32":
+    case "optional":
       return u32;
     case "u64":
       return u64;
@@ -55,12 +56,12 @@ function kind(name: string, dialect: Dialect): fc.Arbitrary<unknown> {
 /** Generates any message of a dialect. */
 export function anyMessage(dialect: Dialect): fc.Arbitrary<Message> {
   return fc.oneof(
-    ...Object.entries(MESSAGES).map(([type, { fields, dotu }]) =>
+    ...Object.entries(MESSAGES).map(([type, row]) =>
       fc.record({
         type: fc.constant(type as MessageName),
         tag: fc.integer({ min: 0, max: 0xffff }),
         ...Object.fromEntries(
-          Object.entries<string>(dialect === "9P2000.u" ? { ...fields, ...dotu } : fields)
+          Object.entries(layoutOf(row, dialect))
             .map(([name, kindName]) => [name, kind(kindName, dialect)]),
         ),
       }, PLAIN) as unknown as fc.Arbitrary<Message>
@@ -70,7 +71,7 @@ export function anyMessage(dialect: Dialect): fc.Arbitrary<Message> {
 
 const tag = fc.integer({ min: 0, max: 4 });
 const fid = fc.constantFrom(0, 1, 2, 3, 4, 0xffff_ffff);
-const name = fc.constantFrom(...FILE_NAMES, "..", "nothing", "");
+const name = fc.constantFrom(...FILE_NAMES, "..", ".", "nothing", "");
 const written = fc.constantFrom(
   "color",
   "> payload=base64",
@@ -84,6 +85,13 @@ const written = fc.constantFrom(
   "{}\n",
 );
 const offset = fc.constantFrom(0n, 1n, 10n, 0xffff_ffff_ffff_ffffn);
+
+/** Generates any request that only 9P2000.L has. */
+const linuxRequest = fc.tuple(
+  anyMessage("9P2000.L").filter(({ type }) => type.startsWith("T") && MESSAGES[type].type < 100),
+  tag,
+  fid,
+).map(([message, tag, fid]): Message => "fid" in message ? { ...message, tag, fid } : message);
 
 /** Generates requests in any order. They use few tags and fids, so that these collide. */
 export const request: fc.Arbitrary<Message> = fc.oneof(
@@ -165,4 +173,24 @@ export const request: fc.Arbitrary<Message> = fc.oneof(
   { weight: 4, arbitrary: fc.record({ type: fc.constant("Tclunk" as const), tag, fid }) },
   { weight: 1, arbitrary: fc.record({ type: fc.constant("Tremove" as const), tag, fid }) },
   { weight: 2, arbitrary: fc.record({ type: fc.constant("Tstat" as const), tag, fid }) },
+  {
+    weight: 8,
+    arbitrary: fc.record({
+      type: fc.constant("Tlopen" as const),
+      tag,
+      fid,
+      flags: fc.constantFrom(0, 1, 2, 3, 0o1001, 0o1002, 0o200000, 0xffff_ffff),
+    }),
+  },
+  {
+    weight: 4,
+    arbitrary: fc.record({
+      type: fc.constant("Treaddir" as const),
+      tag,
+      fid,
+      offset,
+      count: fc.constantFrom(0, 1, 100, 0xffff_ffff),
+    }),
+  },
+  { weight: 8, arbitrary: linuxRequest },
 );

@@ -14,7 +14,7 @@
  * | `#` | a comment |
  *
  * Messages are written as `formatMessage` writes them, and strings as JSON has them. A field that is missing in a
- * Twstat is not changed.
+ * Twstat is not changed, and any other missing number is 0. The entries of an Rreaddir are `QID OFFSET TYPE NAME`.
  */
 import assert from "node:assert/strict";
 import { type Bus, MemoryBus } from "../../mod.ts";
@@ -26,11 +26,14 @@ import { listen } from "../../lib/ninep/server/listen.ts";
 import { decodeMessage, encodeMessage } from "../../lib/ninep/protocol/codec.ts";
 import {
   type Dialect,
+  dialectFor,
+  layoutOf,
   type Message,
   type MessageName,
   MESSAGES,
   NOFID,
   NOTAG,
+  QTDIR,
 } from "../../lib/ninep/protocol/message.ts";
 import { NinepServer, type NinepServerOptions } from "../../lib/ninep/server/server.ts";
 import { formatMessage } from "../../lib/ninep/protocol/text.ts";
@@ -104,7 +107,7 @@ export class Conversation implements Disposable {
   async send(...messages: readonly Message[]): Promise<void> {
     await this.sendBytes(...messages.map((message) => {
       // The client parses the answer in the dialect that it offers, even if the server refuses that.
-      if (message.type === "Tversion") this.dialect = message.version === "9P2000.u" ? message.version : "9P2000";
+      if (message.type === "Tversion") this.dialect = dialectFor(message.version) ?? "9P2000";
       return encodeMessage(message, this.dialect);
     }));
   }
@@ -167,7 +170,7 @@ export async function runTranscript(text: string): Promise<void> {
         unsent = [];
         if (line.startsWith("R")) {
           const reply = await conversation.reply();
-          assert.match(reply === undefined ? "closed" : formatMessage(reply), patternOf(line));
+          assert.match(reply === undefined ? "closed" : lineOf(reply), patternOf(line));
         } else if (word === "nothing") {
           const reply = await conversation.ask({ type: "Tflush", tag: 65_000, oldtag: 65_001 });
           assert.deepEqual(reply, { type: "Rflush", tag: 65_000 });
@@ -195,6 +198,22 @@ export async function runTranscript(text: string): Promise<void> {
   }
 }
 
+/** Formats a reply. Unlike `formatMessage`, it shows the entries of an Rreaddir, which no code of Ollie decodes. */
+function lineOf(reply: Message): string {
+  if (reply.type !== "Rreaddir") return formatMessage(reply);
+  const entries = [];
+  for (let rest = reply.data; rest.length > 0;) {
+    const view = new DataView(rest.buffer, rest.byteOffset);
+    const end = 24 + view.getUint16(22, true);
+    const qid = `(${view.getBigUint64(5, true)} ${view.getUint32(1, true)} ${rest[0] === QTDIR ? "d" : "-"})`;
+    entries.push(
+      `${qid} ${view.getBigUint64(13, true)} ${rest[21]} "${new TextDecoder().decode(rest.subarray(24, end))}"`,
+    );
+    rest = rest.subarray(end);
+  }
+  return `Rreaddir tag ${reply.tag} data [${entries.join(", ")}]`;
+}
+
 /** Returns a pattern for the line, in which `...` matches any text. */
 function patternOf(line: string): RegExp {
   return new RegExp(
@@ -213,9 +232,8 @@ export function parseMessage(line: string): Message {
   const words = [...line.matchAll(/"(?:[^"\\]|\\.)*"|[[\](){}]|[^\s[\](){}]+/g)].map(([word]) => word);
   const name = words.shift() ?? "";
   if (!Object.hasOwn(MESSAGES, name)) throw new Error(`there is no message ${name}`);
-  const { fields, dotu } = MESSAGES[name as MessageName];
   const message: Record<string, unknown> = { type: name };
-  const layout: Record<string, string> = { tag: "u16", ...fields, ...dotu };
+  const layout: Record<string, string> = { tag: "u16", ...layoutOf(MESSAGES[name as MessageName], "9P2000.u") };
   while (words.length > 0) {
     const field = words.shift()!;
     message[field] = parseValue(field, layout[field], words);
@@ -232,7 +250,8 @@ function parseValue(name: string, kind: string | undefined, words: string[]): un
     case "u8":
     case "u16":
     case "u32":
-      return NUMBERS[word] ?? (name === "mode" ? parseInt(word, 8) : Number(word));
+    case "optional":
+      return NUMBERS[word] ?? (name === "mode" || name === "flags" ? parseInt(word, 8) : Number(word));
     case "u64":
       return BigInt(word);
     case "string":

@@ -211,7 +211,7 @@ export class NinepSubscription extends RemoteSubscription {
 function wordsFrom(from: StartPosition): string[] {
   if (from === "now") return [];
   if (from === "start") return ["replay=all"];
-  if (from === "latest") return ["replay=latest"];
+  if (from === "latest" || from === "retained") return [`replay=${from}`];
   if ("since" in from) return [`since=${from.since}`];
   if ("last" in from) return [`replay=${from.last}`];
   return [`after=${/[\s"]/.test(from.after) ? JSON.stringify(from.after) : from.after}`];

@@ -7,7 +7,7 @@ import { BusError, GapError, RefusedEventError, SlowConsumerError, UnreadableEve
 import { TopicError } from "../../bus/event/topic.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { FilterError } from "../../filter/filter.ts";
-import { isOutOfFiles } from "../../internal/errors.ts";
+import { causesOf, isOutOfFiles } from "../../internal/errors.ts";
 import { Errno, NinepError } from "./error.ts";
 
 /** Prefix of the error for an event that cannot be read. The next read returns the event after it. */
@@ -57,13 +57,19 @@ export function toNinepError(error: unknown): unknown {
     return new NinepError(`${UNREADABLE}${error.message}`, Errno.EIO, { cause: error });
   }
   if (error instanceof RefusedEventError) {
-    return new NinepError(`${REFUSED}${error.message}`, Errno.EIO, { cause: error });
+    return new NinepError(`${REFUSED}${error.message}`, Errno.EINVAL, { cause: error });
   }
   if (error instanceof GapError) return gapToNinepError(error);
-  if (error instanceof BusError) {
-    return new NinepError(error.message, isOutOfFiles(error) ? Errno.EMFILE : Errno.EIO, { cause: error });
-  }
+  if (error instanceof BusError) return new NinepError(error.message, errnoOf(error), { cause: error });
   return error;
+}
+
+/** Returns the number for a failure of a bus. A program can act on those of a directory's file system. */
+function errnoOf(error: BusError): number {
+  if (isOutOfFiles(error)) return Errno.EMFILE;
+  const causes = causesOf(error).split("\n");
+  const codes = ["ENOSPC", "EDQUOT", "EROFS", "EACCES"] as const;
+  return Errno[codes.find((code) => causes.some((cause) => cause.startsWith(`${code} `))) ?? "EIO"];
 }
 
 /**

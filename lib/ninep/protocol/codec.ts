@@ -5,9 +5,11 @@
  */
 import {
   type Dialect,
+  DIRENT,
+  type Dirent,
   FrameError,
   type Kinds,
-  type Layout,
+  layoutOf,
   type Message,
   type MessageName,
   MESSAGES,
@@ -26,22 +28,25 @@ class Layouts {
   readonly stat: Steps;
 
   constructor(dialect: Dialect) {
-    const steps = (fields: Layout, dotu: Layout): Steps =>
-      Object.entries(dialect === "9P2000.u" ? { ...fields, ...dotu } : fields);
-    const all = Object.entries(MESSAGES).map(([name, { type, fields, dotu }]) => ({
+    const all = Object.entries(MESSAGES).map(([name, row]) => ({
       // The table's keys are the names.
       name: name as MessageName,
-      number: type,
-      steps: steps(fields, dotu),
+      number: row.type,
+      steps: Object.entries(layoutOf(row, dialect)),
     }));
     this.byNumber = new Map(all.map((entry) => [entry.number, entry]));
     // There is an entry for each name.
     this.byName = Object.fromEntries(all.map((entry) => [entry.name, entry])) as unknown as typeof this.byName;
-    this.stat = steps(STAT, STAT_U);
+    this.stat = Object.entries(layoutOf({ fields: STAT, dotu: STAT_U }, dialect));
   }
 }
 
-const LAYOUTS = { "9P2000": new Layouts("9P2000"), "9P2000.u": new Layouts("9P2000.u") };
+const LAYOUTS = {
+  "9P2000": new Layouts("9P2000"),
+  "9P2000.u": new Layouts("9P2000.u"),
+  "9P2000.L": new Layouts("9P2000.L"),
+};
+const DIRENT_STEPS: Steps = Object.entries(DIRENT);
 
 const toUtf8 = new TextEncoder();
 // Not fatal: a mount that sends a name which is not UTF-8 gets an error, and keeps its connection.
@@ -102,6 +107,13 @@ export function encodeMessage(message: Message, dialect: Dialect): Uint8Array {
 export function encodeStat(stat: Stat, dialect: Dialect): Uint8Array {
   const encoder = new Encoder(dialect);
   encoder.entry(stat);
+  return encoder.take();
+}
+
+/** Encodes an entry of a directory for an Rreaddir. */
+export function encodeDirent(dirent: Dirent): Uint8Array {
+  const encoder = new Encoder("9P2000.L");
+  encoder.fields(DIRENT_STEPS, dirent);
   return encoder.take();
 }
 
@@ -166,6 +178,10 @@ class Decoder {
 
   u64(): bigint {
     return this.#view.getBigUint64(this.#pass(8), true);
+  }
+
+  optional(): number {
+    return this.left === 0 ? 0 : this.u32();
   }
 
   string(): string {
@@ -260,7 +276,7 @@ export class Encoder {
       this.u32(0);
       this.u8(number);
       this.u16(message.tag);
-      this.#fields(steps, message);
+      this.fields(steps, message);
     } catch (error) {
       this.#at = start;
       throw error;
@@ -281,10 +297,11 @@ export class Encoder {
 
   /** Adds a stat, with its length before it. */
   entry(stat: Stat): void {
-    this.#counted(() => this.#fields(LAYOUTS[this.dialect].stat, stat));
+    this.#counted(() => this.fields(LAYOUTS[this.dialect].stat, stat));
   }
 
-  #fields(steps: Steps, from: object): void {
+  /** Adds the fields of a message or an entry. */
+  fields(steps: Steps, from: object): void {
     // The types of a message and of its layout come from one table, which TypeScript cannot see in a loop.
     const values = from as Readonly<Record<string, never>>;
     for (const [name, kind] of steps) this[kind](values[name]);
@@ -322,6 +339,10 @@ export class Encoder {
   u64(value = 0n): void {
     const at = this.#pass(8);
     this.#view.setBigUint64(at, value, true);
+  }
+
+  optional(value = 0): void {
+    this.u32(value);
   }
 
   string(value = ""): void {

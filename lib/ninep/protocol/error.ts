@@ -1,8 +1,9 @@
 /**
- * The errors of a 9P server: a text for people, and for 9P2000.u a number for mounts.
+ * The errors of a 9P server: a text for people, and a number for mounts. 9P2000 has only the text, and 9P2000.L only
+ * the number.
  *
  * Over plain 9P2000, Linux's client knows a fixed list of texts and maps any other to errno 526. So the common errors
- * use the texts of that list.
+ * use the texts of that list, and each number has such a text.
  *
  * @module
  */
@@ -40,11 +41,29 @@ export const Errno = {
   EINVAL: 22,
   EMFILE: 24,
   EFBIG: 27,
+  ENOSPC: 28,
   ESPIPE: 29,
+  EROFS: 30,
   EPIPE: 32,
-  ENOBUFS: 105,
   EOPNOTSUPP: 95,
+  ENOBUFS: 105,
+  EDQUOT: 122,
 } as const;
+
+/** The text that a mount maps to each number of the errors that have details. */
+const MOUNT_TEXTS: Readonly<Record<number, string | undefined>> = {
+  [Errno.EIO]: "Input/output error",
+  [Errno.EBADF]: "Bad file descriptor",
+  [Errno.EACCES]: "Permission denied",
+  [Errno.EINVAL]: "Invalid argument",
+  [Errno.EMFILE]: "Too many open files",
+  [Errno.EFBIG]: "File too large",
+  [Errno.ENOSPC]: "No space left on device",
+  [Errno.EROFS]: "Read-only file system",
+  [Errno.EPIPE]: "Broken pipe",
+  [Errno.ENOBUFS]: "No buffer space available",
+  [Errno.EDQUOT]: "Disk quota exceeded",
+};
 
 /** The errors that need no details. */
 const REFUSALS = {
@@ -52,12 +71,14 @@ const REFUSALS = {
   badFid: ["fid unknown or out of range", Errno.EBADF],
   badOffset: ["bad offset in directory read", Errno.ESPIPE],
   fidInUse: ["fid already in use", Errno.EBADF],
+  invalid: ["Invalid argument", Errno.EINVAL],
   isDirectory: ["Is a directory", Errno.EISDIR],
   missing: ["No such file or directory", Errno.ENOENT],
   notDirectory: ["Not a directory", Errno.ENOTDIR],
   notOpen: ["Bad file descriptor", Errno.EBADF],
   notPermitted: ["Operation not permitted", Errno.EPERM],
   permission: ["Permission denied", Errno.EACCES],
+  unsupported: ["Operation not supported", Errno.EOPNOTSUPP],
   wstat: ["wstat prohibited", Errno.EPERM],
 } as const satisfies Record<string, readonly [string, number]>;
 
@@ -69,4 +90,14 @@ const REFUSALS = {
 export function refusal(which: keyof typeof REFUSALS): NinepError {
   const [message, errno] = REFUSALS[which];
   return new NinepError(message, errno);
+}
+
+/** Whether the text of an error says more than its number: it is not one of the common errors. */
+export function hasDetails({ message }: NinepError): boolean {
+  return !Object.values(REFUSALS).some(([common]) => common === message);
+}
+
+/** Returns the text from which a mount of plain 9P2000 learns the number of an error. */
+export function mountTextOf({ message, errno }: NinepError): string {
+  return MOUNT_TEXTS[errno] ?? message;
 }

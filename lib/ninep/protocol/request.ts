@@ -51,7 +51,7 @@ type Options = Partial<EventRequest>;
 
 /**
  * Parses a request:
- * `FILTER... [replay=all | replay=latest | replay=N | since=TIME | after=ID | after=POSITION] [until=now | until=TIME] [payload=base64] [tell=position]`.
+ * `FILTER... [replay=all | replay=latest | replay=retained | replay=N | since=TIME | after=ID | after=POSITION] [until=now | until=TIME] [payload=base64] [tell=position]`.
  * Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's events are names
  * of files, which may have white space.
  *
@@ -112,7 +112,7 @@ function optionIn(name: string, value: string, before: Options): Options {
   throw invalid(
     name === "since"
       ? `since= takes ${TIMES}, not ${text}`
-      : `replay= takes all, latest or a number of events, not ${text}`,
+      : `replay= takes all, latest, retained or a number of events, not ${text}`,
   );
 }
 

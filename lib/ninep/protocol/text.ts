@@ -12,8 +12,8 @@ const MOST_DATA = 200;
 /**
  * Formats a message as a line.
  *
- * A qid is `(path version d)` for a directory and `(path version -)` for a file, a mode is octal, and data are text in
- * quotes.
+ * A qid is `(path version d)` for a directory and `(path version -)` for a file. Modes and flags are octal, and
+ * data are text in quotes.
  *
  * @param message any message
  *
@@ -39,7 +39,7 @@ function formatFields(fields: object): string {
 function formatValue(name: string, value: number | bigint | string | Uint8Array | object): string {
   switch (typeof value) {
     case "number":
-      return name === "mode" || name === "perm" ? formatMode(value) : String(value);
+      return name === "mode" || name === "perm" || name === "flags" ? formatMode(value) : String(value);
     case "bigint":
       return String(value);
     case "string":

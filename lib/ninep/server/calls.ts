@@ -27,18 +27,23 @@ interface Call {
   readonly target?: Call;
 }
 
-/** A Tread that waits for its answer. It is a class to save memory, since ten thousand may wait. */
+/** The reply to a Tread or a Treaddir. */
+type ReadReply = "Rread" | "Rreaddir";
+
+/** A read that waits for its answer. It is a class to save memory, since ten thousand may wait. */
 class ReadCall implements ReadRequest, Call {
   readonly offset: bigint;
   readonly count: number;
   readonly flushes: number[] = [];
+  readonly #reply: ReadReply;
   readonly #tag: number;
   readonly #file: OpenFile;
   readonly #calls: Calls;
 
-  constructor(tag: number, offset: bigint, count: number, file: OpenFile, calls: Calls) {
+  constructor(reply: ReadReply, tag: number, offset: bigint, count: number, file: OpenFile, calls: Calls) {
     this.offset = offset;
     this.count = count;
+    this.#reply = reply;
     this.#tag = tag;
     this.#file = file;
     this.#calls = calls;
@@ -49,7 +54,7 @@ class ReadCall implements ReadRequest, Call {
   }
 
   answer(data: Uint8Array): void {
-    this.#calls.settle(this.#tag, this, { type: "Rread", tag: this.#tag, data });
+    this.#calls.settle(this.#tag, this, { type: this.#reply, tag: this.#tag, data });
   }
 
   fail(error: unknown): void {
@@ -84,12 +89,13 @@ export class Calls {
     return this.#calls.has(tag);
   }
 
-  /** Adds a Tread, which its file answers. */
+  /** Adds a read, which its file answers. */
   addRead(
+    reply: ReadReply,
     tag: number,
     { offset, count, file }: Pick<ReadRequest, "offset" | "count"> & { file: OpenFile },
   ): ReadRequest {
-    const call = new ReadCall(tag, offset, count, file, this);
+    const call = new ReadCall(reply, tag, offset, count, file, this);
     this.#calls.set(tag, call);
     return call;
   }

@@ -1,14 +1,18 @@
 /**
  * Answers the reads of a directory. Each gets as many whole entries as fit: read(5).
  *
+ * In 9P2000 an offset counts bytes, and a client can only continue or begin again. In 9P2000.L it counts entries, and a
+ * client can seek to any of them.
+ *
  * A directory may have a million entries, so the server lists only as many as the client asks for.
  *
  * @module
  */
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { concatenated } from "../../internal/bytes.ts";
-import { encodeStat } from "../protocol/codec.ts";
+import { encodeDirent, encodeStat } from "../protocol/codec.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
+import { direntOf } from "../protocol/linux.ts";
 import type { Directory, OpenFile, OpenMode, ReadRequest, WriteRequest } from "../tree/file.ts";
 import type { MemoryOwner } from "../../internal/memory.ts";
 import type { Stat } from "../protocol/message.ts";
@@ -51,6 +55,9 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
   #more: AsyncIterator<readonly Stat[]> | undefined;
   /** The offset that the next read must have, unless it begins anew. */
   #offset: bigint | undefined;
+  /** Number of entries that the listing has returned, and of those that the client has asked to skip. */
+  #listed = 0n;
+  #skipped = 0n;
   /** Number of bytes by which the last answer was shorter than its read. */
   #lacking: number | undefined;
 
@@ -87,9 +94,10 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
     this.#how.memory.give(this);
   }
 
-  /** Drops the rest of a listing that the client has not read for long. To read it, the client has to begin again. */
+  /** Drops the rest of a listing that the client has not read for long. Only 9P2000.L can continue it. */
   drop(): void {
-    this.#stop();
+    this.#more?.return?.().catch(() => {});
+    this.#more = undefined;
     this.#entries = [];
     this.#offset = undefined;
   }
@@ -102,8 +110,7 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
       const end = "list" in this.#directory.entries ? await this.#listings.begin() : undefined;
       try {
         if (!this.#waiting.has(request)) continue;
-        if (request.offset === 0n) this.#begin();
-        else if (request.offset !== this.#offset) throw refusal("badOffset");
+        if (request.offset === 0n || request.offset !== this.#offset) this.#begin(request.offset);
         if (this.#more !== undefined) await this.#list(request.count);
         const room = request.room();
         if (room !== undefined) await room;
@@ -124,22 +131,23 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
     if (bytes > 0) this.#how.memory.take(this, bytes);
   }
 
-  #begin(): void {
+  #begin(offset: bigint): void {
+    if (offset > 0n && this.#how.dialect !== "9P2000.L") throw refusal("badOffset");
     const { entries } = this.#directory;
-    this.#stop();
-    this.#offset = 0n;
-    if ("list" in entries) {
-      this.#entries = [];
-      this.#more = entries.list()[Symbol.asyncIterator]();
-    } else {
-      this.#entries = Array.from(entries.values(), ({ stat }) => encodeStat(stat, this.#how.dialect));
-    }
+    this.drop();
+    this.#offset = this.#skipped = offset;
+    this.#listed = 0n;
+    if ("list" in entries) this.#more = entries.list()[Symbol.asyncIterator]();
+    else for (const { stat } of entries.values()) this.#add(stat);
   }
 
-  /** Ends the listing. */
-  #stop(): void {
-    this.#more?.return?.().catch(() => {});
-    this.#more = undefined;
+  /** Adds the next entry of the listing, unless it is to be skipped. Returns the bytes that it has added. */
+  #add(stat: Stat): number {
+    if (++this.#listed <= this.#skipped) return 0;
+    const { dialect } = this.#how;
+    const entry = dialect === "9P2000.L" ? encodeDirent(direntOf(stat, this.#listed)) : encodeStat(stat, dialect);
+    this.#entries.push(entry);
+    return entry.length;
   }
 
   /** Lists entries until they fill a read or a page, or there are no more. */
@@ -154,11 +162,7 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
           this.#more = undefined;
           return;
         }
-        for (const stat of value) {
-          const entry = encodeStat(stat, this.#how.dialect);
-          this.#entries.push(entry);
-          bytes += entry.length;
-        }
+        for (const stat of value) bytes += this.#add(stat);
       }
     } catch (error) {
       // The listing is incomplete, so the client has to begin again at offset 0.
@@ -178,8 +182,9 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
     if (bytes === 0 && count > 0 && count !== this.#lacking && this.#entries.length > 0) {
       throw new NinepError(`a read of ${count} bytes has no room for an entry of the directory`, Errno.EINVAL);
     }
-    this.#lacking = bytes === 0 ? undefined : count - bytes;
-    this.#offset = (this.#offset ?? 0n) + BigInt(bytes);
+    const isReaddir = this.#how.dialect === "9P2000.L";
+    this.#lacking = bytes === 0 || isReaddir ? undefined : count - bytes;
+    this.#offset = (this.#offset ?? 0n) + BigInt(isReaddir ? taken : bytes);
     return concatenated(this.#entries.splice(0, taken));
   }
 }

@@ -6,7 +6,7 @@
  */
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Directory, File, OpenFile, OpenMode } from "../tree/file.ts";
-import { MAXWELEM, NOFID, type Qid } from "../protocol/message.ts";
+import { type Dialect, MAXWELEM, NOFID, type Qid, type Stat } from "../protocol/message.ts";
 
 /** The state of one fid. */
 export interface Fid {
@@ -32,6 +32,7 @@ export interface Walk {
   readonly to: number;
   /** The steps, which may be `..`. */
   readonly names: readonly string[];
+  readonly dialect: Dialect;
   /** The directories from the root to where the walk is. */
   readonly path: (File | Directory)[];
   /** The qid of each file on the way. If they are fewer than the steps, the walk failed there. */
@@ -89,17 +90,20 @@ export class FidTable {
    * Walks from a fid. {@linkcode arrive} then adds the new one.
    *
    * @param names the steps, which may be `..`
+   * @param dialect in 9P2000.L, as in Unix, a walk may begin at an open file and have the step `.`
    * @returns the walk; a promise if a directory on the way takes time to find an entry
    * @throws {NinepError} If the first step fails, or the new fid cannot be added.
    */
-  walk(from: number, to: number, names: readonly string[]): Walk | Promise<Walk> {
+  walk(from: number, to: number, names: readonly string[], dialect: Dialect): Walk | Promise<Walk> {
     const { path, opened } = this.get(from);
-    if (opened !== undefined) throw new NinepError("cannot walk from a fid that is open", Errno.EINVAL);
+    if (opened !== undefined && (dialect !== "9P2000.L" || to === from)) {
+      throw new NinepError("cannot walk from a fid that is open", Errno.EINVAL);
+    }
     if (names.length > MAXWELEM) {
       throw new NinepError(`a walk can take ${MAXWELEM} steps, not ${names.length}`, Errno.EINVAL);
     }
     if (to !== from && this.#fids.has(to)) throw refusal("fidInUse");
-    return goOn({ from, to, names, path: [...path], qids: [] });
+    return goOn({ from, to, names, dialect, path: [...path], qids: [] });
   }
 
   /**
@@ -149,12 +153,17 @@ export function fileOf({ path }: Fid): File | Directory {
   return path[path.length - 1];
 }
 
+/** Returns the attributes of the content that a fid has opened, or else those that its walk has found. */
+export function statOfFid(fid: Fid): Stat {
+  return (typeof fid.opened === "object" ? fid.opened.file.stat : undefined) ?? fileOf(fid).stat;
+}
+
 /** Takes the steps of a walk that are left. */
 function goOn(walk: Walk): Walk | Promise<Walk> {
-  const { names, path, qids } = walk;
+  const { names, qids } = walk;
   try {
     while (qids.length < names.length) {
-      const next = step(path, names[qids.length]);
+      const next = step(walk, names[qids.length]);
       if (next instanceof Promise) {
         return next.then((found) => enter(walk, found)).then(goOn, (error) => fail(walk, error));
       }
@@ -173,9 +182,10 @@ function fail(walk: Walk, error: unknown): Walk {
 }
 
 /** Finds where one step leads. */
-function step(path: (File | Directory)[], name: string): ReturnType<Directory["entries"]["get"]> {
+function step({ path, dialect }: Walk, name: string): ReturnType<Directory["entries"]["get"]> {
   const here = path[path.length - 1];
   if (!("entries" in here)) throw refusal("notDirectory");
+  if (name === "." && dialect === "9P2000.L") return path.pop();
   if (name !== "..") return here.entries.get(name);
   if (path.length > 1) path.pop();
   return path.pop();

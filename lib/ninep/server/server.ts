@@ -1,6 +1,6 @@
 /**
- * A 9P2000 and 9P2000.u server. It serves a tree of files over any stream of bytes, to any number of connections at
- * once.
+ * A server of 9P2000, 9P2000.u and 9P2000.L. It serves a tree of files over any stream of bytes, to any number of
+ * connections at once.
  *
  * @module
  */

@@ -14,12 +14,24 @@ import type { MemoryBudget, MemoryOwner, Quota } from "../../internal/memory.ts"
 import type { ByteStream } from "../../internal/network/input.ts";
 import { GAP } from "../protocol/bus_error.ts";
 import { decodeMessage } from "../protocol/codec.ts";
-import { Errno, NinepError, refusal } from "../protocol/error.ts";
+import { Errno, hasDetails, mountTextOf, NinepError, refusal } from "../protocol/error.ts";
 import { FrameReader, FrameWriter } from "../protocol/frames.ts";
 import {
+  attributesOf,
+  type Change,
+  changeOfSetattr,
+  changeOfWstat,
+  FILE_SYSTEM,
+  LOCK_SUCCESS,
+  LOCK_UNLOCKED,
+  modeOf,
+  O_DIRECTORY,
+} from "../protocol/linux.ts";
+import {
   type Dialect,
-  type Fields,
+  dialectFor,
   FrameError,
+  hasRequest,
   IOHDRSZ,
   type Message,
   type MessageOf,
@@ -31,11 +43,12 @@ import {
   OTRUNC,
   OWRITE,
   type Qid,
+  type Stat,
 } from "../protocol/message.ts";
-import type { Directory, OpenFile, OpenMode, ReadRequest, WriteRequest } from "../tree/file.ts";
+import type { Directory, File, OpenFile, OpenMode, ReadRequest, WriteRequest } from "../tree/file.ts";
 import { type Answers, Calls } from "./calls.ts";
 import { DirectoryReads, Listings } from "./directory_reads.ts";
-import { type Fid, FidTable, fileOf, type Walk } from "./fids.ts";
+import { type Fid, FidTable, fileOf, statOfFid, type Walk } from "./fids.ts";
 
 /** Options of a {@linkcode Session}. */
 export interface SessionOptions {
@@ -81,10 +94,16 @@ const MIN_WRITE_BYTES = 64 * 1024;
 /** Maximum characters of an error, each of up to three bytes, and the bytes of an Rerror besides them. */
 const MAX_ERROR_CHARACTERS = 300;
 const RERROR_BYTES = 13;
+/** Maximum characters of the error that the session keeps for the file `error`. */
+const MAX_LAST_ERROR_CHARACTERS = 2000;
+/** The names of the tree in a Tattach. diod's clients send `ctl` unless the user names another. */
+const TREE_NAMES = ["", "/", "ctl"];
 /** Number of requests that are received together, so that a Tflush comes in time for the request before it. */
 const TOGETHER = 16;
 /** Bytes of a request above which it may take a millisecond, so that the session looks whether the turn is over. */
 const LONG_REQUEST_BYTES = 8 * 1024;
+
+const utf8 = new TextEncoder();
 
 /** One connection. */
 export class Session implements Answers, MemoryOwner {
@@ -98,6 +117,10 @@ export class Session implements Answers, MemoryOwner {
   readonly #walking = new Map<number, PromiseWithResolvers<void>>();
   /** The dialect in use; `undefined` until a version is agreed on. */
   #dialect: Dialect | undefined;
+  /** Whether the client has opened a file as a mount does. A mount passes on the number of an error, not its text. */
+  #isMount = false;
+  /** The last error that had details, as a line. A slice of its text would keep all of the text in memory. */
+  #lastError: Uint8Array | undefined;
   #iounit = FIRST_MESSAGE_BYTES - IOHDRSZ;
   readonly #output: FrameWriter;
   /** Resolves when the files of all fids that are gone have been closed. */
@@ -257,7 +280,12 @@ export class Session implements Answers, MemoryOwner {
     return this.#rerror(tag, new NinepError("Input/output error", Errno.EIO));
   }
 
-  #rerror(tag: number, { message, errno }: NinepError): Message {
+  #rerror(tag: number, error: NinepError): Message {
+    const { message, errno } = error;
+    if (hasDetails(error)) this.#lastError = utf8.encode(`${message.slice(0, MAX_LAST_ERROR_CHARACTERS)}\n`);
+    const { dialect } = this.#output;
+    if (dialect === "9P2000.L") return { type: "Rlerror", tag, ecode: errno };
+    if (dialect === "9P2000" && this.#isMount) return { type: "Rerror", tag, ename: mountTextOf(error), errno };
     const room = Math.floor((this.#iounit + IOHDRSZ - RERROR_BYTES) / 3);
     // A client parses the JSON of a gap, so it needs all of it.
     const length = message.startsWith(GAP) ? room : Math.min(room, MAX_ERROR_CHARACTERS);
@@ -280,47 +308,80 @@ export class Session implements Answers, MemoryOwner {
   }
 
   #dispatch(message: Message, dialect: Dialect): void {
-    const { tag } = message;
+    const { type, tag } = message;
+    if (type.startsWith("T") && !hasRequest(dialect, type)) throw refusal("unsupported");
+    if (type === "Tflush") return this.#calls.flush(tag, message.oldtag);
+    // diod's clients continue only after ENOENT.
+    if (type === "Tauth") throw refusal(dialect === "9P2000.L" ? "missing" : "authentication");
+    if (type === "Tattach") return this.send({ type: "Rattach", tag, qid: this.#attach(message) });
+    if (!("fid" in message)) throw new FrameError(`a client sent ${type}, which is for servers`);
+    const fid = this.#fids.get(message.fid);
     switch (message.type) {
-      case "Tauth":
-        throw refusal("authentication");
-      case "Tattach":
-        return this.send({ type: "Rattach", tag, qid: this.#attach(message) });
-      case "Tflush":
-        return this.#calls.flush(tag, message.oldtag);
       case "Twalk":
-        return this.#walk(message);
+        return this.#walk(message, dialect);
       case "Topen":
-        return this.#open(message, dialect);
-      case "Tcreate":
-        this.#fids.get(message.fid);
-        throw refusal("permission");
+        return this.#open(message, message.mode, dialect);
+      case "Tlopen":
+        if (message.flags & O_DIRECTORY && !("entries" in fileOf(fid))) throw refusal("notDirectory");
+        return this.#open(message, modeOf(message.flags), dialect);
       case "Tread":
-        return this.#read(message);
+      case "Treaddir":
+        return this.#read(message, fid);
       case "Twrite":
-        return this.#writeFile(message);
+        return this.#writeFile(message, fid);
       case "Tclunk":
         return this.#clunk(message);
+      case "Tstat":
+        return this.#stat(tag, fid, (stat) => ({ type: "Rstat", tag, stat }));
+      case "Tgetattr":
+        return this.#stat(tag, fid, (stat) => ({ type: "Rgetattr", tag, ...attributesOf(stat) }));
+      case "Twstat":
+        checkChange(fileOf(fid), changeOfWstat(message));
+        return this.send({ type: "Rwstat", tag });
+      case "Tsetattr":
+        checkChange(fileOf(fid), changeOfSetattr(message));
+        return this.send({ type: "Rsetattr", tag });
+      case "Tstatfs":
+        return this.send({ type: "Rstatfs", tag, ...FILE_SYSTEM });
+      case "Tfsync":
+        // A write has taken effect when it is answered.
+        return this.send({ type: "Rfsync", tag });
+      case "Tlock":
+        // Linux asks once it holds the lock against its own processes. In the other dialects, it does not ask.
+        return this.send({ type: "Rlock", tag, status: LOCK_SUCCESS });
+      case "Tgetlock": {
+        const { start, length, proc_id, client_id } = message;
+        return this.send({ type: "Rgetlock", tag, locktype: LOCK_UNLOCKED, start, length, proc_id, client_id });
+      }
+      case "Tcreate":
+      case "Tlcreate":
+      case "Tmkdir":
+      case "Tmknod":
+      case "Tsymlink":
+      case "Tlink":
+        throw refusal("permission");
       case "Tremove":
-        this.#fids.get(message.fid);
         this.#attempt(() => this.#forgetFid(message.fid));
         throw refusal("notPermitted");
-      case "Tstat":
-        return this.send({ type: "Rstat", tag, stat: fileOf(this.#fids.get(message.fid)).stat });
-      case "Twstat":
-        this.#fids.get(message.fid);
-        if (!isHarmless(message.stat)) throw refusal("wstat");
-        return this.send({ type: "Rwstat", tag });
-      default:
-        throw new FrameError(`a client sent ${message.type}, which is for servers`);
+      case "Tunlinkat":
+      case "Trename":
+      case "Trenameat":
+        throw refusal("notPermitted");
+      case "Treadlink":
+        throw refusal("invalid");
+      case "Txattrwalk":
+      case "Txattrcreate":
+        throw refusal("unsupported");
     }
   }
 
   /** Resets the session: version(5). */
   #version({ tag, msize, version }: MessageOf<"Tversion">): void {
     this.#reset();
+    this.#isMount = false;
+    this.#lastError = undefined;
     const agreed = Math.min(msize, this.#options.maxMessageBytes);
-    const dialect = agreeOn(version);
+    const dialect = dialectFor(version);
     this.#dialect = msize < MIN_MESSAGE_BYTES ? undefined : dialect;
     // A client parses an Rerror in the dialect that it offered, also before a version is agreed on.
     this.#output.dialect = dialect ?? "9P2000";
@@ -338,13 +399,13 @@ export class Session implements Answers, MemoryOwner {
 
   #attach({ fid, afid, aname }: MessageOf<"Tattach">): Qid {
     if (afid !== NOFID) throw refusal("authentication");
-    if (aname !== "" && aname !== "/") throw refusal("missing");
+    if (!TREE_NAMES.includes(aname)) throw refusal("missing");
     this.#fids.attach(fid, this.#options.root);
     return this.#options.root.stat.qid;
   }
 
-  #walk({ tag, fid, newfid, wname }: MessageOf<"Twalk">): void {
-    const walk = this.#fids.walk(fid, newfid, wname);
+  #walk({ tag, fid, newfid, wname }: MessageOf<"Twalk">, dialect: Dialect): void {
+    const walk = this.#fids.walk(fid, newfid, wname, dialect);
     if (!(walk instanceof Promise)) return this.send(this.#arrive(tag, walk));
     this.#arrived(newfid);
     this.#walking.set(newfid, Promise.withResolvers());
@@ -363,7 +424,7 @@ export class Session implements Answers, MemoryOwner {
     this.#walking.delete(fid);
   }
 
-  #open({ tag, fid: number, mode }: MessageOf<"Topen">, dialect: Dialect): void {
+  #open({ type, tag, fid: number }: MessageOf<"Topen"> | MessageOf<"Tlopen">, mode: number, dialect: Dialect): void {
     const fid = this.#fids.get(number);
     if (fid.opened !== undefined) throw new NinepError("the fid is open already", Errno.EBADF);
     const access = mode & 3;
@@ -375,15 +436,18 @@ export class Session implements Answers, MemoryOwner {
       copied: fid.copied,
       iounit: this.#iounit,
       memory: this.#options.fileMemory,
+      lastError: this.#lastError,
     };
-    const answer = (): Message => ({ type: "Ropen", tag, qid: node.stat.qid, iounit: this.#iounit });
+    const reply = type === "Topen" ? "Ropen" : "Rlopen";
+    const answer = (): Message => ({ type: reply, tag, qid: statOfFid(fid).qid, iounit: this.#iounit });
     if ("entries" in node) {
       if (access !== OREAD || (mode & OTRUNC) !== 0) throw refusal("isDirectory");
       if ((mode & ORCLOSE) !== 0) throw refusal("permission");
       fid.opened = { file: new DirectoryReads(node, how, this.#listings), how };
       return this.send(answer());
     }
-    const truncates = (mode & OTRUNC) !== 0 && (node.stat.mode & 0o222) === 0;
+    this.#isMount ||= fid.copied;
+    const truncates = (mode & OTRUNC) !== 0 && !isWritable(node);
     if (access === OEXEC || truncates || (mode & ORCLOSE) !== 0) throw refusal("permission");
     const file = node.open(how);
     if (!(file instanceof Promise)) {
@@ -408,16 +472,27 @@ export class Session implements Answers, MemoryOwner {
     throw refusal("badFid");
   }
 
-  #read({ tag, fid: number, offset, count }: MessageOf<"Tread">): void {
-    const { opened } = this.#fids.get(number);
+  #stat(tag: number, fid: Fid, answer: (stat: Stat) => Message): void {
+    const file = fileOf(fid);
+    const latest = fid.opened === undefined && "open" in file ? file.latestStat?.() : undefined;
+    if (latest === undefined) this.send(answer(statOfFid(fid)));
+    else this.#calls.addPromise(tag, latest, answer, () => {});
+  }
+
+  #read({ type, tag, offset, count }: MessageOf<"Tread"> | MessageOf<"Treaddir">, { opened }: Fid): void {
     const most = Math.min(count, this.#iounit);
     if (typeof opened !== "object" || !opened.how.read) throw refusal("notOpen");
-    const call = this.#calls.addRead(tag, { offset, count: most, file: opened.file });
+    const needsReaddir = opened.how.dialect === "9P2000.L" && opened.file instanceof DirectoryReads;
+    if (needsReaddir !== (type === "Treaddir")) throw refusal(needsReaddir ? "isDirectory" : "notDirectory");
+    const call = this.#calls.addRead(needsReaddir ? "Rreaddir" : "Rread", tag, {
+      offset,
+      count: most,
+      file: opened.file,
+    });
     this.#ask(call, () => opened.file.read(call));
   }
 
-  #writeFile({ tag, fid: number, offset, data }: MessageOf<"Twrite">): void {
-    const { opened } = this.#fids.get(number);
+  #writeFile({ tag, offset, data }: MessageOf<"Twrite">, { opened }: Fid): void {
     if (typeof opened !== "object") throw refusal("notOpen");
     if (!opened.how.write) throw refusal(opened.file instanceof DirectoryReads ? "isDirectory" : "notOpen");
     const answerWith = this.#calls.add(tag);
@@ -477,22 +552,15 @@ export class Session implements Answers, MemoryOwner {
   }
 }
 
-/** Chooses the dialect that both sides speak: version(5). */
-function agreeOn(version: string): Dialect | undefined {
-  if (version === "9P2000.u") return version;
-  const [, number] = /^9P(\d+)(?:\.|$)/.exec(version) ?? [];
-  return Number(number) >= 2000 ? "9P2000" : undefined;
+/** Refuses a change of attributes, unless it sets only times and a length of 0, as a mount does for `echo x > file`. */
+function checkChange(file: File | Directory, { length, hasMore }: Change): void {
+  if (hasMore || (length ?? 0n) > 0n) throw refusal("wstat");
+  if (length !== undefined && !isWritable(file)) throw refusal("entries" in file ? "isDirectory" : "permission");
 }
 
-/** Whether a Twstat sets only a length of 0 and times, as a mount does for a truncating open and for an fsync. */
-function isHarmless(stat: Fields<"Twstat">["stat"]): boolean {
-  const { type, dev, qid, mode, length, name, uid, gid, muid, extension = "", n_uid, n_gid, n_muid } = stat;
-  const untouched32 = 0xffff_ffff;
-  const untouched64 = 0xffff_ffff_ffff_ffffn;
-  return (length === 0n || length === untouched64) && type === 0xffff &&
-    qid.type === 0xff && qid.version === untouched32 && qid.path === untouched64 &&
-    [dev, mode, n_uid ?? untouched32, n_gid ?? untouched32, n_muid ?? untouched32].every((n) => n === untouched32) &&
-    [name, uid, gid, muid, extension].every((text) => text === "");
+/** Whether any client may write to a file. */
+function isWritable({ stat }: File | Directory): boolean {
+  return (stat.mode & 0o222) !== 0;
 }
 
 function isDisconnection(error: unknown): boolean {

@@ -8,7 +8,7 @@ import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { OpenFile, ReadRequest, WriteRequest } from "./file.ts";
 
 /**
- * The content of a file that does not change while it is open: `stats` and `id`.
+ * The content of a file that does not change while it is open: `stats`, `id` and `error`.
  */
 export class FixedContent implements OpenFile {
   readonly #content: Uint8Array;

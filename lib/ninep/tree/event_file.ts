@@ -11,14 +11,15 @@ import type { File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
 import type { Stat } from "../protocol/message.ts";
 import { toNinepError } from "../protocol/bus_error.ts";
 import { ContentReads } from "./content.ts";
-import { pathOf, secondsOf, statOf } from "./stat.ts";
+import { nanosecondsOf, pathOf, secondsOf, statOf } from "./stat.ts";
 
 /** Memory of an open file besides the payload, in bytes. */
 const FILE_BYTES = 1024;
 
-/** The attributes of an event's file. */
-export function eventStat({ name, time, bytes }: CatalogEntry): Stat {
-  return statOf({ name, permissions: 0o444, path: pathOf(name), seconds: secondsOf(time), length: bytes });
+/** Returns the attributes of an event's file. Its qid differs from that of an earlier event with the same name. */
+export function eventStat({ name, id, time, bytes }: CatalogEntry): Stat {
+  const [seconds, nanoseconds] = [secondsOf(time), nanosecondsOf(time)];
+  return statOf({ name, permissions: 0o444, path: pathOf(`${name}/${id}`), seconds, nanoseconds, length: bytes });
 }
 
 /**
@@ -35,11 +36,12 @@ export function eventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEnt
     if (event === undefined) throw refusal("missing");
     return event.payload;
   };
+  const stat = eventStat(entry);
   return {
-    stat: eventStat(entry),
+    stat,
     async open({ write, memory }) {
       if (write) throw refusal("permission");
-      const file = new OpenEvent(payload, memory);
+      const file = new OpenEvent(stat, payload, memory);
       try {
         await file.load();
         return file;
@@ -55,6 +57,7 @@ export function eventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEnt
  * again for the next Tread.
  */
 class OpenEvent implements OpenFile, MemoryOwner {
+  readonly stat: Stat;
   readonly #read: () => Promise<Uint8Array>;
   readonly #memory: MemoryBudget;
   readonly #reads = new ContentReads();
@@ -62,7 +65,8 @@ class OpenEvent implements OpenFile, MemoryOwner {
   #loading: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(read: () => Promise<Uint8Array>, memory: MemoryBudget) {
+  constructor(stat: Stat, read: () => Promise<Uint8Array>, memory: MemoryBudget) {
+    this.stat = stat;
     this.#read = read;
     this.#memory = memory;
   }

@@ -13,18 +13,20 @@
  * | `log/` | r | the stored events, by day |
  * | `groups` | rw | the work groups, and commands for their jobs |
  * | `work/` | rw | a file for each work group: one job at a time |
+ * | `error` | r | the reason of the connection's last error, which a mount cannot show |
  *
  * @module
  */
 import type { Bus, Published, PublishOptions } from "../../bus/bus.ts";
-import type { BusEvent } from "../../bus/event/event.ts";
+import { RefusedEventError } from "../../bus/errors.ts";
+import { type BusEvent, MAX_PAYLOAD_BYTES } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
 import type { EventLine } from "../../bus/event/line.ts";
 import { textOf } from "../../bus/event/text.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import { MemoryBudget } from "../../internal/memory.ts";
-import { textIn, toNinepError } from "../protocol/bus_error.ts";
+import { REFUSED, textIn, toNinepError } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { FixedContent } from "./content.ts";
@@ -157,6 +159,10 @@ export class EventTree {
       "log": (stat) => logDirectory(catalog, stat),
       "groups": [0o666, ({ memory }) => new GroupsFile(bus, memory)],
       "work": (stat) => workDirectory(bus, stat),
+      "error": [0o444, ({ write, lastError }) => {
+        if (write) throw refusal("permission");
+        return new FixedContent(lastError ?? "");
+      }],
     };
     const seconds = Math.floor(Date.now() / 1000);
     const entries = FILE_NAMES.map((name, i): [string, File | Directory] => {
@@ -180,10 +186,13 @@ export class EventTree {
   }
 
   async #publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    const published = await this.#bus.publish(topic, payload, options);
+    const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
+    const published = await this.#bus.publish(topic, payload, options).catch((error) => {
+      const isTooLong = error instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES;
+      throw isTooLong ? new NinepError(`${REFUSED}${error.message}`, Errno.EFBIG, { cause: error }) : error;
+    });
     // The result may be that of an earlier event with another topic and payload, or of one that is published later.
     if ((options?.deduplicationId ?? options?.due ?? options?.cron) !== undefined) return published;
-    const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
     this.#latest.published({ ...published, topic, bytes });
     return published;
   }

@@ -34,6 +34,12 @@ export interface File {
   /** Its attributes. */
   readonly stat: Stat;
   /**
+   * Returns its attributes as they are now, if they change. A mount keeps the fid of a name for any length of time.
+   *
+   * @throws {NinepError} If the file is gone.
+   */
+  latestStat?(): Promise<Stat>;
+  /**
    * Opens the file for one fid.
    *
    * @param how the mode
@@ -56,12 +62,16 @@ export interface OpenMode {
   readonly iounit: number;
   /** Limits the bytes that open files keep for the next reads of their clients. */
   readonly memory: MemoryBudget;
+  /** The last error with details that the connection has had, as a line. */
+  readonly lastError?: Uint8Array;
 }
 
 /** A file that a fid has opened. It answers each request exactly once, at once or later. */
 export interface OpenFile {
   /** Approximate memory that it takes, in kilobytes, besides what {@linkcode OpenMode.memory} limits. `@default {0}` */
   readonly kilobytes?: number;
+  /** The attributes of its content, which may be newer than those of the {@linkcode File}. */
+  readonly stat?: Stat;
   /** Answers a read. Called only if the file was opened for reading. */
   read(request: ReadRequest): void;
   /** Answers a write. Called only if the file was opened for writing. */

@@ -143,7 +143,7 @@ export class RecordReads {
     const { copied, dialect, iounit } = this.#how;
     if (last === undefined || !copied || offset !== last.end) return false;
     if (count === last.lacking) return true;
-    return last.longest && count > last.lacking && (count < iounit || dialect === "9P2000.u" || iounit > FUSE_IOUNIT);
+    return last.longest && count > last.lacking && (count < iounit || dialect !== "9P2000" || iounit > FUSE_IOUNIT);
   }
 
   /**

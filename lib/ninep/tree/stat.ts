@@ -22,12 +22,18 @@ export interface FileAttributes {
   readonly path: bigint;
   /** Seconds since 1970. */
   readonly seconds: number;
+  /** Nanoseconds after these. */
+  readonly nanoseconds?: number;
   /** Bytes; 0 for a file that is a stream. */
   readonly length?: number;
 }
 
-/** Returns the attributes of a file. */
-export function statOf({ name, permissions, isDirectory, path, seconds, length = 0 }: FileAttributes): Stat {
+/**
+ * Returns the attributes of a file. The version of its qid is always 0, which tells Linux since 6.4 not to cache the
+ * file, whatever the options of the mount. So a stored event has a path of its own instead.
+ */
+export function statOf(attributes: FileAttributes): Stat {
+  const { name, permissions, isDirectory, path, seconds, nanoseconds, length = 0 } = attributes;
   return {
     type: 0,
     dev: 0,
@@ -44,6 +50,7 @@ export function statOf({ name, permissions, isDirectory, path, seconds, length =
     n_uid: NO_USER,
     n_gid: NO_USER,
     n_muid: NO_USER,
+    ...(nanoseconds === undefined ? {} : { mtime_nsec: nanoseconds }),
   };
 }
 
@@ -65,4 +72,10 @@ export function pathOf(text: string): bigint {
  */
 export function secondsOf(time: string): number {
   return Math.min(Math.max(0, Math.floor(millisecondsOf(time) / 1000)) || 0, 0xffff_ffff);
+}
+
+/** Returns the nanoseconds that an event's time has after its second. */
+export function nanosecondsOf(time: string): number {
+  const [, fraction = ""] = /\.(\d{1,9})/.exec(time) ?? [];
+  return Number(fraction.padEnd(9, "0"));
 }

@@ -1,5 +1,6 @@
 /**
- * The directory `topics`: a file for each topic, with the payload of its last event.
+ * The directory `topics`: a file for each topic, with the payload of its last event. A fid refers to the topic until
+ * it is opened, and then to the event that was the last at that time.
  *
  * @module
  */
@@ -9,6 +10,7 @@ import { type BusEvent, type EventHead, isAfter } from "../../bus/event/event.ts
 import type { Timer } from "../../bus/event/time.ts";
 import { encodeTopic } from "../../bus/event/topic.ts";
 import { toNinepError } from "../protocol/bus_error.ts";
+import { refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { eventFile, eventStat } from "./event_file.ts";
 import type { Directory } from "./file.ts";
@@ -29,12 +31,20 @@ export function topicsDirectory(latest: LatestEvents, catalog: EventCatalog, sta
       throw toNinepError(error);
     }
   };
+  const lastOf = async (name: string) => {
+    const entry = (await events()).get(name);
+    if (entry === undefined) throw refusal("missing");
+    return eventFile(catalog, entry);
+  };
   return {
     stat,
     entries: {
       async get(name) {
-        const entry = (await events()).get(name);
-        return entry && eventFile(catalog, entry);
+        return {
+          stat: (await lastOf(name)).stat,
+          latestStat: async () => (await lastOf(name)).stat,
+          open: async (how) => await (await lastOf(name)).open(how),
+        };
       },
       async *list() {
         for (const entry of (await events()).values()) yield [eventStat(entry)];

@@ -1,19 +1,25 @@
-/** The client in go/main.go, which reads events by a Go library for 9P. */
+/** The clients in go/, which use the files through two Go libraries for 9P. */
 import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { NinepClient } from "../../../lib/ninep/client/client.ts";
-import { NinepBus } from "../../../lib/ninep/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
+/** Builds a package of go/ into a directory. Returns the path of the program. */
+async function build(name: string, directory: string): Promise<string> {
+  const program = `${directory}/program`;
+  const source = new URL("go", import.meta.url).pathname;
+  const command = new Deno.Command("go", { args: ["build", "-o", program, name], cwd: source, stderr: "piped" });
+  const { success, stderr } = await within(command.output(), "the end of go build", 300_000);
+  assert(success, new TextDecoder().decode(stderr));
+  return program;
+}
+
 Deno.test("a Go program reads events that match its filter, over a unix socket and over TCP, by reads and by lines", async () => {
   using directory = temporaryDirectory();
-  const program = `${directory.path}/follow`;
-  const source = new URL("go", import.meta.url).pathname;
-  const build = new Deno.Command("go", { args: ["build", "-o", program, "."], cwd: source, stderr: "piped" });
-  const { success, stderr } = await within(build.output(), "the end of go build", 300_000);
-  assert(success, new TextDecoder().decode(stderr));
-
+  const program = await build(".", directory.path);
   const ways = [[`unix:${directory.path}/s`], ["tcp:127.0.0.1:0"], [`unix:${directory.path}/s`, "lines"]] as const;
   for (const [listen, ...words] of ways) {
     const { running, address } = await startServer("--listen", listen);
@@ -33,4 +39,30 @@ Deno.test("a Go program reads events that match its filter, over a unix socket a
     ]);
     assert.equal((await follow.status).code, 0);
   }
+});
+
+Deno.test("hugelgupf/p9 gets the answer or the errno of each request of 9P2000.L", async () => {
+  using directory = temporaryDirectory();
+  const program = await build("./linux", directory.path);
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
+  await using _ = await serveNinep(bus, { listen: `unix:${directory.path}/s` });
+  const command = new Deno.Command(program, { args: [`${directory.path}/s`], stderr: "inherit" });
+  const { stdout } = await within(command.output(), "the end of the program");
+  assert.deepEqual(new TextDecoder().decode(stdout).replace(/^error: .*("a\.>\.b").*/m, "error: $1").split("\n"), [
+    "event: color red",
+    "event: color green",
+    "topic: green",
+    "bad filter: invalid argument",
+    'error: "a.>.b"',
+    "getattr: 100444 3 <nil>",
+    "statfs: 255",
+    "truncate: <nil>",
+    "fsync: <nil>",
+    "readdir: event event.json pub pub.json stats id topics log groups work error",
+    ...["create", "mkdir", "mknod", "symlink", "link"].map((request) => `${request}: permission denied`),
+    ...["rename", "renameat", "unlinkat"].map((request) => `${request}: operation not permitted`),
+    "readlink: invalid argument",
+    "xattrwalk: operation not supported",
+    "",
+  ]);
 });

@@ -7,13 +7,16 @@ import { temporaryDirectory } from "../../support/temporary.ts";
 
 const GUEST = new URL("./linux_guest", import.meta.url).pathname;
 
+/** Debian's packages of kernels, which `.ci/install` also names. Linux rewrote its 9P client between these two. */
+export const KERNELS = { "6.1": "linux-image-amd64", "6.12": "linux-image-6.12-amd64" } as const;
+
 /** Runs a script. Returns what it prints. */
-export async function runInGuest(script: string): Promise<string> {
+export async function runInGuest(script: string, kernel: string = KERNELS["6.1"]): Promise<string> {
   using directory = temporaryDirectory();
   const file = `${directory.path}/script`;
   Deno.writeTextFileSync(file, script);
   const { stdout } = await within(
-    new Deno.Command(GUEST, { args: [file, "300"], stdout: "piped" }).output(),
+    new Deno.Command(GUEST, { args: [kernel, file, "300"], stdout: "piped" }).output(),
     "the end of the guest",
     310_000,
   );

@@ -5,7 +5,7 @@ import { type Dialect, FrameError, MESSAGES } from "../../../lib/ninep/protocol/
 import { formatMessage } from "../../../lib/ninep/protocol/text.ts";
 import { anyMessage } from "../arbitrary.ts";
 
-const DIALECTS: readonly Dialect[] = ["9P2000", "9P2000.u"];
+const DIALECTS: readonly Dialect[] = ["9P2000", "9P2000.u", "9P2000.L"];
 
 /** Joins the parts of a message, as the manual describes them: bytes and text. */
 function bytes(...parts: readonly (number | string | readonly number[])[]): Uint8Array {
@@ -38,6 +38,17 @@ Deno.test("messages have the bytes of the manual", () => {
   );
 });
 
+Deno.test("messages of 9P2000.L have the bytes of its description", () => {
+  assert.deepEqual(
+    encodeMessage({ type: "Rlerror", tag: 1, ecode: 2 }, "9P2000.L"),
+    bytes([11, 0, 0, 0], 7, [1, 0], [2, 0, 0, 0]),
+  );
+  assert.deepEqual(
+    encodeMessage({ type: "Tauth", tag: 1, afid: 2, uname: "", aname: "a", n_uname: 3 }, "9P2000.L"),
+    bytes([20, 0, 0, 0], 102, [1, 0], [2, 0, 0, 0], [0, 0], [1, 0], "a", [3, 0, 0, 0]),
+  );
+});
+
 Deno.test("a stat has two lengths in a message, and one in a directory", () => {
   const stat = {
     type: 0,
@@ -62,9 +73,9 @@ Deno.test("a stat has two lengths in a message, and one in a directory", () => {
   assert.throws(() => decodeStats(entry.subarray(1), "9P2000"), FrameError);
 });
 
-Deno.test("the table has 27 messages, and an R for every T", () => {
+Deno.test("the table has 66 messages, and an R for every T", () => {
   const names = Object.keys(MESSAGES);
-  assert.equal(names.length, 27);
+  assert.equal(names.length, 66);
   for (const name of names) {
     if (name.startsWith("T")) assert(names.includes(`R${name.slice(1)}`), name);
   }
@@ -91,6 +102,8 @@ for (const dialect of DIALECTS) {
         // Correct the size, so that the decoder has to find the mistake in the fields.
         for (const changed of [frame.slice(0, Math.max(7, at % frame.length)), longer]) {
           if (changed.length === frame.length) continue;
+          // Its last field is optional.
+          if (message.type === "Tfsync" && changed.length === frame.length - 4) continue;
           new DataView(changed.buffer).setUint32(0, changed.length, true);
           assert.throws(() => decodeMessage(changed, dialect), FrameError);
         }

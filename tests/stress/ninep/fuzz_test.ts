@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { MemoryBus } from "../../../mod.ts";
 import type { ByteStream } from "../../../lib/internal/network/input.ts";
 import { decodeMessage, encodeMessage } from "../../../lib/ninep/protocol/codec.ts";
-import { type Dialect, FrameError, type Message } from "../../../lib/ninep/protocol/message.ts";
+import { type Dialect, dialectFor, FrameError, type Message } from "../../../lib/ninep/protocol/message.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { within } from "../../support/deadline.ts";
@@ -67,7 +67,7 @@ async function serve(chunks: readonly Uint8Array[]): Promise<Piece> {
   return piece;
 }
 
-const DIALECTS: readonly Dialect[] = ["9P2000", "9P2000.u"];
+const DIALECTS: readonly Dialect[] = ["9P2000", "9P2000.u", "9P2000.L"];
 
 for (const dialect of DIALECTS) {
   Deno.test(`the decoder accepts or refuses any bytes: ${dialect}`, () => {
@@ -91,20 +91,25 @@ for (const dialect of DIALECTS) {
   });
 }
 
-const session: readonly Message[] = [
-  { type: "Tversion", tag: 0xffff, msize: 8192, version: "9P2000" },
-  { type: "Tattach", tag: 1, fid: 0, afid: 0xffff_ffff, uname: "glenda", aname: "" },
-  { type: "Twalk", tag: 1, fid: 0, newfid: 1, wname: ["event"] },
-  { type: "Topen", tag: 1, fid: 1, mode: 2 },
-  { type: "Twalk", tag: 2, fid: 0, newfid: 2, wname: ["pub"] },
-  { type: "Topen", tag: 2, fid: 2, mode: 1 },
-];
-const opening = session.map((message) => encodeMessage(message, "9P2000"));
+/** The first requests of a client in any dialect. It opens `event`, `pub` and the root. */
+const opening = fc.constantFrom(...DIALECTS).map((version): readonly Message[] => {
+  const open = (fid: number, wname: readonly string[], mode: number): Message[] => [
+    { type: "Twalk", tag: fid, fid: 0, newfid: fid, wname },
+    version === "9P2000.L" ? { type: "Tlopen", tag: fid, fid, flags: mode } : { type: "Topen", tag: fid, fid, mode },
+  ];
+  return [
+    { type: "Tversion", tag: 0xffff, msize: 8192, version },
+    { type: "Tattach", tag: 1, fid: 0, afid: 0xffff_ffff, uname: "glenda", aname: "" },
+    ...open(1, ["event"], 2),
+    ...open(2, ["pub"], 1),
+    ...open(3, [], 0),
+  ];
+});
 
 Deno.test("the server survives any bytes", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 5 }), async (chunks) => {
-      await serve([...opening, ...chunks]);
+    fc.asyncProperty(opening, fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 5 }), async (first, chunks) => {
+      await serve([...encodeAll(first), ...chunks]);
     }),
     { numRuns: 10_000 },
   );
@@ -117,7 +122,7 @@ Deno.test("the server survives altered transcripts", async () => {
   for (const { name } of Deno.readDirSync(directory)) {
     const lines = Deno.readTextFileSync(new URL(name, directory)).split("\n").filter((line) => line.startsWith("T"));
     const messages = lines.map(parseMessage);
-    if (messages.length > 0) transcripts.push(messages.map((message) => encodeMessage(message, "9P2000")));
+    if (messages.length > 0) transcripts.push(encodeAll(messages));
   }
   const change = fc.record({
     frame: fc.nat(),
@@ -150,7 +155,7 @@ function encodeAll(messages: readonly Message[]): Uint8Array[] {
   let dialect: Dialect = "9P2000";
   return messages.map((message) => {
     const frame = encodeMessage(message, dialect);
-    if (message.type === "Tversion") dialect = message.version === "9P2000.u" ? message.version : "9P2000";
+    if (message.type === "Tversion") dialect = dialectFor(message.version) ?? "9P2000";
     return frame;
   });
 }
@@ -159,13 +164,14 @@ Deno.test("the server survives requests in any order", async () => {
   const event = fc.constant("event" as const);
   await fc.assert(
     fc.asyncProperty(
+      opening,
       fc.array(fc.oneof({ weight: 20, arbitrary: request }, { weight: 1, arbitrary: event }), { maxLength: 30 }),
-      async (steps) => {
-        const frames = encodeAll(steps.filter((step) => step !== "event"));
+      async (first, steps) => {
+        const frames = encodeAll([...first, ...steps.filter((step) => step !== "event")]);
         const publishing = Promise.all(steps.filter((step) => step === "event").map(() => bus.publish("color", "red")));
         // The last request is valid: a client that is still connected must receive an answer.
         const last: Message = { type: "Tversion", tag: 77, msize: 8192, version: "9P2000" };
-        const { replies } = await serve([...opening, ...frames, encodeMessage(last, "9P2000")]);
+        const { replies } = await serve([...frames, encodeMessage(last, "9P2000")]);
         await publishing;
         const all = new Blob(replies.map((reply) => new Uint8Array(reply)));
         const end = (await all.bytes()).subarray(-19);

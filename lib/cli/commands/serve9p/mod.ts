@@ -48,21 +48,22 @@ const options = {
 export const command: Command = {
   name: "serve9p",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
-  description: `Serve a bus over 9P2000 and 9P2000.u, until SIGINT or SIGTERM. BUS is a directory, another server's
-address, or mem:, a bus in memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing directory is
-created.
+  description: `Serve a bus over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. BUS is a directory, another
+server's address, or mem:, a bus in memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing directory
+is created.
 
 The files are event and event.json (read them for events, write a filter into them first to read only what matches), pub
 (write lines: TOPIC PAYLOAD), pub.json (lines of JSON: {"topic": TOPIC, "payload": PAYLOAD}), stats, and id, the identity
 of the bus. If the bus keeps its events, topics/ has the last payload of each topic, and log/ has all events by day. A
-worker reads its jobs from work/GROUP. An operator manages the work groups through the file groups. 9P has no
-authentication here: every client that can connect can read, publish and change work groups.`,
+worker reads its jobs from work/GROUP. An operator manages the work groups through the file groups. After a refused
+write, the file error has the reason. 9P has no authentication here: every client that can connect can read, publish and
+change work groups.`,
   options,
   examples: [
     ["ollie serve9p --listen unix:/run/ollie /tmp/a", "serve the directory /tmp/a"],
-    ["mount -t 9p -o trans=unix,version=9p2000.u /run/ollie /mnt/ollie", "mount this bus on Linux, as root"],
+    ["mount -t 9p -o trans=unix /run/ollie /mnt/ollie", "mount this bus on Linux, as root"],
     ["ollie serve9p --listen tcp:5640", "serve a new bus in memory to this machine"],
-    ["mount -t 9p -o trans=tcp,port=5640,version=9p2000.u 127.0.0.1 /mnt/ollie", "mount this bus"],
+    ["mount -t 9p -o trans=tcp,port=5640 127.0.0.1 /mnt/ollie", "mount this bus"],
   ],
 };
 
