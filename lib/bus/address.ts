@@ -28,23 +28,10 @@ export function withoutLogin(text: string): string {
 }
 
 /**
- * Decodes a user or a password in an address.
- *
- * @param text as it was typed, possibly with a `%` that is not escaped
- */
-export function decodeLogin(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
-}
-
-/**
  * Returns an address as an error shows it, also one that is not valid: in quotes, and without a user name and password.
  *
  * @param address any text
  */
 export function quoteAddress(address: string): string {
-  return JSON.stringify(address.replace(/^([a-z]*:)?(\/\/)?.*@/is, "$1$2"));
+  return JSON.stringify(address.replace(/^([a-z+-]*:)?(\/\/)?.*@/is, "$1$2"));
 }

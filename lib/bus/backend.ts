@@ -45,8 +45,9 @@ export interface Backend<Options = object> {
    * backend without such hosts lacks this method.
    *
    * @param address an address that matches {@linkcode pattern}
+   * @param options options that are not in the address
    */
-  otherHosts?(address: string): Promise<readonly string[]>;
+  otherHosts?(address: string, options: Options): Promise<readonly string[]>;
 
   /**
    * Opens a bus. It does not connect or create anything yet.
@@ -69,12 +70,14 @@ export interface BackendOption {
   readonly value?: string;
   /** Its effect, in one sentence. */
   readonly help: string;
-  /** The flag that it needs beside it. */
-  readonly requires?: string;
   /** The environment variable that holds the value if the flag is not given. */
   readonly variable?: string;
   /** The flag for FROM of `ollie link`, if both FROM and TO are buses of this backend. */
   readonly fromFlag?: string;
+  /** Whether `ollie link` applies it to FROM as well as TO, even if both are buses of this backend. */
+  readonly isForBoth?: boolean;
+  /** Describes the buses that have it, for an error. `@default {the first address of the backend}` */
+  readonly needs?: string;
 }
 
 /** The resources that a process uses for a bus or a server. */

@@ -72,7 +72,7 @@ export interface Bus extends Publisher {
 
   /**
    * Subscribes to live events by filters that change while the subscription runs. `undefined` if the bus cannot do
-   * that, or keeps events. A hub uses it to read only what its clients want.
+   * that, or is known to keep events. A hub uses it to read only what its clients want.
    *
    * @param options of the subscription, which begins now
    */
@@ -203,6 +203,8 @@ export interface SubscribeOptions {
    * - `"start"`: all events that the bus keeps, then live ones.
    * - `{ after }`: events that arrived after the one with this id, or after this {@linkcode Position}, then live ones.
    * - `"latest"`: the last event of each matching topic, then live ones.
+   * - `"retained"`: the last event of each matching topic that has the header `retain: true`, unless its payload is
+   *   empty. A bus keeps these events whatever else it removes. They come in any order. It needs `until: "now"`.
    * - `{ last }`: the last so many matching events, then live ones.
    * - `{ since }`: events dated from this time on, then live ones. ISO 8601; without a zone, it is the local time.
    *
@@ -276,6 +278,7 @@ export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>
    *
    * A {@linkcode SubscribeOptions.resumable} subscription has one as soon as it is ready. It is `undefined` on a bus
    * that keeps no events. On NATS and Redis, `from: "latest"` has none until its first event.
+   * `from: "retained"` has none.
    */
   readonly position: Position | undefined;
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { EventHead } from "./event/event.ts";
+import type { EventHead, EventParts } from "./event/event.ts";
 import { increasing, systemClock, type Timer } from "./event/time.ts";
 
 /** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
@@ -32,6 +32,15 @@ export interface DelayedEvents {
    * @throws {BusError} If they cannot be read.
    */
   list(): Promise<readonly DelayedEvent[]>;
+
+  /**
+   * Reads one of them with its payload and its headers. Only a directory and `mem:` have this method.
+   *
+   * @param id of the delayed event, as `publish` returned it
+   * @returns `undefined` if there is none with this id, or it recurs
+   * @throws {BusError} If it cannot be read.
+   */
+  read?(id: string): Promise<EventParts | undefined>;
 
   /**
    * Cancels one of them. Once that has succeeded, no further occurrence of a recurring event is published.

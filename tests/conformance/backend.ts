@@ -8,8 +8,6 @@ import type { Bus } from "../../mod.ts";
 
 /** Stored events, of which the first can be removed. */
 export interface Store {
-  /** Whether it knows the topics of removed events. A stream does not. */
-  readonly knowsTopics?: boolean;
   /** Opens the bus. A bus that was open meanwhile may have removed events in memory. */
   open(): Bus;
   /** Removes the first few of the events with these ids. */

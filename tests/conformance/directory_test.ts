@@ -6,13 +6,13 @@ import { testDelayedEvents } from "./delayed.ts";
 import { testEvents } from "./events.ts";
 import { testGaps } from "./gaps.ts";
 import { testPeriods } from "./periods.ts";
+import { testRetained, testRetainedAfterRemoval } from "./retained.ts";
 import { testOrderedWork, testWork } from "./work.ts";
 
 const directory = storing("a directory", (stack) =>
   Promise.resolve(() => {
     const { path } = stack.use(temporaryDirectory());
     return {
-      knowsTopics: true,
       open: () => new DirectoryBus(path),
       remove: ({ length }, count) => prune(path, { keep: length - count }),
     };
@@ -21,9 +21,11 @@ const directory = storing("a directory", (stack) =>
 for (const backend of [directory, hubOn(directory), ninepOn(directory)]) {
   testEvents(backend);
   testPeriods(backend);
+  testRetained(backend);
   testWork(backend);
   testOrderedWork(backend);
 }
 testPeriods(hubOn(ninepOn(directory)));
 testGaps(directory);
+testRetainedAfterRemoval(directory);
 testDelayedEvents(directory);

@@ -179,11 +179,8 @@ export function testGaps(backend: StoringBackend): void {
         Object.entries({ direct, hub, ninep }).map(async ([name, access]) => {
           for (const [handled, expected] of Object.entries(UNHANDLED)) {
             for (const [removed, events] of expected.entries()) {
-              const store = create();
-              // Only the event `other` is missing after the position.
-              const isFalseGap = !store.knowsTopics && handled === "n1 n2 n4" && removed === 3;
-              const found = await resumeUnhandled(store, access, handled, removed);
-              assert.equal(found, isFalseGap ? `GAP ${events}` : events, `${name}, ${handled}, ${removed} removed`);
+              const found = await resumeUnhandled(create(), access, handled, removed);
+              assert.equal(found, events, `${name}, ${handled}, ${removed} removed`);
             }
           }
         }),

@@ -5,6 +5,7 @@ import { openBus } from "../../mod.ts";
 import { type Backend, hubOn, ninepOn } from "./backend.ts";
 import { testDelayedEvents } from "./delayed.ts";
 import { testEvents } from "./events.ts";
+import { testRetained } from "./retained.ts";
 import { testOrderedWork, testWork } from "./work.ts";
 
 const memory: Backend = { name: "memory", open: async (stack) => stack.use(await openBus("mem:")) };
@@ -20,6 +21,7 @@ const iroh: Backend = {
 
 for (const backend of [memory, hubOn(memory), ninepOn(memory), iroh]) {
   testEvents(backend);
+  testRetained(backend);
   testWork(backend);
   testOrderedWork(backend);
 }

@@ -116,6 +116,10 @@ const CASES: Readonly<Record<string, Case>> = {
     { from: () => "start", events: "1 2 3" },
     ([, , , fourth]) => ({ before: fourth.time }),
   ),
+  "from the earliest time, until now": endingCase(
+    { from: () => ({ since: "1970-01-01T00:00Z" }), events: "1 2 3 4 5" },
+    () => "now",
+  ),
   "from a time, until before an event": endingCase(
     { from: ([, second]) => ({ since: second.time }), events: "2 3" },
     ([, , , fourth]) => ({ before: fourth.time }),

@@ -14,9 +14,13 @@ function test(
   run: (bus: Bus & { readonly groups: WorkGroups }) => Promise<void>,
 ): void {
   testOn(backend, name, async (bus) => {
-    assert(bus.groups !== undefined);
-    await run(Object.assign(bus, { groups: bus.groups }));
+    assert(hasGroups(bus));
+    await run(bus);
   });
+}
+
+function hasGroups(bus: Bus): bus is Bus & { readonly groups: WorkGroups } {
+  return bus.groups !== undefined;
 }
 
 /** Tests the work groups of a backend. */

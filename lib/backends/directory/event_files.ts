@@ -93,7 +93,7 @@ export class EventFiles {
   readBeside(name: string): Pick<EventParts, "via" | "headers"> {
     return {
       via: isLinked(name) ? this.#viaOf(name) : undefined,
-      headers: mayHaveHeaders(name) ? this.#headersOf(name) : undefined,
+      headers: this.headersOf(name),
     };
   }
 
@@ -135,7 +135,8 @@ export class EventFiles {
   }
 
   /** Returns the headers of an event. A file that is missing, damaged or not plain must not hide the event. */
-  #headersOf(name: string): EventHeaders | undefined {
+  headersOf(name: string): EventHeaders | undefined {
+    if (!mayHaveHeaders(name)) return undefined;
     const path = `${this.#bus}/headers/${name}`;
     try {
       // Most linked events have no headers.

@@ -159,7 +159,7 @@ export class DirectorySubscription extends PulledSubscription {
   async #start(index: EventIndex, upTo: number): Promise<Start> {
     const { from = "now", resumable } = this.#options;
     if (from === "now") return { seq: Math.min(upTo, (index.seqOf(this.firstPublished ?? "") ?? Infinity) - 1) };
-    if (from === "latest") {
+    if (from === "latest" || from === "retained") {
       return { seq: 0, selection: { upTo, isLatest: true }, rows: await this.#latest(index, upTo) };
     }
     if (from === "start") return { seq: 0, selection: { upTo }, key: resumable ? undefined : "" };
@@ -190,8 +190,10 @@ export class DirectorySubscription extends PulledSubscription {
 
   async #latest(index: EventIndex, upTo: number): Promise<Row[]> {
     const latest: Row[] = [];
-    for (const rows of index.latest({ filters: this.filters, upTo, limit: PAGE })) {
-      for (const row of rows) if (this.#isFor(row)) latest.push(row);
+    const among = this.#options.from === "retained" ? "retained" : "all";
+    for (const rows of index.latest({ filters: this.filters, upTo, limit: PAGE }, among)) {
+      // An empty event clears the retained one.
+      for (const row of rows) if (this.#isFor(row) && (among === "all" || row.bytes > 0)) latest.push(row);
       if (isTurnOver()) await yieldToEventLoop();
     }
     return latest.sort(this.#options.resumable ? (a, b) => a.seq - b.seq : (a, b) => a.key < b.key ? -1 : 1);
@@ -214,6 +216,7 @@ export class DirectorySubscription extends PulledSubscription {
 
   override get position(): Position | undefined {
     if (this.#follower === undefined || this.#place === undefined || !this.#options.resumable) return undefined;
+    if (this.#options.from === "retained") return undefined;
     const { head } = this.#follower;
     const isIdle = this.#isLive && this.#rows.size === 0 && head.seq > this.#place.seq;
     return formatPosition(this.#gap?.place ?? (isIdle ? head : this.#place));

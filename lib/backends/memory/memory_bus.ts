@@ -6,8 +6,8 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { DelayedEvent, DelayedEvents } from "../../bus/delayed.ts";
-import { BusError } from "../../bus/errors.ts";
+import { type DelayedEvent, type DelayedEvents, newDelayedId } from "../../bus/delayed.ts";
+import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { BusEvent, type EventParts } from "../../bus/event/event.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { dueTime } from "../../bus/event/parse_time.ts";
@@ -25,10 +25,12 @@ import {
 import { checkTopic } from "../../bus/event/topic.ts";
 import { newIdentity } from "../../bus/identity.ts";
 import { cannotRepeat, recurrenceOf, recurringIdOf, scheduleOf } from "../../bus/recurrence.ts";
+import { isRetained } from "../../bus/retained.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
-import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import { RetainedSubscription } from "../../bus/subscription/retained.ts";
+import { EVENT_BYTES, queuedBytes } from "../../bus/subscription/subscription.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
-import { FilterTree } from "../../filter/filter.ts";
+import { compileFilters, FilterTree } from "../../filter/filter.ts";
 import { notifyInTurns, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { StoredGroups } from "../../work/groups.ts";
 import { Workers } from "../../work/workers.ts";
@@ -37,9 +39,9 @@ import { MemoryHost } from "./memory_host.ts";
 /** Options of a {@linkcode MemoryBus}. */
 export interface MemoryBusOptions {
   /**
-   * Maximum bytes queued for one subscriber, and of all delayed events. Each event counts as its payload and 256 bytes.
-   * All subscribers and work groups together may have 16 times as many. Beyond that, those with the most bytes lose
-   * their events, and get a {@linkcode SlowConsumerError}.
+   * Maximum bytes queued for one subscriber, of all delayed events, and of all retained ones. Each event counts as its
+   * payload and 256 bytes. All subscribers and work groups together may have 16 times as many. Beyond that, those with
+   * the most bytes lose their events, and get a {@linkcode SlowConsumerError}.
    *
    * @default {16_777_216}
    */
@@ -69,7 +71,10 @@ export interface MemoryBusOptions {
  */
 export class MemoryBus extends AbstractBus {
   readonly #matching = new FilterTree<QueuedSubscription>();
-  readonly #open = new Set<QueuedSubscription>();
+  readonly #open = new Set<QueuedSubscription | RetainedSubscription>();
+  /** The retained events by topic. */
+  readonly #retained = new Map<string, BusEvent>();
+  #retainedBytes = 0;
   readonly #backlog: Backlog;
   readonly #clock: Clock;
   readonly #identity = newIdentity();
@@ -81,7 +86,6 @@ export class MemoryBus extends AbstractBus {
   readonly later: DelayedEvents;
   readonly #delayed: MemoryDelayedEvents;
   #published = 0;
-  #delayedCount = 0;
 
   /**
    * Makes a bus that is separate from all others.
@@ -108,13 +112,14 @@ export class MemoryBus extends AbstractBus {
       via: options?.via,
       headers: checkedHeaders(topic, options?.headers),
     };
+    if (isRetained(parts.headers)) this.#checkRoomToRetain(topic, bytes.length);
     const recurrence = options && recurrenceOf(topic, options);
     if (recurrence !== undefined) {
       const schedule = await scheduleOf(topic, recurrence);
       const next = (after: string) => timeAt(schedule.next(millisecondsOf(after)));
       const id = await recurringIdOf(topic, parts.payload, { ...options, headers: parts.headers, ...recurrence });
       const event = { id, time: next(formatTime(this.#clock())), topic, ...recurrence };
-      return this.#delayed.add(event, bytes.length, () => this.#deliver(parts), next);
+      return this.#delayed.add(event, parts, () => this.#deliver(parts), next);
     }
     const due = options === undefined ? undefined : dueTime(topic, options);
     if (due === undefined) {
@@ -123,25 +128,49 @@ export class MemoryBus extends AbstractBus {
       if (this.#backlog.isLong) await yieldToEventLoop();
       return published;
     }
-    const event = { id: `later-${++this.#delayedCount}`, time: due, topic };
-    return this.#delayed.add(event, bytes.length, () => this.#deliver(parts));
+    const event = { id: newDelayedId(due), time: due, topic };
+    return this.#delayed.add(event, parts, () => this.#deliver(parts));
   }
 
   #deliver(parts: Omit<EventParts, "id" | "time">): Published {
     const event = new BusEvent({ ...parts, id: String(++this.#published), time: formatTime(this.#clock()) });
+    if (isRetained(event.headers)) this.#retain(event);
     const queued = new QueuedEvent(event);
     notifyInTurns(this.#matching.match(event.topic), (subscription, turn) => subscription.deliver(queued, turn));
     this.#host.deliver(queued);
     return { id: event.id, time: event.time };
   }
 
+  #checkRoomToRetain(topic: string, length: number): void {
+    const others = this.#retainedBytes - this.#bytesRetainedFor(topic);
+    if (length === 0 || others + length + EVENT_BYTES <= this.#backlog.maxQueueBytes) return;
+    throw new RefusedEventError(
+      `cannot retain ${JSON.stringify(topic)}: other retained events take ${others} bytes; ` +
+        "clear some, use a directory, or raise maxQueueBytes",
+    );
+  }
+
+  #retain(event: BusEvent): void {
+    this.#retainedBytes -= this.#bytesRetainedFor(event.topic);
+    this.#retained.delete(event.topic);
+    if (event.payload.length === 0) return;
+    this.#retained.set(event.topic, event);
+    this.#retainedBytes += queuedBytes(event);
+  }
+
+  #bytesRetainedFor(topic: string): number {
+    const event = this.#retained.get(topic);
+    return event === undefined ? 0 : queuedBytes(event);
+  }
+
   /**
-   * Subscribes to events published from now on. If a subscriber's queue overflows, `next()` rejects with a
-   * {@linkcode SlowConsumerError} after the last queued event.
+   * Subscribes to events published from now on, or reads the retained ones. If a subscriber's queue overflows, `next()`
+   * rejects with a {@linkcode SlowConsumerError} after the last queued event.
    *
    * @throws {BusError} If `from` asks for stored events, which this bus does not keep.
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    if (options.from === "retained") return this.#readRetained(filters, options);
     if (options.from !== undefined && options.from !== "now") {
       throw new BusError(
         "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory",
@@ -155,6 +184,15 @@ export class MemoryBus extends AbstractBus {
     this.#open.add(subscription);
     subscription.begin();
     if (options.signal?.aborted) subscription.end();
+    return subscription;
+  }
+
+  #readRetained(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = new RetainedSubscription(options, () => this.#open.delete(subscription));
+    this.#open.add(subscription);
+    if (options.signal?.aborted) subscription.end();
+    const matches = compileFilters(filters);
+    subscription.deliver([...this.#retained.values()].filter(({ topic }) => matches(topic)));
     return subscription;
   }
 
@@ -185,6 +223,7 @@ export class MemoryBus extends AbstractBus {
 
 interface Waiting {
   event: DelayedEvent;
+  readonly parts: Omit<EventParts, "id" | "time">;
   readonly bytes: number;
   readonly publish: () => void;
   readonly next: ((after: string) => string) | undefined;
@@ -207,14 +246,14 @@ class MemoryDelayedEvents implements DelayedEvents {
    * Adds an event, or replaces the one with the same id.
    *
    * @param event with the time when it is due, in the form of `formatTime`
-   * @param length of its payload in bytes
+   * @param parts its payload and its headers
    * @param publish publishes it
    * @param next returns the first occurrence after a time, if the event recurs
    * @throws {BusError} If too many bytes wait.
    */
-  add(event: DelayedEvent, length: number, publish: () => void, next?: Waiting["next"]): Published {
+  add(event: DelayedEvent, parts: Waiting["parts"], publish: () => void, next?: Waiting["next"]): Published {
     const { id, time, topic } = event;
-    const bytes = length + EVENT_BYTES;
+    const bytes = parts.payload.length + EVENT_BYTES;
     if (this.#bytes + bytes - (this.#waiting.get(id)?.bytes ?? 0) > this.#maxBytes) {
       throw new BusError(
         `cannot publish ${
@@ -226,7 +265,7 @@ class MemoryDelayedEvents implements DelayedEvents {
     // The bus may have closed while `croner` loaded. A timer would then keep the process alive for ever.
     if (this.#isClosed && next !== undefined) throw cannotRepeat(topic, "the bus was closed");
     this.#remove(id);
-    const waiting = { event, bytes, publish, next };
+    const waiting = { event, parts, bytes, publish, next };
     this.#waiting.set(id, waiting);
     this.#bytes += bytes;
     this.#await(waiting);
@@ -236,6 +275,12 @@ class MemoryDelayedEvents implements DelayedEvents {
   list(): Promise<readonly DelayedEvent[]> {
     const events = Array.from(this.#waiting.values(), ({ event }) => event);
     return Promise.resolve(events.sort((a, b) => a.time < b.time ? -1 : a.time > b.time ? 1 : 0));
+  }
+
+  read(id: string): Promise<EventParts | undefined> {
+    const waiting = this.#waiting.get(id);
+    if (waiting === undefined || waiting.next !== undefined) return Promise.resolve(undefined);
+    return Promise.resolve({ ...waiting.parts, id, time: waiting.event.time });
   }
 
   cancel(id: string): Promise<boolean> {

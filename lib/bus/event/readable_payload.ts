@@ -3,9 +3,8 @@
  *
  * @module
  */
+import { strictTextOf } from "../../internal/bytes.ts";
 import { isTooComplex, JsonText, MAX_VALUE_DEPTH } from "../../internal/text/json.ts";
-
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** A payload that is text. */
 export interface ReadablePayload {
@@ -25,13 +24,8 @@ const BEGINS_JSON = /^[\s{["\-\dtfn]/;
  * @returns `undefined` if the payload is not UTF-8, or looks like JSON that is too complex
  */
 export function readPayload(payload: Uint8Array): ReadablePayload | undefined {
-  let text;
-  try {
-    text = strictUtf8.decode(payload);
-  } catch {
-    return undefined;
-  }
-  if (isTooComplex(text, MAX_VALUE_DEPTH)) return undefined;
+  const text = strictTextOf(payload);
+  if (text === undefined || isTooComplex(text, MAX_VALUE_DEPTH)) return undefined;
   return { text, json: BEGINS_JSON.test(text) ? parsed(text) : undefined };
 }
 

@@ -15,6 +15,7 @@ export type StartPosition =
   | "now"
   | "start"
   | "latest"
+  | "retained"
   | { readonly after: string }
   | { readonly last: number }
   | { readonly since: string };

@@ -338,8 +338,8 @@ export class DurableSubscription implements Subscription {
  * Refuses a beginning that skips earlier events. A cursor records that all events up to a position have been handled.
  */
 function checkStartPosition(from: NonNullable<SubscribeOptions["from"]>): void {
-  const asked = from === "latest"
-    ? "the latest event of each topic"
+  const asked = from === "latest" || from === "retained"
+    ? `the ${from} event of each topic`
     : typeof from === "object" && "last" in from
     ? `the last ${from.last} events`
     : undefined;

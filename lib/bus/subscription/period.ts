@@ -11,12 +11,12 @@ import type { StartPosition } from "../position/position.ts";
 /**
  * Reads how many stored events to replay.
  *
- * @param text `all`, `latest`, or a number of events
+ * @param text `all`, `latest`, `retained`, or a number of events
  * @returns `undefined` if it is none of them
  */
 export function parseReplay(text: string): StartPosition | undefined {
   if (text === "all") return "start";
-  if (text === "latest") return "latest";
+  if (text === "latest" || text === "retained") return text;
   const last = /^\d+$/.test(text) ? Number(text) : NaN;
   if (!Number.isSafeInteger(last)) return undefined;
   return last === 0 ? "now" : { last };

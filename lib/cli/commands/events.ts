@@ -14,6 +14,7 @@ const options = {
   count: all.count,
   timeout: all.timeout,
   latest: all.latest,
+  retained: all.retained,
   last: all.last,
   since: all.since,
   after: all.after,

@@ -36,7 +36,7 @@ export const command: Command = {
 DIR/tmp that are more than an hour old are removed, too: killed writers have left them there.
 
 A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
-dated in the future stay, and do not count.
+dated in the future stay, and do not count. The retained event of each topic stays, too: see ollie pub --retain.
 
 Events that a work group has not finished stay, unless you give --force. \`ollie jobs DIR\` shows them.
 
@@ -91,14 +91,14 @@ export async function run(args: readonly string[]): Promise<number> {
   return stop.signal.reason === "SIGINT" ? INTERRUPTED : 1;
 }
 
-function sentence({ events, bytes, orphans, ahead, unfinished }: Pruned, dryRun: boolean): string {
+function sentence({ events, bytes, orphans, ahead, unfinished, retained }: Pruned, dryRun: boolean): string {
   const left = orphans === 0 ? "" : `, and ${things(orphans, "file")} left in tmp/`;
-  const future = ahead === 0 ? "" : `; ${things(ahead, "event")} dated in the future ${ahead === 1 ? "stays" : "stay"}`;
-  const unfinishedOnes = unfinished === 0
-    ? ""
-    : `; ${things(unfinished, "event")} that work groups have not finished ${unfinished === 1 ? "stays" : "stay"}`;
-  return `${dryRun ? "would remove" : "removed"} ${things(events, "event")} (${things(bytes, "byte")})` +
-    `${left}${future}${unfinishedOnes}`;
+  const staying = (count: number, kind: string) =>
+    count === 0 ? "" : `; ${things(count, "event")} ${kind} ${count === 1 ? "stays" : "stay"}`;
+  return `${dryRun ? "would remove" : "removed"} ${things(events, "event")} (${things(bytes, "byte")})${left}` +
+    staying(ahead, "dated in the future") +
+    staying(unfinished, "that work groups have not finished") +
+    staying(retained, "published with --retain");
 }
 
 function things(count: number, thing: string): string {

@@ -14,6 +14,7 @@ export interface RangeOptions {
   readonly all: boolean;
   readonly count: string | undefined;
   readonly latest: boolean;
+  readonly retained: boolean;
   readonly last: string | undefined;
   readonly since: string | undefined;
   readonly after: string | undefined;
@@ -46,12 +47,12 @@ export interface EventRange {
  * @throws {UsageError} If one of them cannot be read, or two do not go together.
  */
 export function parseRange(options: RangeOptions): EventRange {
-  const { monitor, latest, last, since, until, cursor, speed } = options;
+  const { monitor, latest, retained, last, since, until, cursor, speed } = options;
   const from = parseStartPosition(options);
   const end = until === undefined ? undefined : parseUntil(until);
   if (until !== undefined && end === undefined) throw notTime("--until", until);
   const isPeriod = latest || last !== undefined || since !== undefined;
-  const isAll = options.all || (isPeriod && !monitor && options.count === undefined && end === undefined);
+  const isAll = options.all || retained || (isPeriod && !monitor && options.count === undefined && end === undefined);
   const count = options.count !== undefined
     ? parseCount(options.count, "--count")
     : monitor || isAll || end !== undefined
@@ -61,6 +62,10 @@ export function parseRange(options: RangeOptions): EventRange {
   const isStored = isAll || isPast;
 
   if (options.all && monitor) refuse("--all", "--monitor", "--all exits after the stored events");
+  if (retained && (monitor || until !== undefined || cursor !== undefined)) {
+    const other = monitor ? "--monitor" : until !== undefined ? "--until" : "--cursor";
+    refuse("--retained", other, "--retained prints the events that are retained now, and exits");
+  }
   if (options.new && isStored && cursor === undefined) {
     refuse("--new", options.all ? "--all" : "an --until in the past", "--new leaves out the stored events");
   }
@@ -85,11 +90,12 @@ export function parseRange(options: RangeOptions): EventRange {
 
 /** Reads the option for the first event. */
 function parseStartPosition(options: RangeOptions): SubscribeOptions["from"] {
-  const { historic, latest, last, since, after } = options;
+  const { historic, latest, retained, last, since, after } = options;
   const given = [
     historic && "--historic",
     options.new && "--new",
     latest && "--latest",
+    retained && "--retained",
     last !== undefined && "--last",
     since !== undefined && "--since",
     after !== undefined && "--after",
@@ -99,6 +105,7 @@ function parseStartPosition(options: RangeOptions): SubscribeOptions["from"] {
   if (historic) return "start";
   if (options.new) return "now";
   if (latest) return "latest";
+  if (retained) return "retained";
   if (last !== undefined) return { last: parseCount(last, "--last") };
   if (after !== undefined) return { after };
   if (since === undefined) return undefined;

@@ -169,3 +169,14 @@ Deno.test("a short reason of a failure keeps no long text in memory", async () =
     }`);
   assert(held < 30_000_000, `${held} bytes are held for 100 short reasons`);
 });
+
+Deno.test("a bus refuses a retained event beyond maxQueueBytes, until another topic is cleared", async () => {
+  await using bus = new MemoryBus({ maxQueueBytes: 1000 });
+  const retain = (topic: string, bytes: number) =>
+    bus.publish(topic, new Uint8Array(bytes), { headers: { retain: "true" } });
+  await retain("a", 600);
+  await retain("a", 700);
+  await assert.rejects(retain("b", 100), /^RefusedEventError: cannot retain "b": other retained events take 956 bytes/);
+  await retain("a", 0);
+  await retain("b", 100);
+});

@@ -156,3 +156,13 @@ for (const [subcommand, args] of [["hub", ["-l", "0"]], ["serve9p", ["-l", "tcp:
     assert.deepEqual(await running.stderr.rest(), []);
   });
 }
+
+Deno.test("ollie prune keeps an event of pub --retain, and events --retained prints it", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await ollie(["pub", "-r", "-d", "keep", path, "lamp"]);
+  make(path, names, "");
+  const { stdout } = await ollie(["prune", "--older-than", "1ms", "--max-bytes", "1", path]);
+  assert.equal(stdout, "removed 10 events (0 bytes); 1 event published with --retain stays\n");
+  assert.equal((await ollie(["events", "--retained", "-f", "text", path])).stdout, "lamp keep\n");
+});

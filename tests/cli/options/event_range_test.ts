@@ -9,6 +9,7 @@ const NONE: RangeOptions = {
   historic: false,
   new: false,
   latest: false,
+  retained: false,
   last: undefined,
   since: undefined,
   after: undefined,
@@ -33,6 +34,7 @@ Deno.test("parseRange returns where the events start and end, how many there are
     [{ all: true, count: "3" }, "start", "now", 3, true],
     [{ all: true, new: true, cursor: "f" }, "now", "now", Infinity, true],
     [{ latest: true }, "latest", "now", Infinity, true],
+    [{ retained: true }, "retained", "now", Infinity, true],
     [{ latest: true, monitor: true }, "latest", undefined, Infinity, false],
     [{ last: "2" }, { last: 2 }, "now", Infinity, true],
     [{ last: "2", count: "3" }, { last: 2 }, undefined, 3, false],
@@ -60,6 +62,10 @@ Deno.test("contradictory options are refused with the reason", () => {
     ],
     [{ historic: true, new: true }, "--historic and --new do not go together: events have one start"],
     [{ last: "2", since: PAST }, "--last and --since do not go together: events have one start"],
+    [
+      { retained: true, monitor: true },
+      "--retained and --monitor do not go together: --retained prints the events that are retained now, and exits",
+    ],
     [{ latest: true, after: "7" }, "--latest and --after do not go together: events have one start"],
     [
       { latest: true, cursor: "f" },

@@ -7,6 +7,7 @@
 import type { PublishOptions } from "../../../bus/bus.ts";
 import { byDueTime, type DelayedEvent, type DelayedEvents } from "../../../bus/delayed.ts";
 import { BusError } from "../../../bus/errors.ts";
+import type { EventParts } from "../../../bus/event/event.ts";
 import { momentOf } from "../../../bus/event/parse_time.ts";
 import { type Clock, formatTime, systemClock } from "../../../bus/event/time.ts";
 import { isRecurringId } from "../../../bus/recurrence.ts";
@@ -14,6 +15,7 @@ import { unlessMissing } from "../../../internal/files/paths.ts";
 import { openPlain } from "../../../internal/files/plain_file.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { messageOf, reasonOf } from "../../../internal/errors.ts";
+import { EventFiles } from "../event_files.ts";
 import { formatName, isLinked, mayHaveHeaders, parseName } from "../name.ts";
 import { checkPart, makePart, type Part } from "../layout.ts";
 import { type DirectoryPublished, originOf, publishFile } from "../publish/publisher.ts";
@@ -87,6 +89,12 @@ export class DirectoryDelayedEvents implements DelayedEvents {
         cause: error,
       });
     }
+  }
+
+  // deno-lint-ignore require-await -- so that an error becomes a rejection
+  async read(id: string): Promise<EventParts | undefined> {
+    const event = this.look() === undefined ? "gone" : new EventFiles(this.path).read(id);
+    return typeof event === "string" ? undefined : event;
   }
 
   /**

@@ -12,7 +12,9 @@
  */
 import type { TopicCount } from "../../../bus/catalog.ts";
 import { decodeTopic, encodeTopic } from "../../../bus/event/topic.ts";
+import { isRetained } from "../../../bus/retained.ts";
 import { isLiteral } from "../../../filter/filter.ts";
+import { EventFiles } from "../event_files.ts";
 import { isEventName, keyOf, nameOfKey, timeOf, topicOfName } from "../name.ts";
 import { DamagedIndexError, type Database } from "./database.ts";
 
@@ -21,10 +23,11 @@ export const SCHEMA: readonly string[] = [
   "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL) STRICT",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT",
-  "CREATE TABLE events (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, removed INTEGER NOT NULL) STRICT",
+  "CREATE TABLE events (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, retained INTEGER NOT NULL, removed INTEGER NOT NULL) STRICT",
   "CREATE UNIQUE INDEX by_key ON events (key, removed)",
   "CREATE INDEX by_topic ON events (topic)",
   "CREATE INDEX by_topic_and_key ON events (topic, key, removed)",
+  "CREATE INDEX retained ON events (topic, key) WHERE retained AND removed = 0",
   "CREATE INDEX tombstones ON events (topic) WHERE removed > 0",
 ];
 
@@ -36,8 +39,9 @@ const MAX_TOPICS = 1000;
 const MAX_EMPTY_TOPICS = 100_000;
 
 const ROWS_AT_ONCE = 50;
-const INSERT_ONE = "INSERT OR FAIL INTO events VALUES (?, ?, ?, ?, 0)";
-const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, 0)".repeat(ROWS_AT_ONCE - 1);
+const VALUES_OF_A_ROW = 5;
+const INSERT_ONE = "INSERT OR FAIL INTO events VALUES (?, ?, ?, ?, ?, 0)";
+const INSERT_MANY = INSERT_ONE + ", (?, ?, ?, ?, ?, 0)".repeat(ROWS_AT_ONCE - 1);
 
 /** An event in the index. */
 export interface Row {
@@ -49,11 +53,13 @@ export interface Row {
   /** `undefined` for the tombstone that stands for all topics. */
   readonly topic: string | undefined;
   readonly bytes: number;
+  /** Whether its publisher has marked it as retained. */
+  readonly isRetained: boolean;
   /** The number that its removal took; 0 if it is stored. */
   readonly removed: number;
 }
 
-type StoredRow = Pick<Row, "seq" | "key" | "bytes" | "removed"> & { readonly topic: number };
+type StoredRow = Pick<Row, "seq" | "key" | "bytes" | "removed"> & { readonly topic: number; readonly retained: number };
 
 /** The end of an index. */
 export interface Head {
@@ -84,12 +90,14 @@ export interface Query {
 export class EventIndex {
   readonly bus: string;
   readonly database: Database;
+  readonly #files: EventFiles;
   #hasEpoch = false;
   #last = 0;
 
   constructor(bus: string, database: Database) {
     this.bus = bus;
     this.database = database;
+    this.#files = new EventFiles(bus);
   }
 
   /** Returns the end of the index. The epoch of an index without numbers is `0`. */
@@ -154,14 +162,14 @@ export class EventIndex {
         const topic = topicOfName(name);
         let count = topics.get(topic);
         if (count === undefined) topics.set(topic, count = { id: this.#topicId(topic), events: 0, bytes: 0 });
-        values.push(++last, keyOf(name), count.id, info.size);
+        values.push(++last, keyOf(name), count.id, info.size, Number(isRetained(this.#files.headersOf(name))));
         count.events++;
         count.bytes += info.size;
       }
       while (values.length > 0) {
         // A statement for many rows takes half of the time for each.
-        const rows = values.length >= 4 * ROWS_AT_ONCE ? ROWS_AT_ONCE : 1;
-        this.database.run(rows === 1 ? INSERT_ONE : INSERT_MANY, ...values.splice(0, 4 * rows));
+        const rows = values.length >= VALUES_OF_A_ROW * ROWS_AT_ONCE ? ROWS_AT_ONCE : 1;
+        this.database.run(rows === 1 ? INSERT_ONE : INSERT_MANY, ...values.splice(0, VALUES_OF_A_ROW * rows));
       }
       for (const { id, events, bytes } of topics.values()) this.#count(id, events, bytes);
       return last;
@@ -328,12 +336,13 @@ export class EventIndex {
     return ids;
   }
 
-  /** Returns the last stored event of each topic that may match, by date and in pieces. */
-  *latest({ filters, upTo, limit }: Omit<Query, "removedAfter">): Generator<Row[]> {
+  /** Returns the last stored event of each topic that may match, or the last retained one, by date and in pieces. */
+  *latest({ filters, upTo, limit }: Omit<Query, "removedAfter">, among: "all" | "retained" = "all"): Generator<Row[]> {
+    const candidates = among === "all" ? "by_topic_and_key WHERE" : "retained WHERE retained AND";
     const latest = (topics: string) =>
       `SELECT events.*, own.id FROM (${topics}) AS own LEFT JOIN events ON seq = (
-         SELECT seq FROM events INDEXED BY by_topic_and_key
-         WHERE topic = own.id AND removed = 0 AND +seq <= ? ORDER BY key DESC LIMIT 1)`;
+         SELECT seq FROM events INDEXED BY ${candidates} topic = own.id AND removed = 0 AND +seq <= ?
+         ORDER BY key DESC LIMIT 1)`;
     const stored = (rows: StoredRow[]) => rows.filter(({ seq }) => seq !== null).map(rowOf);
     this.database.verify();
     const topics = this.#topicsOf(filters);
@@ -387,6 +396,22 @@ export class EventIndex {
     ) === undefined;
   }
 
+  /**
+   * Whether a retained event still counts: no later one of its topic is dated before a key. An empty one counts only
+   * while it hides an earlier one.
+   */
+  isInForce({ seq, key, bytes }: Row, before: string): boolean {
+    const hasBetween = (first: string, last: string) =>
+      this.database.get(
+        `SELECT 1 FROM events INDEXED BY retained
+         WHERE topic = (SELECT topic FROM events WHERE seq = ?) AND key > ? AND key < ? AND retained AND removed = 0`,
+        seq,
+        first,
+        last,
+      ) !== undefined;
+    return !hasBetween(key, before) && (bytes > 0 || hasBetween("", key));
+  }
+
   /** Returns the name of the last removed event, by date. */
   lastRemoved(): string | undefined {
     const sql = "SELECT key FROM events INDEXED BY tombstones WHERE removed > 0 ORDER BY key DESC LIMIT 1";
@@ -415,8 +440,16 @@ export class EventIndex {
   }
 }
 
-function rowOf({ seq, key, topic, bytes, removed }: StoredRow): Row {
+function rowOf({ seq, key, topic, bytes, retained, removed }: StoredRow): Row {
   const name = nameOfKey(key);
   if (!isEventName(name) || keyOf(name) !== key) throw new DamagedIndexError("a row is not that of an event");
-  return { seq, key, name, topic: topic === 0 ? undefined : topicOfName(name), bytes, removed };
+  return {
+    seq,
+    key,
+    name,
+    topic: topic === 0 ? undefined : topicOfName(name),
+    bytes,
+    isRetained: retained === 1,
+    removed,
+  };
 }

@@ -22,7 +22,7 @@ import { checkPart, fewFilesIn, type Part, UNFINISHED } from "../layout.ts";
 import { isLinked, keyBefore, mayHaveHeaders } from "../name.ts";
 import { unfinishedEvents } from "../work/unfinished_events.ts";
 
-/** Limits of a directory. An event over any of them is removed. */
+/** Limits of a directory. An event over any of them is removed, unless it is the retained one of its topic. */
 export interface PruneLimits {
   /**
    * Maximum age of an event in milliseconds. Both the date in its name and the time of the last write to its file must
@@ -79,6 +79,8 @@ export interface Pruned {
   readonly ahead: number;
   /** Number of events beyond the limits that stay, since a work group has not finished them. */
   readonly unfinished: number;
+  /** Number of events beyond the limits that stay, since they are the retained ones of their topics. */
+  readonly retained: number;
 }
 
 /** Number of events that are read from the index and removed at once. */
@@ -113,8 +115,8 @@ const ORPHAN_MS = 3_600_000;
  * ```
  */
 export async function prune(directory: string, options: PruneOptions): Promise<Pruned> {
-  const { events, bytes, orphans, ahead, unfinished } = await pruneOnce(directory, options);
-  return { events, bytes, orphans, ahead, unfinished };
+  const { events, bytes, orphans, ahead, unfinished, retained } = await pruneOnce(directory, options);
+  return { events, bytes, orphans, ahead, unfinished, retained };
 }
 
 /** The shared index, while no run uses it. */
@@ -169,7 +171,7 @@ export async function pruneOnce(bus: string, options: PruneOptions, kept?: KeptI
 /** One run over one directory. */
 class Pruning {
   /** The counts so far. */
-  readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0 };
+  readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
   /** Number of events before the run, without those dated in the future. */
   total = 0;
   /** The shared index, which records the removals. */
@@ -356,6 +358,14 @@ class Pruning {
         const isOver = row.key <= lastOver;
         if ((isDone = row.key >= now || (!isOver && row.key >= oldestKey))) break;
         if (!isOver && this.#isWrittenSince(row.name, oldest)) continue;
+        if (row.isRetained) {
+          // An event that clears a topic may go once the earlier ones are gone.
+          if (row.bytes === 0 && slice.length > 0) await this.#removeSlice(slice.splice(0), index, excess);
+          if (index.isInForce(row, now)) {
+            this.removed.retained++;
+            continue;
+          }
+        }
         if (stays === undefined) {
           const unfinished = opened.use(force ? undefined : await unfinishedEvents(this.#shared ?? index));
           stays = (row) =>

@@ -10,6 +10,7 @@ import { BusError } from "../../../bus/errors.ts";
 import type { Publisher, PublishOptions } from "../../../bus/bus.ts";
 import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
 import { checkTopic } from "../../../bus/event/topic.ts";
+import { RETAIN_HEADER } from "../../../bus/retained.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { checkOperands, HELP_OPTION, printHelp } from "../../options/args.ts";
@@ -30,6 +31,7 @@ const options = {
     many: true,
     help: "add a header, such as content-type=image/png; repeat it for several",
   },
+  retain: { short: "r", help: "keep the event as the state of its topic; new MQTT subscribers receive it" },
   id: {
     value: "KEY",
     help: "publish once, even if repeated with the same KEY; a bus that stores events remembers KEY for two minutes",
@@ -52,6 +54,9 @@ export const command: Command = {
 BUS is a directory, which is made if it is missing, or another address (default: $OLLIE_BUS, or .). TOPIC is made of
 segments joined by dots, such as session.abc123.state (default: event).
 
+With --retain, the event gets the header retain=true. The bus keeps the last such event of each topic, even when it
+removes old events. An empty one clears the topic. \`ollie events --retained\` prints them.
+
 With --in or --at, the event waits on the bus. To list or cancel such events, run \`ollie later\`. The event is
 published while any ollie subscribes to the bus or serves it, or when ollie tick runs.
 
@@ -71,6 +76,7 @@ their time. It does not store an event again that it already has, even if a hub 
     ["ollie pub -d up /tmp/a host.web1.state", "publish a text, without a newline"],
     ["tail -f access.log | ollie pub -l /tmp/a web.access", "publish each line as it is written"],
     ["ollie pub --header content-type=image/png /tmp/a photo < photo.png", "add the type of the payload"],
+    ["ollie pub --retain -d 21.5 /tmp/a home.kitchen", "publish a state that MQTT clients get when they subscribe"],
     ["ollie pub --id order-17 /tmp/a order < order.json", "publish once, even if this is repeated"],
     ["ollie pub --in 10m -d 'tea is ready' /tmp/a reminder", "publish in ten minutes"],
     ["ollie pub --cron '0 3 * * *' --id nightly -d all /tmp/a backup", "publish at 3:00 each day"],
@@ -99,8 +105,9 @@ export async function run(args: readonly string[]): Promise<number> {
   const found = await findBus(address, given);
   if (found.path !== undefined) checkOrder(found.path, topic);
   else if (values.sync) throw new UsageError("--sync needs a directory");
+  const named = values.retain ? [...values.header, `${RETAIN_HEADER}=true`] : values.header;
   // The trace of this process would not be that of a recurring event.
-  const headers = values.json ? undefined : headersOf(values.header, values.cron === undefined);
+  const headers = values.json ? undefined : headersOf(named, values.cron === undefined);
   const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
   const isPlain = headers === undefined && values.id === undefined && !values.json && timing === undefined;
   const publisher = found.path === undefined ? found.bus : await openDirectory(found.path, isPlain);
@@ -157,7 +164,7 @@ function checkIsBus(address: string): void {
 
 /** Refuses options that contradict each other. */
 function checkValues(
-  { topic, data, lines, json, id, header, in: delay, at, cron, tz }: OptionValues<typeof options>,
+  { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz }: OptionValues<typeof options>,
   operands: readonly string[],
 ): void {
   if (topic !== undefined && operands.length > 1) {
@@ -183,7 +190,9 @@ function checkValues(
     throw new UsageError(`--cron and ${due} do not go together: the expression sets all times`);
   }
   if (cron !== undefined && json) throw new UsageError('--cron does not go with --json: each line can have its "cron"');
-  if (json && header.length > 0) throw new UsageError('--header does not go with --json: each line has its "headers"');
+  if (json && (header.length > 0 || retain)) {
+    throw new UsageError(`${retain ? "--retain" : "--header"} does not go with --json: each line has its "headers"`);
+  }
   if (json && (topic !== undefined || operands.length > 1)) {
     throw new UsageError('a TOPIC does not go with --json: each line has its "topic"');
   }

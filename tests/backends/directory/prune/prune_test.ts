@@ -43,7 +43,7 @@ Deno.test("prune removes the oldest events beyond each limit, and beyond several
       const past = new Date(Date.now() - 1000);
       for (const name of all) Deno.utimeSync(`${directory.path}/events/${name}`, past, past);
     }
-    const expected = { events: 5 - stay, bytes: 10 * (5 - stay), orphans: 0, ahead: 0, unfinished: 0 };
+    const expected = { events: 5 - stay, bytes: 10 * (5 - stay), orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
     assert.deepEqual(await prune(directory.path, { ...limits, dryRun: true }), expected, JSON.stringify(limits));
     assert.deepEqual(namesIn(directory.path), all);
     assert.deepEqual(await prune(directory.path, limits), expected, JSON.stringify(limits));

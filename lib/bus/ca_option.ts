@@ -1,0 +1,19 @@
+/**
+ * The option `ca`, which all backends with TLS share.
+ *
+ * @module
+ */
+import type { BackendOption } from "./backend.ts";
+
+/** The variable with the default of `--ca`. `ollie work` sets it for its commands. */
+export const CA_VARIABLE = "OLLIE_CA";
+
+/** The option on the command line. */
+export const CA_OPTION = {
+  flag: "ca",
+  value: "FILE",
+  help: "also trust the certificates in FILE (default: $OLLIE_CA); it is PEM, with the issuer's, or a self-signed one",
+  variable: CA_VARIABLE,
+  needs: "a bus at wss://, tls:// or rediss://",
+  isForBoth: true,
+} as const satisfies BackendOption;

@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { textsOf } from "../../../support/reading.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+
+const RETAIN = { headers: { retain: "true" } };
+
+async function payloadsIn(path: string, from: "start" | "retained"): Promise<(string | undefined)[]> {
+  await using bus = new DirectoryBus(path);
+  await using events = bus.subscribe(">", { from, until: "now" });
+  return await textsOf(events, Infinity);
+}
+
+Deno.test("prune keeps only the retained events, and a new index finds them", async () => {
+  using directory = temporaryDirectory();
+  {
+    await using bus = new DirectoryBus(directory.path);
+    for (const payload of ["old", "keep"]) await bus.publish("lamp", payload, RETAIN);
+    for (const payload of ["on", ""]) await bus.publish("cleared", payload, RETAIN);
+    await bus.publish("lamp", "other");
+  }
+  const { events, retained } = await prune(directory.path, { keep: 0 });
+  assert.deepEqual({ events, retained }, { events: 4, retained: 1 });
+  assert.deepEqual(await payloadsIn(directory.path, "start"), ["keep"]);
+  Deno.removeSync(`${directory.path}/index`, { recursive: true });
+  assert.deepEqual(await payloadsIn(directory.path, "retained"), ["keep"]);
+});
+
+Deno.test("prune keeps an event that clears a topic while a work group holds the earlier one", async () => {
+  using directory = temporaryDirectory();
+  {
+    await using bus = new DirectoryBus(directory.path);
+    await using jobs = bus.work("lamps", "lamp", { from: "start" });
+    for (const payload of ["on", ""]) await bus.publish("lamp", payload, RETAIN);
+    const [first, second] = [(await jobs.next()).value, (await jobs.next()).value];
+    await second?.ack();
+    await first?.release();
+  }
+  await prune(directory.path, { keep: 0 });
+  assert.deepEqual(await payloadsIn(directory.path, "start"), ["on", ""]);
+  assert.deepEqual(await payloadsIn(directory.path, "retained"), []);
+});

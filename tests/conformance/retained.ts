@@ -1,0 +1,86 @@
+/** Retained events: which ones a bus returns, and that they outlast the removal of old events. */
+import assert from "node:assert/strict";
+import { type Bus, BusError } from "../../mod.ts";
+import { REJECT, take } from "../support/reading.ts";
+import { type Backend, type StoringBackend, testOn } from "./backend.ts";
+
+const RETAIN = { headers: { retain: "true" } };
+
+/** Returns the topic and the payload of each retained event, sorted. */
+async function retainedOn(bus: Bus, filter: string | string[] = ">"): Promise<string[]> {
+  await using retained = bus.subscribe(filter, { from: "retained", until: "now", ...REJECT });
+  return (await Array.fromAsync(retained, (event) => `${event.topic} ${event.text()}`)).sort();
+}
+
+/** Tests a bus that has retained events, or a server of one. */
+export function testRetained(backend: Backend): void {
+  testOn(backend, "each topic retains its last marked event, until an empty one clears it", async (bus) => {
+    assert.deepEqual(await retainedOn(bus), []);
+    await bus.publish("home.door", "toggle");
+    await bus.publish("home.door", "toggle", { headers: { retain: "false", note: '"retain":"true"' } });
+    assert.deepEqual(await retainedOn(bus), []);
+
+    await bus.publish("home.lamp", "old", RETAIN);
+    await bus.publish("garden", "dry", RETAIN);
+    await bus.publish("home.lamp", "keep", RETAIN);
+    await bus.publish("home.lamp", "other");
+    await bus.publish("home.lamp", "");
+    assert.deepEqual(await retainedOn(bus), ["garden dry", "home.lamp keep"]);
+    assert.deepEqual(await retainedOn(bus, "home.*"), ["home.lamp keep"]);
+    assert.deepEqual(await retainedOn(bus, ["home.lamp", "home.>"]), ["home.lamp keep"]);
+    assert.deepEqual(await retainedOn(bus, "home.door"), []);
+
+    await bus.publish("home.lamp", "", RETAIN);
+    assert.deepEqual(await retainedOn(bus), ["garden dry"]);
+    assert.deepEqual(await retainedOn(bus, "home.lamp"), []);
+  });
+
+  testOn(backend, "a retained event is delivered live once, and later with its headers and bytes", async (bus) => {
+    await using live = bus.subscribe(">");
+    await live.ready;
+    const [payload, headers] = [new Uint8Array([0, 255, 10]), { retain: "true", "content-type": "image/png" }];
+    await bus.publish("photo", payload, { headers });
+    await bus.publish("end", "");
+    assert.deepEqual((await take(live, 2)).map(({ topic }) => topic), ["photo", "end"]);
+
+    await using retained = bus.subscribe("photo", { from: "retained", until: "now", resumable: true });
+    const [event] = await take(retained, 1);
+    assert.deepEqual([[...event.payload], event.headers, retained.position], [[...payload], headers, undefined]);
+    assert.throws(() => bus.subscribe("photo", { from: "retained" }), BusError);
+  });
+}
+
+/** Tests the retained events of a backend that stores events, and removes old ones. */
+export function testRetainedAfterRemoval(backend: StoringBackend): void {
+  Deno.test(`${backend.name}: the last event of several publishers at the same time is the retained one`, async () => {
+    await using stack = new AsyncDisposableStack();
+    const store = (await backend.start(stack))();
+    const [bus, other] = [store.open(), store.open()].map((bus) => stack.use(bus));
+    const topics = Array.from({ length: 20 }, (_, number) => `lamp${number}`);
+    for (const topic of topics) {
+      await Promise.all([bus, other, bus, other].map((each, at) => each.publish(topic, `${at}`, RETAIN)));
+    }
+    const latest = await take(stack.use(bus.subscribe(">", { from: "latest" })), topics.length);
+    assert.deepEqual(await retainedOn(bus), latest.map((event) => `${event.topic} ${event.text()}`).sort());
+  });
+
+  Deno.test(`${backend.name}: retained events outlast the removal of old events, also a delayed one`, async () => {
+    await using stack = new AsyncDisposableStack();
+    const store = (await backend.start(stack))();
+    const ids: string[] = [];
+    {
+      await using bus = store.open();
+      await using live = bus.subscribe("delayed");
+      await live.ready;
+      await bus.publish("delayed", "due", { ...RETAIN, due: new Date(Date.now() + 50).toISOString() });
+      ids.push((await take(live, 1))[0].id);
+      for (const [topic, payload] of [["lamp", "old"], ["lamp", "keep"], ["cleared", "on"], ["cleared", ""]]) {
+        ids.push((await bus.publish(topic, payload, RETAIN)).id);
+      }
+      ids.push((await bus.publish("lamp", "other")).id);
+    }
+    await store.remove(ids, ids.length);
+    await using bus = store.open();
+    assert.deepEqual(await retainedOn(bus), ["delayed due", "lamp keep"]);
+  });
+}
