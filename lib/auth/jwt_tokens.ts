@@ -8,7 +8,9 @@
  * @module
  */
 import { BusError } from "../bus/errors.ts";
-import { messageOf } from "../internal/errors.ts";
+import { detailOf, messageOf } from "../internal/errors.ts";
+import { certificateProblem, isAnsweredWithoutTls } from "../internal/network/certificates.ts";
+import { fetchByRule, proxyProblem } from "../internal/network/proxy.ts";
 import { Access, type TokenVerifier } from "./access.ts";
 import {
   createLocalJWKSet,
@@ -29,6 +31,8 @@ export interface JwtOptions {
    * key.
    */
   readonly keys: { readonly text: string } | { readonly url: string };
+  /** Further certificates to trust at that URL, PEM. */
+  readonly ca?: string;
   /** The audience that a token must name. So the hub refuses tokens for other services. */
   readonly audience: string;
   /** The issuer that a token must name, if any. */
@@ -37,6 +41,8 @@ export interface JwtOptions {
   readonly claim: string;
   /** Is called with the reason when a token is refused, or when the keys cannot be read. */
   readonly onRefused?: (reason: string) => void;
+  /** Is called with the reason when the keys cannot be read, unless it is the same as the last time. */
+  readonly onKeysFailed?: (reason: string) => void;
 }
 
 /** Maximum number of remembered tokens. Checking a token takes much longer than finding it. */
@@ -64,6 +70,8 @@ export class JwtTokens implements TokenVerifier {
   readonly #known = new Map<string, Access>();
   /** When the hub may read the keys again after a failure, on the clock of `performance.now()`. */
   #retryAt = -Infinity;
+  /** Why the hub could not read the keys, until it has checked a token again. */
+  #failure: string | undefined;
   /**
    * Returns the remembered tokens, the oldest first. Every removal uses this one iterator. A `Map` keeps the places of
    * removed tokens for a while, and a new iterator would have to skip thousands of them for each new token.
@@ -78,9 +86,9 @@ export class JwtTokens implements TokenVerifier {
     this.#options = options;
     this.#keys = "url" in options.keys
       ? createRemoteJWKSet(new URL(options.keys.url), {
-        [customFetch]: (url: string, options: RequestInit) => {
+        [customFetch]: (url: string, request: RequestInit) => {
           if (performance.now() < this.#retryAt) return Promise.reject(new Error("the last attempt has just failed"));
-          return fetchKeys(url, options);
+          return fetchKeys(new URL(url), request, options.ca);
         },
       })
       : createLocalJWKSet(parseKeys(options.keys.text));
@@ -101,10 +109,11 @@ export class JwtTokens implements TokenVerifier {
     const { audience, issuer, claim, onRefused } = this.#options;
     try {
       const { payload } = await jwtVerify(token, this.#keys, { audience, issuer, requiredClaims: ["exp", "sub"] });
+      this.#failure = undefined;
       return accessIn(payload, claim);
     } catch (error) {
       if (!(error instanceof TokensError || error instanceof errors.JOSEError) || isWithoutKeys(error)) {
-        if (performance.now() >= this.#retryAt) this.#retryAt = performance.now() + RETRY_MS;
+        if (performance.now() >= this.#retryAt) this.#noteFailure(messageOf(error));
         onRefused?.(`cannot read the keys: ${messageOf(error)}`);
         // Do not send the reason to the client, since the URL of the keys may contain a secret.
         throw new BusError("cannot check the token now: the hub cannot read the keys; retry later", { cause: error });
@@ -113,6 +122,12 @@ export class JwtTokens implements TokenVerifier {
       return undefined;
     }
   }
+
+  #noteFailure(reason: string): void {
+    this.#retryAt = performance.now() + RETRY_MS;
+    if (reason !== this.#failure) this.#options.onKeysFailed?.(reason);
+    this.#failure = reason;
+  }
 }
 
 function isWithoutKeys(error: Error): boolean {
@@ -120,8 +135,12 @@ function isWithoutKeys(error: Error): boolean {
 }
 
 /** Fetches keys. The library would read an endless answer for five seconds, and keep more than a gigabyte. */
-async function fetchKeys(url: string, options: RequestInit): Promise<Response> {
-  const response = await fetch(url, options);
+async function fetchKeys(url: URL, options: RequestInit, ca: string | undefined): Promise<Response> {
+  const response = await fetchByRule(url, options, ca).catch((error) => {
+    const plain = isAnsweredWithoutTls(error) ? "the server there does not speak TLS; correct the port" : undefined;
+    const reason = certificateProblem(error) ?? proxyProblem(url, error) ?? plain ?? detailOf(error);
+    throw new Error(`cannot connect to ${url.host}: ${reason}`, { cause: error });
+  });
   if (response.status !== 200) {
     // The library does not read this body, and an unread one keeps its connection open.
     await response.body?.cancel();

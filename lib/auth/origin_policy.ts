@@ -80,7 +80,7 @@ export class OriginPolicy {
       "access-control-allow-origin": origin,
       // For the cookie of `/login`.
       "access-control-allow-credentials": "true",
-      "access-control-allow-methods": "GET, POST, DELETE",
+      "access-control-allow-methods": "GET, POST, PUT, DELETE",
       // A page may send headers of any name, which become those of an event.
       "access-control-allow-headers": request.headers.get("access-control-request-headers") ?? "authorization",
       "access-control-expose-headers": "*",

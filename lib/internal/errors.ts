@@ -1,8 +1,9 @@
 /**
- * Describes errors for the user: thrown values, and those of the operating system, of Deno's permissions and of TLS.
+ * Describes errors for the user: thrown values, and those of the operating system and of Deno's permissions.
  *
  * @module
  */
+import { denoRuntime } from "./deno_runtime.ts";
 
 /**
  * Returns the message of a thrown value.
@@ -11,6 +12,32 @@
  */
 export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
+}
+
+/**
+ * Returns the codes and messages of a thrown value and of its causes, a line for each. `fetch` and libraries report the
+ * reason of a failure only in a cause.
+ *
+ * @param thrown an error, or anything else
+ */
+export function causesOf(thrown: unknown): string {
+  if (!(thrown instanceof Error)) return String(thrown);
+  const line = "code" in thrown && typeof thrown.code === "string"
+    ? `${thrown.code} ${thrown.message}`
+    : thrown.message;
+  return thrown.cause === undefined ? line : `${line}\n${causesOf(thrown.cause)}`;
+}
+
+/**
+ * Returns the last part of a chain of errors. The earlier parts of an error of `fetch` have the whole URL, which may
+ * contain a secret.
+ *
+ * @param thrown an error, or anything else
+ * @returns such as `connection refused`
+ */
+export function detailOf(thrown: unknown): string {
+  const last = causesOf(thrown).split(/\n|: /).at(-1) ?? "";
+  return last.replace(/ \(os error \d+\)$/, "").replace(/^[A-Z](?=[a-z])/, (letter) => letter.toLowerCase());
 }
 
 /**
@@ -106,37 +133,10 @@ export function missingPermission(message: string, directory?: string): string |
 export function withoutPermission(kind: string, what: string | undefined, directory?: string): string {
   const use = USES[kind];
   // An executable has the permissions that it was compiled with.
-  const remedy = `${isCompiled() ? "compile" : "start"} it with --allow-${kind}`;
+  const remedy = `${denoRuntime()?.build.standalone ? "compile" : "start"} it with --allow-${kind}`;
   if (what === undefined || use === undefined) return `Deno does not let this program do that: ${remedy}`;
   const scope = kind === "read" || kind === "write" ? directory ?? what : what;
   // The temporary name of a new socket cannot be predicted, and a comma would begin another scope.
   const isScope = !what.startsWith("unix:") && /^[\w./:[\]~+-]+$/.test(scope);
   return `Deno does not let this program ${use} ${what}: ${remedy}${isScope ? `=${scope}` : ""}`;
-}
-
-/**
- * Whether this program was made by `deno compile`. Clients of a hub also run where there is no Deno, and its types are
- * missing.
- */
-function isCompiled(): boolean {
-  const { Deno } = globalThis as { readonly Deno?: { readonly build: { readonly standalone: boolean } } };
-  return Deno?.build.standalone === true;
-}
-
-/** The message of such an error. It ends with the reason. */
-const DISTRUST = /invalid peer certificate: .*$/s;
-
-/**
- * Describes an error about a certificate that is not trusted. If its issuer is unknown, the text says how to trust it.
- *
- * @param message the message of any error
- * @returns such as `its certificate is not trusted (invalid peer certificate: Expired)`; `undefined` for another error
- */
-export function distrustOf(message: string): string | undefined {
-  const [said] = DISTRUST.exec(message) ?? [];
-  if (said === undefined) return undefined;
-  const remedy = said.includes("UnknownIssuer")
-    ? "; if it should be, set DENO_CERT to a file with its issuer's certificate, or DENO_TLS_CA_STORE=system"
-    : "";
-  return `its certificate is not trusted (${said})${remedy}`;
 }

@@ -221,6 +221,8 @@ export interface EventTextsOptions extends StreamSelection {
   readonly format: StreamFormat;
   /** Whether the client may receive events of a topic. */
   readonly mayReceive: (topic: string) => boolean;
+  /** Whether the client wants an event that it may receive. `@default all` */
+  readonly accepts?: (event: BusEvent) => boolean;
   /** Whether to hide the ids of events that the client may not read. */
   readonly isPrivate: boolean;
 }
@@ -314,7 +316,7 @@ class EventTexts {
       try {
         const { value, done } = await this.#subscription.next();
         if (done) break;
-        if (this.#options.mayReceive(value.topic)) {
+        if (this.#options.mayReceive(value.topic) && this.#options.accepts?.(value) !== false) {
           // Thousands of streams may have the same large event to format.
           this.hasEvent = true;
           for (let turn; (turn = turnToEncode(value.payload.length)) !== undefined;) await turn;

@@ -10,6 +10,7 @@ import type { EventHeaders } from "../bus/event/event.ts";
 import { readPayload } from "../bus/event/readable_payload.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import { LONG_BYTES, yieldForLongStep } from "../internal/async/event_loop.ts";
+import { strictTextOf } from "../internal/bytes.ts";
 import { IncompleteBytes, type MemoryBudget } from "../internal/memory.ts";
 import { messageOf } from "../internal/errors.ts";
 
@@ -24,8 +25,6 @@ const ADDED_BY_CLIENTS = ["application/x-www-form-urlencoded", "text/plain;chars
 
 /** A header of an HTTP message, with its name in lower case. */
 export type HttpHeader = readonly [name: string, value: string];
-
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
  * Reads the headers of an event from those of a request that publishes it.
@@ -78,11 +77,17 @@ export function encodeHeader(value: string): string {
  * @returns the value itself if it is not UTF-8
  */
 export function decodeHeader(value: string): string {
-  try {
-    return strictUtf8.decode(Buffer.from(value, "latin1"));
-  } catch {
-    return value;
-  }
+  return strictTextOf(Buffer.from(value, "latin1")) ?? value;
+}
+
+/**
+ * Removes from a `Priority` header what browsers and proxies add to order their requests, such as `u=3, i`.
+ *
+ * @returns the rest, which is the priority that the client has set; empty if there is none
+ * @see https://www.rfc-editor.org/rfc/rfc9218#section-4
+ */
+export function withoutHttpPriority(value: string): string {
+  return value.split(",").filter((member) => !/^(?:u=\d|i|i=\?[01])$/.test(member.trim())).join(",").trim();
 }
 
 /** Limits of a body. */

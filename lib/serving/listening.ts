@@ -9,6 +9,7 @@ import { OriginPolicy } from "../auth/origin_policy.ts";
 import { BusError } from "../bus/errors.ts";
 import { hostAndPort, isLoopback } from "../internal/network/address.ts";
 import { reasonOf } from "../internal/errors.ts";
+import { ownCertificateProblem } from "../internal/network/certificates.ts";
 import type { Certificate } from "../internal/network/listener.ts";
 
 /** The options of a server that decide which clients it lets in. */
@@ -57,7 +58,9 @@ export function startListening<Options extends { readonly hostname: string; read
   } catch (error) {
     const address = hostAndPort(options.hostname, options.port);
     const remedy = error instanceof Deno.errors.AddrInUse ? "; stop the program there or choose another port" : "";
-    throw new BusError(`cannot listen at ${address}: ${reasonOf(error)}${remedy}`, { cause: error });
+    throw new BusError(`cannot listen at ${address}: ${ownCertificateProblem(error) ?? reasonOf(error)}${remedy}`, {
+      cause: error,
+    });
   }
 }
 
@@ -75,6 +78,8 @@ export function changeCertificate(
   try {
     server.useCertificate(certificate);
   } catch (error) {
-    throw new BusError(`cannot use the new certificate: ${reasonOf(error)}`, { cause: error });
+    throw new BusError(`cannot use the new certificate: ${ownCertificateProblem(error) ?? reasonOf(error)}`, {
+      cause: error,
+    });
   }
 }

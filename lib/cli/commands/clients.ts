@@ -5,15 +5,16 @@
  */
 import { findBackend } from "../../backends/registry.ts";
 import { withoutLogin } from "../../bus/address.ts";
+import { CA_OPTION } from "../../bus/ca_option.ts";
 import { BusError } from "../../bus/errors.ts";
 import { type HubAddress, parseHubAddress } from "../../hub/client/address.ts";
-import { connectFailureReason } from "../../hub/client/connect_error.ts";
+import { requestFailureReason } from "../../hub/client/connect_error.ts";
 import { type HubResponse, requestTo } from "../../hub/client/http_request.ts";
-import { messageOf } from "../../internal/errors.ts";
 import { formatDuration } from "../../internal/text/duration.ts";
 import type { ConnectionStatus } from "../../serving/connection_status.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { readBusOptions } from "../options/backend.ts";
 import { defaultBus } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { printAnswer } from "../output/stdout.ts";
@@ -33,6 +34,7 @@ const COLUMNS: Columns = {
 const options = {
   watch: { short: "w", help: "show a table that follows changes, until Ctrl-C" },
   json: { help: "print each client as an object, on a line" },
+  ca: { value: CA_OPTION.value, help: CA_OPTION.help },
   ...HELP_OPTION,
 } as const;
 
@@ -75,7 +77,8 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.watch && (values.json || !Deno.stdout.isTerminal())) {
     throw new UsageError("--watch draws a table on a terminal, and does not go with --json");
   }
-  const hub = parseHubAddress(address);
+  const { ca } = await readBusOptions(address, values.ca === undefined ? {} : { ca: values.ca });
+  const hub = parseHubAddress(address, undefined, ca);
   keepPermissions(...permissionsFor(await backend.access(address)));
   if (values.watch) return await watchText(async () => clientTable(await clientsOf(hub), Date.now(), true));
   const clients = await clientsOf(hub);
@@ -95,7 +98,7 @@ async function clientsOf(hub: HubAddress): Promise<readonly ConnectionStatus[]> 
   try {
     answer = await requestTo(hub, "GET", "connections", undefined);
   } catch (error) {
-    throw refusal(await connectFailureReason(hub, messageOf(error), undefined), error);
+    throw refusal(await requestFailureReason(hub, error), error);
   }
   if (answer.status !== 200) throw refusal(answer.text.trimEnd() || `the answer was ${answer.status}`);
   try {

@@ -53,7 +53,7 @@ Links may form a circle: an event carries the buses that it has been on, and oll
       "copy the events that scripts publish in /tmp/a to a hub",
     ],
     [
-      "ollie link --cursor ~/.sent --stream EVENTS /tmp/a nats://h/app",
+      "ollie link --cursor ~/.sent --create-stream /tmp/a nats://h/app",
       "also store all events of /tmp/a in a stream of NATS",
     ],
     ["ollie link -e 'session.>' unix:/run/ollie /tmp/b", "copy some topics from a 9P server"],

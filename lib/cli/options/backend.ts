@@ -5,19 +5,22 @@
  */
 import { BACKENDS, type BusOptions, findBackend, pathOfBus } from "../../backends/registry.ts";
 import type { BackendOption } from "../../bus/backend.ts";
+import { CA_OPTION } from "../../bus/ca_option.ts";
+import { caProblem } from "../../internal/network/certificates.ts";
+import { settleProxy } from "../../internal/network/proxy.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { openBus } from "../../backends/open.ts";
 import type { GivenOptions } from "./args.ts";
 import { type Command, isBus, type OptionTable } from "./command.ts";
 import { optionalVariable } from "./environment.ts";
-import { UsageError } from "../errors.ts";
+import { CommandError, UsageError } from "../errors.ts";
 import { readOptionFile } from "./file.ts";
 import { type PermissionKind, permissionsFor } from "../sandbox/permissions.ts";
 
 /** The BUS of a command line: a directory, which the subcommand opens itself, or a bus that is open. */
 export type FoundBus =
   & { readonly permissions: readonly PermissionKind[] }
-  & ({ readonly path: string } | { readonly path?: undefined; readonly bus: Bus });
+  & ({ readonly path: string } | { readonly path?: undefined; readonly bus: Bus; readonly options: BusOptions });
 
 const ALL_OPTIONS: readonly BackendOption[] = BACKENDS.flatMap(({ options }) => Object.values(options));
 
@@ -55,7 +58,7 @@ export async function findAnyBus(address: string, given: GivenOptions): Promise<
   const options = await readBusOptions(address, given);
   const permissions = permissionsFor(await findBackend(address).access(address));
   const path = pathOfBus(address);
-  return path === undefined ? { permissions, bus: await openBus(address, options) } : { permissions, path };
+  return path === undefined ? { permissions, bus: await openBus(address, options), options } : { permissions, path };
 }
 
 /**
@@ -72,7 +75,7 @@ export function checkShared(address: string): void {
 }
 
 /**
- * Reads the options of a bus.
+ * Reads the options of a bus, and the variables for its proxy. Call it before the process drops its permissions.
  *
  * @param address the bus's address
  * @param given options of its backend
@@ -107,7 +110,7 @@ export async function readLinkOptions(
   }
   checkOwners(given, [from, to]);
   return [
-    await readOptions(from, given, ({ flag, fromFlag }) => isSame ? fromFlag : flag),
+    await readOptions(from, given, ({ flag, fromFlag, isForBoth }) => isSame && !isForBoth ? fromFlag : flag),
     await readOptions(to, given, ({ flag }) => flag),
   ];
 }
@@ -119,7 +122,8 @@ function checkOwners(given: GivenOptions, addresses: readonly string[]): void {
   const wrong = Object.keys(given).find((flag) => !own.some(isOf(flag)));
   if (wrong === undefined) return;
   const owner = BACKENDS.find(({ options }) => Object.values(options).some(isOf(wrong)));
-  throw new UsageError(`--${wrong} needs ${owner?.addresses[0]}, not ${addresses.join(" and ")}`);
+  const needed = ALL_OPTIONS.find(isOf(wrong))?.needs ?? owner?.addresses[0];
+  throw new UsageError(`--${wrong} needs ${needed}, not ${addresses.join(" and ")}`);
 }
 
 async function readOptions(
@@ -127,6 +131,7 @@ async function readOptions(
   given: GivenOptions,
   flagOf: (option: BackendOption) => string | undefined,
 ): Promise<BusOptions> {
+  if (/^wss?:/i.test(address) && URL.canParse(address)) settleProxy(new URL(address));
   const options: Record<string, unknown> = {};
   for (const [name, option] of Object.entries(findBackend(address).options)) {
     options[name] = await readOption(option, given, flagOf(option));
@@ -136,13 +141,25 @@ async function readOptions(
 }
 
 async function readOption(option: BackendOption, given: GivenOptions, flag: string | undefined): Promise<unknown> {
-  const { requires, value, variable } = option;
+  const { value, variable } = option;
   const named = flag === undefined ? undefined : given[flag];
-  if (named !== undefined && requires !== undefined && given[requires] === undefined) {
-    throw new UsageError(`--${flag} needs --${requires} ${BACKEND_OPTIONS[requires].value ?? ""}`.trimEnd());
-  }
   const found = named ?? (variable === undefined ? undefined : optionalVariable(variable));
   if (found === "") return undefined;
   if (value !== "FILE" || typeof found !== "string") return found;
-  return await readOptionFile(named === undefined ? `$${variable}` : `--${flag}`, found);
+  const source = named === undefined ? `$${variable}` : `--${flag}`;
+  const text = await readOptionFile(source, found);
+  const problem = option === CA_OPTION ? caProblem(text) : undefined;
+  if (problem !== undefined) throw new CommandError(`cannot use ${source} ${found}: ${problem}`);
+  return text;
+}
+
+/**
+ * Reads the certificates of `--ca` or of its variable, for a TLS client that is not a bus.
+ *
+ * @param given options of backends
+ * @throws {CommandError} If the file cannot be read or used.
+ */
+export async function readCa(given: GivenOptions): Promise<string | undefined> {
+  const ca = await readOption(CA_OPTION, given, CA_OPTION.flag);
+  return typeof ca === "string" ? ca : undefined;
 }

@@ -69,7 +69,7 @@ export function backendHelp(backend: Backend, stream: HelpStream): string {
   const heading = headingFor(stream);
   const options = Object.values(backend.options).map(({ flag, value, help }) => [flag, { value, help }] as const);
   return [
-    `${heading("BUS:")} ${backend.addresses.join(" or ")}\n`,
+    `${heading("BUS:")} ${backend.addresses.join("\n  or ")}\n`,
     indented(`This is ${backend.summary}.`, 0),
     ...splitParagraphs(backend.description).map((paragraph) => indented(paragraph, 0)),
     ...options.length === 0 ? [] : [`${heading("Options:")}\n${optionLines(Object.fromEntries(options))}`],

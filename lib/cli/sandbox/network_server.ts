@@ -93,7 +93,7 @@ export async function runNetworkServer(server: NetworkServer, args: readonly str
     settings: {
       hostname,
       port,
-      files: await readHubFiles(values),
+      files: await readHubFiles(who, values),
       changes: changes.port2,
       anonymous: values.anonymous,
       allowedOrigins,

@@ -30,7 +30,7 @@ const COMMANDS: Readonly<Record<string, (port: number) => string>> = {
 export async function describePortOwner(hostname: string, port: number, waitMs: number = WAIT_MS): Promise<string> {
   let holder = "by another program";
   const asked = Promise.all([
-    isHub(hostname, port, waitMs).then((is) => is && (holder = "perhaps by another ollie hub")),
+    askHealth(hostname, port, waitMs).then(({ isHub }) => isHub && (holder = "perhaps by another ollie hub")),
     isNinep(hostname, port, waitMs).then((is) => is && (holder = "by a 9P server, perhaps another ollie serve9p")),
   ]);
   await waitAtMost(waitMs, asked);
@@ -38,28 +38,36 @@ export async function describePortOwner(hostname: string, port: number, waitMs: 
   return command === undefined ? holder : `${holder} (${command} names the program)`;
 }
 
+/** The result of {@linkcode askHealth}. */
+export interface Health {
+  /** Whether a hub has answered. */
+  readonly isHub: boolean;
+  /** The error, if there was no response. */
+  readonly error?: Error;
+}
+
 /**
- * Reports whether a hub answers at an address. `fetch` would ask a proxy that the environment names.
+ * Asks whether a hub answers at an address of this machine. `fetch` would ask a proxy that the environment names.
  *
  * @param hostname a name or an address, an IPv6 one without brackets
  * @param port the port
  * @param waitMs how long to wait for an answer, in milliseconds
- * @param certificate of a hub that speaks TLS, PEM
+ * @param ca the certificates to trust, PEM, for a hub that speaks TLS
  */
-export async function isHub(hostname: string, port: number, waitMs: number, certificate?: string): Promise<boolean> {
-  const { get } = certificate === undefined ? await import("node:http") : await import("node:https");
+export async function askHealth(hostname: string, port: number, waitMs: number, ca?: string): Promise<Health> {
+  const { get } = ca === undefined ? await import("node:http") : await import("node:https");
   // The certificate is for the name that clients use, which need not be the address to listen at.
-  const trust = { ca: certificate, checkServerIdentity: () => undefined };
+  const trust = { ca, checkServerIdentity: () => undefined };
   const options = { hostname, port, path: "/healthz", headers: { host: "localhost" }, agent: false, ...trust };
   return await new Promise((resolve) => {
     const request = get({ ...options, signal: AbortSignal.timeout(waitMs) }, (response) => {
       // Another server's answer may be endless, so this reads one chunk.
       response.once("data", (chunk) => {
-        resolve(response.statusCode === 200 && String(chunk) === HEALTHY);
+        resolve({ isHub: response.statusCode === 200 && String(chunk) === HEALTHY });
         request.destroy();
       }).on("error", () => {});
     });
-    request.on("error", () => resolve(false)).on("close", () => resolve(false));
+    request.on("error", (error) => resolve({ isHub: false, error })).on("close", () => resolve({ isHub: false }));
   });
 }
 

@@ -5,11 +5,12 @@
  * @module
  */
 import type { JwtOptions } from "../../auth/jwt_tokens.ts";
-import { hostOfUrl, isLoopback } from "../../internal/network/address.ts";
+import { isLoopback } from "../../internal/network/address.ts";
 import type { Certificate } from "../../internal/network/listener.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "../options/command.ts";
 import { readOptionFile } from "../options/file.ts";
+import { logLine } from "../output/failure.ts";
 import { reloadOnChange } from "./reload.ts";
 
 /** The options that name files, and those that say how the hub checks JSON Web Tokens. */
@@ -78,21 +79,23 @@ export function pathsOf({ cert, key, tokens, jwks }: FileNames): string[] {
   return [cert, key, tokens, jwks !== undefined && isUrl(jwks) ? undefined : jwks].filter((path) => path !== undefined);
 }
 
-/** Lists the hosts from which the hub reads keys. */
-export function keyHostsOf({ jwks }: FileNames): string[] {
-  return jwks !== undefined && isUrl(jwks) ? [hostOfUrl(new URL(jwks))] : [];
+/** Returns the URL from which the hub reads keys, if there is one. */
+export function keysUrlOf({ jwks }: FileNames): URL | undefined {
+  return jwks !== undefined && isUrl(jwks) ? new URL(jwks) : undefined;
 }
 
 /**
- * Reads the files.
+ * Reads the files. Logs a warning if clients will refuse the certificate.
  *
+ * @param who the program and subcommand, for standard error
+ * @param names the files
  * @throws {CommandError} If a file cannot be read.
  */
-export async function readHubFiles(names: FileNames): Promise<HubFiles> {
+export async function readHubFiles(who: string, names: FileNames): Promise<HubFiles> {
   const { cert, key, tokens, jwks } = names;
   return {
     tls: cert === undefined || key === undefined ? undefined : {
-      cert: await readOptionFile("--cert", cert),
+      cert: await readCertificate(who, cert),
       key: await readOptionFile("--key", key),
     },
     tokens: tokens === undefined ? undefined : { file: tokens, text: await readOptionFile("--tokens", tokens) },
@@ -108,6 +111,30 @@ export async function readHubFiles(names: FileNames): Promise<HubFiles> {
   };
 }
 
+async function readCertificate(who: string, path: string): Promise<string> {
+  const chain = await readOptionFile("--cert", path);
+  const fault = await faultOf(chain);
+  if (fault !== undefined) logLine(who, `--cert ${path} ${fault}`, { level: "warning" });
+  return chain;
+}
+
+/** Finds a fault of a certificate that does not keep a server from listening. */
+async function faultOf(chain: string): Promise<string | undefined> {
+  const { X509Certificate } = await import("node:crypto");
+  try {
+    const { ca, validTo, subjectAltName } = new X509Certificate(chain);
+    if (Date.parse(validTo) < Date.now()) return "has expired, so clients refuse it; renew it";
+    // A plain `openssl req -x509` makes both faults, so the remedy is for both.
+    const refused = "so clients such as ollie refuse it; make one with openssl req " +
+      "-addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:HOST";
+    if (ca) return `is the certificate of a CA, ${refused}`;
+    return subjectAltName ? undefined : `names no host in subjectAltName, ${refused}`;
+  } catch {
+    // The listener reports why it cannot use the certificate.
+    return undefined;
+  }
+}
+
 /**
  * Reads the files again when one has changed, and at SIGHUP, until the result is disposed of.
  *
@@ -116,7 +143,7 @@ export async function readHubFiles(names: FileNames): Promise<HubFiles> {
  * @param changes sends the contents to the worker, which passes them to `followChanges`
  */
 export function reloadFiles(who: string, names: FileNames, changes: MessagePort): Disposable {
-  return reloadOnChange(who, pathsOf(names), async () => changes.postMessage(await readHubFiles(names)));
+  return reloadOnChange(who, pathsOf(names), async () => changes.postMessage(await readHubFiles(who, names)));
 }
 
 /**

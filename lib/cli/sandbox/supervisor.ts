@@ -11,6 +11,7 @@ import type { Timer } from "../../bus/event/time.ts";
 import { withoutPermission } from "../../internal/errors.ts";
 import { raiseFileLimit } from "../../internal/libc.ts";
 import { hostOfUrl } from "../../internal/network/address.ts";
+import { proxyVariables } from "../../internal/network/proxy.ts";
 import { serveShutDown } from "../../internal/network/shut_down.ts";
 import { CommandError } from "../errors.ts";
 import type { GivenOptions } from "../options/args.ts";
@@ -133,7 +134,7 @@ export async function runSandboxedWorker<Settings>(
   onListening: (addresses: readonly string[]) => void | Promise<void>,
 ): Promise<number> {
   const backend = findBackend(served.address);
-  const others = { hosts: await backend.otherHosts?.(served.address) };
+  const others = { hosts: await backend.otherHosts?.(served.address, served.options) };
   const worker = workerFor(module, await backend.access(served.address), others, access);
   let overdue: Timer | undefined;
   try {
@@ -157,7 +158,11 @@ export async function runSandboxedWorker<Settings>(
         ended.reject(error);
       }
     };
-    worker.postMessage([served, settings, log, shutDown], [remote, ...shutDown ? [shutDown] : [], ...transferred]);
+    worker.postMessage([served, settings, proxyVariables(), log, shutDown], [
+      remote,
+      ...shutDown ? [shutDown] : [],
+      ...transferred,
+    ]);
     const first = await Promise.race([signal, ended.promise]);
     if (typeof first === "number") return first;
     starting = false;

@@ -10,6 +10,8 @@ import { DueSchedule } from "../../backends/directory/delayed/due_publisher.ts";
 import { makeBus } from "../../backends/directory/presence.ts";
 import { retain } from "../../backends/directory/prune/retention.ts";
 import { openBus } from "../../backends/open.ts";
+import { tunnelProxyOf } from "../../hub/backend.ts";
+import { keepProxyVariables, type ProxyVariables } from "../../internal/network/proxy.ts";
 import { delegateShutDown } from "../../internal/network/shut_down.ts";
 import { reasonOf } from "../../internal/errors.ts";
 import { CommandError } from "../errors.ts";
@@ -61,8 +63,10 @@ export function serveSandboxed<Settings>(
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;
-    const [served, settings, log, shutDown]: [ServedBus, Settings, LogFormat?, MessagePort?] = event.data;
+    const [served, settings, proxies, log, shutDown]: [ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?] =
+      event.data;
     if (shutDown !== undefined) delegateShutDown(shutDown);
+    keepProxyVariables(proxies);
     useLogFormat(log);
     const report = (report: Report) => port.postMessage(report);
     const fail = (error: unknown) => report({ ended: reportFailure(who, error) });
@@ -98,7 +102,9 @@ async function openServedBus(
   // The worker may read no modules, and the names of those that bring packages are hidden. So write the names as
   // literals here: Deno then loads the modules in advance.
   await import("../../bus/cron.ts");
+  if (tunnelProxyOf(address) !== undefined) await import("../../hub/client/tunnel.ts");
   if (findBackend(address).name === "nats") await import("../../backends/nats/nats_bus.ts");
+  if (findBackend(address).name === "redis") await import("../../backends/redis/redis_bus.ts");
   const bus = held.use(
     path === undefined
       ? await openBus(address, options)

@@ -4,6 +4,8 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
+import { percentDecoded } from "../../internal/network/address.ts";
+import { denoNetwork } from "./deno_network.ts";
 
 /** The parts of a hub's address. */
 export interface HubAddress {
@@ -11,6 +13,8 @@ export interface HubAddress {
   readonly url: string;
   /** Token for the hub, if there is one. */
   readonly token: string | undefined;
+  /** Further certificates to trust, PEM. */
+  readonly ca?: string;
 }
 
 /** Characters of a WebSocket's subprotocol: the client sends the token as the end of one. */
@@ -21,7 +25,8 @@ const SUBPROTOCOL = /^[\w!#$%&'*+.^`|~-]+$/;
  *
  * @param address `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`
  * @param token the token, if the address has none
- * @throws {BusError} If it is not such an address, or the token cannot be sent.
+ * @param ca further certificates to trust, PEM
+ * @throws {BusError} If it is not such an address, the token cannot be sent, or the certificates cannot be used.
  *
  * @example
  * ```ts
@@ -31,7 +36,7 @@ const SUBPROTOCOL = /^[\w!#$%&'*+.^`|~-]+$/;
  * assert.deepEqual(parseHubAddress("ws://:secret@127.0.0.1:8080"), { url: "ws://127.0.0.1:8080/", token: "secret" });
  * ```
  */
-export function parseHubAddress(address: string | URL, token?: string): HubAddress {
+export function parseHubAddress(address: string | URL, token?: string, ca?: string): HubAddress {
   let url;
   try {
     url = new URL(address);
@@ -46,23 +51,19 @@ export function parseHubAddress(address: string | URL, token?: string): HubAddre
   if (url.username !== "") {
     throw new BusError(`a hub has no user names: write a colon before the token`);
   }
-  token ??= url.password === "" ? undefined : decoded(url.password);
+  token ??= url.password === "" ? undefined : percentDecoded(url.password);
   url.password = "";
   if (token !== undefined && !SUBPROTOCOL.test(token)) {
     throw new BusError(
       `cannot send the token for ${url.href}: it must have one or more letters, digits or !#$%&'*+-.^_\`|~, and nothing else`,
     );
   }
-  return { url: url.href, token };
-}
-
-function decoded(password: string): string {
-  try {
-    return decodeURIComponent(password);
-  } catch {
-    // A % that encodes nothing stands for itself.
-    return password;
-  }
+  if (ca === undefined) return { url: url.href, token };
+  const problem = denoNetwork === undefined
+    ? "only Deno has it; in Node and Bun, set NODE_EXTRA_CA_CERTS"
+    : denoNetwork.caProblem(ca);
+  if (problem !== undefined) throw new BusError(`cannot use the option ca for ${url.href}: ${problem}`);
+  return { url: url.href, token, ca };
 }
 
 function notAnAddress(address: string | URL, reason: string): BusError {

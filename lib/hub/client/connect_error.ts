@@ -5,23 +5,18 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import { distrustOf, messageOf, missingPermission } from "../../internal/errors.ts";
+import { detailOf, messageOf, missingPermission } from "../../internal/errors.ts";
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
+import { denoNetwork } from "./deno_network.ts";
 
 /** Maximum time for the HTTP server to answer, in milliseconds. */
 const PROBE_MS = 5000;
-
-/** Deno's error if a server answers a TLS handshake with something else. */
-const ANSWERED_WITHOUT_TLS = "InvalidContentType";
 
 /** The reason if the server answers this client, and the platform does not report why its WebSocket failed. */
 const REFUSED_WEBSOCKET =
   "the server there answers, but not to a WebSocket: it has too many connections, a proxy in front of it passes on " +
   "no WebSockets, or it is not a hub";
-
-/** A hub's answer to `GET /healthz`. */
-const HEALTHY = "ok\n";
 
 /** Whether the hub refused this client, so that another attempt would fail, too. */
 export function isForbidden({ status, code }: { readonly status?: number; readonly code?: number }): boolean {
@@ -78,21 +73,43 @@ export async function connectFailureReason(
   reason: string,
   status: number | undefined,
 ): Promise<string> {
-  const known = missingPermission(reason) ?? distrustOf(reason);
+  // A proxy may refuse a tunnel, and still pass the request below.
+  const known = missingPermission(reason) ?? denoNetwork?.webSocketReason(address.url, reason);
   if (known !== undefined) return known;
+  const proxy = denoNetwork?.proxyName(address.url);
+  let answered: number;
   try {
-    if (status === undefined) {
-      status = await statusOf(address);
-      if (status === 200) return REFUSED_WEBSOCKET;
-    }
+    // Through a proxy, the status of a WebSocket does not show who has sent it.
+    answered = status === undefined || proxy !== undefined ? await statusOf(address) : status;
   } catch (error) {
     // Deno's `WebSocket` tries a second time by HTTP/2, and `reason` is only about that attempt. A server without
     // HTTP/2 refuses it before it shows its certificate. So look for a wrong certificate in the error of this request.
-    const cause = error instanceof Error ? error.cause ?? error : error;
-    return distrustOf(messageOf(cause)) ?? await reasonOfScheme(address.url, reason) ??
-      `no hub answers there (${reason})`;
+    return await requestFailureReason(address, error, reason);
   }
-  return refusalReason(status, address.token);
+  // Web servers answer so to a plain request at their port for TLS.
+  const wrongScheme = answered === 400 ? await reasonOfScheme(address) : undefined;
+  if (wrongScheme !== undefined) return wrongScheme;
+  const refused = answered === 200 ? status : answered;
+  const refusal = refused === undefined ? REFUSED_WEBSOCKET : refusalReason(refused, address.token);
+  if (proxy === undefined || answered === 401) return refusal;
+  return `${refusal}; if ${proxy} is the cause, use wss://, or add the host to NO_PROXY`;
+}
+
+/**
+ * Finds out why an HTTP request to a hub has got no answer.
+ *
+ * @param address address of the hub
+ * @param error the value that the request has thrown
+ * @param reason the words of the platform, to show if nothing more is known
+ * @returns the reason, in words that can follow a colon
+ */
+export async function requestFailureReason(
+  address: HubAddress,
+  error: unknown,
+  reason: string = detailOf(error),
+): Promise<string> {
+  return missingPermission(messageOf(error)) ?? denoNetwork?.requestReason(address.url, error) ??
+    await reasonOfScheme(address) ?? `no hub answers there (${reason})`;
 }
 
 /**
@@ -119,61 +136,31 @@ export function refusalReason(status: number, token: string | undefined): string
   return `the server there accepts no WebSocket (status ${status}): it is not a hub, or the path is wrong`;
 }
 
-/**
- * Finds out whether the address has the wrong scheme: `ws:` for a server with TLS, or `wss:` for one without. Sends no
- * token.
- */
-async function reasonOfScheme(url: string, reason: string): Promise<string | undefined> {
-  if (url.startsWith("ws:")) {
-    const { href } = new URL(url.replace("ws:", "wss:"));
-    return await statusOf({ url: href, token: undefined }).then(
-      () => `the server there requires TLS; use ${href}`,
-      () => undefined,
-    );
-  }
-  // Only this error proves that the server does not speak TLS. A server that speaks TLS may answer a plain request,
-  // too.
-  if (!reason.includes(ANSWERED_WITHOUT_TLS)) return undefined;
-  const { href } = new URL(url.replace("wss:", "ws:"));
-  return await isHub(href)
-    ? `a hub without TLS answers there; if that is intended, use ${href}`
-    : `the server there does not speak TLS (${reason})`;
-}
-
-/** Whether a hub answers at an address. */
-async function isHub(url: string): Promise<boolean> {
-  try {
-    const response = await ask("healthz", { url, token: undefined });
-    // Another server's answer may be endless, so this reads one chunk.
-    const { value } = await response.body?.getReader().read() ?? {};
-    return response.status === 200 && new TextDecoder().decode(value) === HEALTHY;
-  } catch {
-    return false;
-  }
+/** Finds out whether the address has the scheme `ws:` for a server with TLS. Sends no token. */
+async function reasonOfScheme({ url, ca }: HubAddress): Promise<string | undefined> {
+  if (!url.startsWith("ws:")) return undefined;
+  const { href } = new URL(url.replace("ws:", "wss:"));
+  const hasTls = await statusOf({ url: href, token: undefined, ca }).then(
+    () => true,
+    (error) => denoNetwork?.certificateProblem(error) !== undefined,
+  );
+  return hasTls ? `the server there requires TLS; use ${href}` : undefined;
 }
 
 /**
  * Asks for the HTTP status with which the hub answers this client: 401 if the token is missing or wrong.
  *
  * @param address address of the hub
- * @throws {TypeError} If there is no answer, or the browser hides it from this page.
+ * @throws {Error} If there is no answer, or the browser hides it from this page.
  */
-export async function statusOf(address: HubAddress): Promise<number> {
-  const response = await ask("access", address);
-  await response.body?.cancel();
-  return response.status;
-}
-
-/**
- * Asks the HTTP server of a hub. The path is relative to the hub's URL. Behind a proxy, other paths of the same host
- * may lead to another server, which must not get the token.
- */
-function ask(path: string, { url, token }: HubAddress): Promise<Response> {
-  const probe = new URL(path, url);
-  probe.protocol = probe.protocol === "wss:" ? "https:" : "http:";
-  return fetch(probe, {
+export async function statusOf({ url, token, ca }: HubAddress): Promise<number> {
+  // Behind a proxy, paths outside the hub's URL may lead to another server, which must not get the token.
+  const probe = new URL("access", url.replace("ws", "http"));
+  const response = await (denoNetwork?.fetchByRule ?? fetch)(probe, {
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
     redirect: "manual",
     signal: AbortSignal.timeout(PROBE_MS),
-  });
+  }, ca);
+  await response.body?.cancel();
+  return response.status;
 }

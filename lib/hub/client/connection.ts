@@ -73,6 +73,7 @@ export class ClientConnection {
   readonly #closed = Promise.withResolvers<void>();
   readonly #startedAt = performance.now();
   readonly #mustBeHub: boolean;
+  readonly #proxy: string | undefined;
   /** Makes another attempt if the handshake fails. */
   #fallback: (() => ClientSocket) | undefined;
   #socket: ClientSocket | undefined;
@@ -100,6 +101,7 @@ export class ClientConnection {
     this.#handlers = handlers;
     this.#timing = timing;
     this.#mustBeHub = mustBeHub;
+    this.#proxy = transport.proxy;
     this.#fallback = transport.connectWithoutSubprotocol?.bind(transport);
     this.#timer = setTimeout(() => this.#end(`it did not answer within ${timing.connectMs} ms`), timing.connectMs);
     this.#connect(() => transport.connect());
@@ -251,7 +253,8 @@ export class ClientConnection {
     if (this.#ended) return;
     const opened = this.#opened;
     this.#stop();
-    this.#handlers.ended({ opened, reason, ...more });
+    const way = this.#proxy === undefined ? "" : `, through ${this.#proxy}`;
+    this.#handlers.ended({ opened, reason: `${reason}${way}`, ...more });
   }
 
   /** Closes the socket and ignores what it still reports: with a dead peer, that may come minutes later. */

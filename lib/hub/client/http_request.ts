@@ -4,6 +4,7 @@
  * @module
  */
 import type { HubAddress } from "./address.ts";
+import { denoNetwork } from "./deno_network.ts";
 
 /** Maximum time for a whole answer, in milliseconds. */
 const ANSWER_MS = 60_000;
@@ -25,18 +26,18 @@ export interface HubResponse {
  * @param method such as `GET`
  * @param path relative to the address: a proxy may serve the hub under a path of its own
  * @param body text
- * @throws {TypeError} If the hub cannot be reached.
+ * @throws {Error} If the hub cannot be reached.
  * @throws {DOMException} If the answer takes longer than a minute.
  */
 export async function requestTo(
-  { url, token }: HubAddress,
+  { url, token, ca }: HubAddress,
   method: string,
   path: string,
   body: string | undefined,
 ): Promise<HubResponse> {
   const target = new URL(path, url);
   target.protocol = target.protocol === "wss:" ? "https:" : "http:";
-  const response = await fetch(target, {
+  const response = await (denoNetwork?.fetchByRule ?? fetch)(target, {
     method,
     body,
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
@@ -44,7 +45,7 @@ export async function requestTo(
     credentials: "include",
     redirect: "manual",
     signal: AbortSignal.timeout(ANSWER_MS),
-  });
+  }, ca);
   const bytes = new Uint8Array(await response.arrayBuffer());
   return { status: response.status, bytes, text: new TextDecoder().decode(bytes) };
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import { messageOf, missingPermission } from "../../internal/errors.ts";
+import { reasonOf } from "../../internal/errors.ts";
 import type { HubResponse } from "./http_request.ts";
 import type { Transport } from "./transport.ts";
 
@@ -49,7 +49,8 @@ export class HubApi {
     try {
       answer = await this.#transport.request?.(method, path, body);
     } catch (error) {
-      throw new BusError(`${failure}: ${missingPermission(messageOf(error)) ?? messageOf(error)}`, { cause: error });
+      const reason = await this.#transport.explainRequest?.(error) ?? reasonOf(error);
+      throw new BusError(`${failure}: ${reason}`, { cause: error });
     }
     if (answer === undefined) throw new BusError(`${failure}: use the hub's URL`);
     return answer;

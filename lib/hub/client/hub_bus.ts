@@ -47,6 +47,8 @@ const clock = increasing(systemClock);
 export interface HubBusOptions {
   /** Token for the hub, if the address has none. */
   readonly token?: string;
+  /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
+  readonly ca?: string;
   /**
    * Maximum bytes of published events that the hub has not acknowledged.
    *
@@ -120,7 +122,7 @@ export class HubBus extends AbstractBus {
     super();
     this.#transport = typeof hub === "object" && "connect" in hub
       ? hub
-      : transportTo(parseHubAddress(hub, options.token));
+      : transportTo(parseHubAddress(hub, options.token, options.ca));
     this.#maxQueueBytes = options.maxQueueBytes ?? MAX_QUEUE_BYTES;
     this.later = new HubDelayedEvents(this.#transport);
     this.groups = new HubGroups(this.#transport);

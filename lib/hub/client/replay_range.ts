@@ -12,7 +12,7 @@ const CLOCK_SKEW_MS = 5000;
 
 /** The member of a `__subscribe` that selects the first event. */
 export type Beginning =
-  | { readonly replay: "all" | "latest" | number }
+  | { readonly replay: "all" | "latest" | "retained" | number }
   | { readonly since: string }
   | { readonly after: string };
 
@@ -39,7 +39,7 @@ export class ReplayRange {
     const from = this.#from;
     if (from === "now") return { replay: 0 };
     if (from === "start") return { replay: "all" };
-    if (from === "latest") return { replay: "latest" };
+    if (from === "latest" || from === "retained") return { replay: from };
     return "last" in from ? { replay: from.last } : from;
   }
 
@@ -51,7 +51,7 @@ export class ReplayRange {
    */
   until(now = performance.now()): string | undefined {
     if (typeof this.#until === "object") return this.#until.before;
-    const began = this.#began;
+    const began = this.#from === "retained" ? undefined : this.#began;
     if (this.#until === undefined || began === undefined || now - began.at < CLOCK_SKEW_MS) return this.#until;
     // After a reconnect, "now" would be a later moment. A client that reads more slowly than events come would never
     // reach it.

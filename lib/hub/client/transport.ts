@@ -8,8 +8,9 @@ import { TOKEN_PROTOCOL_PREFIX } from "../../auth/credentials.ts";
 import { BusError } from "../../bus/errors.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
-import { connectFailureReason } from "./connect_error.ts";
+import { connectFailureReason, requestFailureReason } from "./connect_error.ts";
 import { type HubResponse, requestTo } from "./http_request.ts";
+import { denoNetwork } from "./deno_network.ts";
 
 /** A socket between a client and a hub. */
 export type ClientSocket = WebSocket | OtherWebSocket | MessagePort | Worker;
@@ -35,6 +36,8 @@ export interface OtherWebSocket {
 export interface Transport {
   /** Name of the hub in errors. */
   readonly name: string;
+  /** Name of the proxy that the connections pass, if there is one. */
+  readonly proxy?: string;
   /** Whether another connection can follow one that has closed. */
   readonly canReconnect: boolean;
   /**
@@ -66,6 +69,13 @@ export interface Transport {
    */
   request?(method: string, path: string, body?: string): Promise<HubResponse>;
   /**
+   * Finds out why a request has got no answer.
+   *
+   * @param error the value that `request` has thrown
+   * @returns the reason, in words that can follow a colon
+   */
+  explainRequest?(error: unknown): Promise<string>;
+  /**
    * Time without a frame from the hub before the client asks whether it is there, in milliseconds. The hub
    * gives up a silent client after twice this time.
    *
@@ -77,9 +87,15 @@ export interface Transport {
 /**
  * Connects to a hub's address, each time by a new WebSocket.
  *
+ * @param address address of the hub
+ * @param open returns a WebSocket that offers some subprotocols; by default, that of the platform
  * @throws {BusError} If the platform has no `WebSocket`.
  */
-export function transportTo(address: HubAddress): Transport {
+export function transportTo(
+  address: HubAddress,
+  open: (protocols: string[]) => ClientSocket = (protocols) =>
+    denoNetwork?.openWebSocket(address.url, protocols, address.ca) ?? new WebSocket(address.url, protocols),
+): Transport {
   const { url, token } = address;
   if (typeof WebSocket === "undefined") {
     throw new BusError(`cannot connect to ${url}: this runtime has no WebSocket; use Node 22 or later`);
@@ -89,12 +105,15 @@ export function transportTo(address: HubAddress): Transport {
   if (token !== undefined) protocols.push(`${TOKEN_PROTOCOL_PREFIX}${token}`);
   return {
     name: url,
+    proxy: denoNetwork?.proxyName(url),
     canReconnect: true,
-    connect: () => new WebSocket(url, protocols),
+    connect: () => open(protocols),
     // Without its token, the client might be let in as an anonymous one.
-    connectWithoutSubprotocol: token === undefined ? () => new WebSocket(url) : undefined,
+    connectWithoutSubprotocol: token === undefined ? () => open([]) : undefined,
     explain: (reason, status) => connectFailureReason(address, reason, status),
     request: (method, path, body) => requestTo(address, method, path, body),
+    // Other runtimes do not report enough, and a browser would log each further attempt as an error.
+    explainRequest: denoNetwork && ((error) => requestFailureReason(address, error)),
   };
 }
 

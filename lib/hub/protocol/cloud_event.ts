@@ -13,6 +13,7 @@ import { jsonOnOneLine, safeJson } from "../../bus/event/json.ts";
 import { readPayload } from "../../bus/event/readable_payload.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { messageOf } from "../../internal/errors.ts";
+import { percentDecoded } from "../../internal/network/address.ts";
 import { ExactJson, writeJson } from "../../internal/text/json.ts";
 import { contentTypeOf } from "../../serving/http_event.ts";
 
@@ -181,10 +182,5 @@ function encodeAttribute(text: string): string {
  */
 export function decodeAttribute(value: string): string {
   const [, quoted] = /^"(.*)"$/s.exec(value) ?? [];
-  const text = quoted === undefined ? value : quoted.replace(/\\(.)/gs, "$1");
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return percentDecoded(quoted === undefined ? value : quoted.replace(/\\(.)/gs, "$1"));
 }

@@ -36,7 +36,7 @@ export interface SubscribeRequest {
 
 /**
  * Reads the payload of a `__subscribe`:
- * `{ "topic": FILTER or [FILTER...], "after"?: POSITION, ID or null, "replay"?: "all", "latest" or N, "since"?: TIME, "until"?: "now" or TIME, "text"?: TEXT or [TEXT...], "via"?: true }`.
+ * `{ "topic": FILTER or [FILTER...], "after"?: POSITION, ID or null, "replay"?: "all", "latest", "retained" or N, "since"?: TIME, "until"?: "now" or TIME, "text"?: TEXT or [TEXT...], "via"?: true }`.
  *
  * @param payload a JSON value
  * @param ref the `ref` of the envelope
@@ -169,15 +169,15 @@ function isSearchable(text: unknown): text is string {
 /**
  * Reads how many stored events to replay.
  *
- * @param replay `"all"`, `"latest"`, or a number of events
- * @throws {EnvelopeError} If it is neither.
+ * @param replay `"all"`, `"latest"`, `"retained"`, or a number of events
+ * @throws {EnvelopeError} If it is none of them.
  */
 function replayIn(replay: unknown): SubscribeOptions["from"] {
   // A number in a string is not accepted.
   const words = typeof replay === "string" ? replay.replace(/^\d+$/, "") : JSON.stringify(replay);
   const from = parseReplay(words);
   if (from !== undefined) return from;
-  throw new EnvelopeError('"replay" takes "all", "latest", or a number of events');
+  throw new EnvelopeError('"replay" takes "all", "latest", "retained", or a number of events');
 }
 
 /** Returns the members of a payload; none, if it is not an object. */

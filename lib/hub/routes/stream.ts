@@ -228,7 +228,7 @@ function startPositionOf(parameters: URLSearchParams): StartPosition | undefined
   }
   const after = parameters.get("after");
   if (after !== null) return { after: withPlus(after) };
-  return readParameter(parameters, "replay", parseReplay, "all, latest or a number of events") ??
+  return readParameter(parameters, "replay", parseReplay, "all, latest, retained or a number of events") ??
     readParameter(parameters, "since", parseSince, "a length of time such as 10m, or a time");
 }
 

@@ -7,7 +7,7 @@
 import type { EventHeaders } from "../../bus/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS, PUBLISHED_BY } from "../../bus/event/headers.ts";
 import { REPLY_ERROR, REPLY_TO } from "../../bus/request.ts";
-import { decodeHeader, eventHeadersOf, type HttpHeader } from "../../serving/http_event.ts";
+import { decodeHeader, eventHeadersOf, type HttpHeader, withoutHttpPriority } from "../../serving/http_event.ts";
 
 /** Matches a name that only senders of webhooks use, such as `x-github-event` or `stripe-signature`. */
 const OF_WEBHOOKS = /^(?!ollie-header-|ce-).*\b(?:event|delivery|signature|webhook|svix)\b/;
@@ -19,8 +19,11 @@ const CREDENTIAL = /auth(?!or\b)|cookie|token|secret|passw|credential|session|jw
 const TRANSPORT: readonly RegExp[] = [
   /^(?:host|connection|keep-alive|upgrade|http2-settings|expect|te|trailer|transfer-encoding)$/,
   /^(?:content-length|content-encoding|accept(?:-.*)?|cache-control|pragma|origin|referer|sec-.*)$/,
+  /^(?:dnt|upgrade-insecure-requests|early-data|last-event-id)$/,
   // Proxies add these. They have the address of the client, which subscribers may not see.
   /^(?:via|forwarded|cdn-loop|.*-ip|(?:proxy|x-forwarded|x-original|x-envoy|cf|tailscale)-.*)$/,
+  // With these, a proxy signs each request that it passes on.
+  /^(?:gap-signature|x-vercel-proxy-.*)$/,
 ];
 
 /** Headers that have a meaning to Ollie, and the prefixes that NATS refuses. */
@@ -32,7 +35,7 @@ const MAX_CHARACTERS = MAX_HEADER_CHARACTERS - 1024;
 
 /** Whether the headers of a request show that it is a webhook. */
 export function hasWebhookHeader(headers: readonly HttpHeader[]): boolean {
-  return headers.some(([name]) => OF_WEBHOOKS.test(name));
+  return headers.some(([name]) => OF_WEBHOOKS.test(name) && !isOfTransport(name));
 }
 
 /**
@@ -49,6 +52,9 @@ export function webhookHeadersOf(
   isVerified: boolean,
 ): EventHeaders {
   const sent = Object.fromEntries(headers.map(([name, value]) => [name, decodeHeader(value)]));
+  const priority = withoutHttpPriority(sent.priority ?? "");
+  if (priority === "") delete sent.priority;
+  else sent.priority = priority;
   const hasToken = (value: string) => /[?&]token=/.test(value) || (token !== undefined && value.includes(token));
   const safe = Object.entries({ ...sent, ...eventHeadersOf(headers) })
     .filter(([name, value]) => isHeaders({ [name]: value }) && isSendersOwn(name) && !hasToken(value))
@@ -64,7 +70,11 @@ function isSendersOwn(name: string): boolean {
   // The attributes of a CloudEvent have names such as `partitionkey` and `authtype`.
   if (name.startsWith("ce-")) return true;
   if (RESERVED_NAMES.includes(name) || RESERVED_PREFIX.test(name)) return false;
-  return !CREDENTIAL.test(name) && !TRANSPORT.some((names) => names.test(name));
+  return !CREDENTIAL.test(name) && !isOfTransport(name);
+}
+
+function isOfTransport(name: string): boolean {
+  return TRANSPORT.some((names) => names.test(name));
 }
 
 function lengthOf([name, value]: HttpHeader): number {

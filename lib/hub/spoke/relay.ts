@@ -74,7 +74,7 @@ export class SpokeRelay {
    * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
    */
   constructor(url: string | URL, options: SpokeOptions = {}) {
-    const transport = transportTo(parseHubAddress(url, options.token));
+    const transport = transportTo(parseHubAddress(url, options.token, options.ca));
     this.#client = connect(transport, {
       event: (topic, _received, text) => this.#subscribers.match(topic).forEach((port) => port.postMessage(text)),
       ended: ({ reason }) =>

@@ -66,6 +66,8 @@ export type SpokeTransport =
 export interface SpokeOptions {
   /** Token for the hub, if the URL has none. */
   readonly token?: string;
+  /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
+  readonly ca?: string;
   /**
    * Maximum bytes of published events that the hub has not acknowledged.
    *
@@ -185,7 +187,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   constructor(transport: SpokeTransport, options: SpokeOptions = {}) {
     super();
-    this.#transport = transportOf(transport, options.token);
+    this.#transport = transportOf(transport, options);
     const { name } = this.#transport;
     this.#client = connect(this.#transport, {
       event: (topic, received, text) => this.#deliver(topic, received, text.length),
@@ -569,8 +571,10 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 }
 
-function transportOf(transport: SpokeTransport, token: string | undefined): Transport {
-  if (typeof transport === "string" || transport instanceof URL) return transportTo(parseHubAddress(transport, token));
+function transportOf(transport: SpokeTransport, { token, ca }: SpokeOptions): Transport {
+  if (typeof transport === "string" || transport instanceof URL) {
+    return transportTo(parseHubAddress(transport, token, ca));
+  }
   if ("connect" in transport) return transport;
   return transportOver("port" in transport ? transport.port : transport);
 }

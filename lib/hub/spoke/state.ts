@@ -16,6 +16,8 @@ import { type Transport, transportTo } from "../client/transport.ts";
 export interface SpokeStateOptions {
   /** Token for the hub, if the URL has none. */
   readonly token?: string;
+  /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
+  readonly ca?: string;
   /** Closes the state when it is aborted. */
   readonly signal?: AbortSignal;
 }
@@ -72,10 +74,10 @@ export class SpokeState<Detail = unknown> extends EventTarget
    * @throws {FilterError} If it is neither.
    * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
    */
-  constructor(hub: string | URL | Transport, filter: string, { token, signal }: SpokeStateOptions = {}) {
+  constructor(hub: string | URL | Transport, filter: string, { token, ca, signal }: SpokeStateOptions = {}) {
     super();
     const wanted = filterOfName(filter);
-    const transport = typeof hub === "object" && "connect" in hub ? hub : transportTo(parseHubAddress(hub, token));
+    const transport = typeof hub === "object" && "connect" in hub ? hub : transportTo(parseHubAddress(hub, token, ca));
     this.#client = connect(transport, {
       event: (topic, received) => this.#receive(topic, received),
       refused: (_filters, reason) => this.#reportError({ reason, topic: filter }),

@@ -1,5 +1,5 @@
 /**
- * Network addresses: a host with its port, the loopback names, and ranges of IP addresses.
+ * Network addresses: a host with its port, the parts of a URL, the loopback names, and ranges of IP addresses.
  *
  * @module
  */
@@ -22,6 +22,20 @@ export function hostAndPort(hostname: string, port: number): string {
  */
 export function hostOfUrl({ protocol, hostname, port }: URL): string {
   return `${hostname}:${port || (protocol === "ws:" || protocol === "http:" ? 80 : 443)}`;
+}
+
+/** Removes the brackets around an IPv6 address. A URL has them, and a socket takes none. */
+export function withoutBrackets(hostname: string): string {
+  return hostname.replace(/^\[(.*)\]$/, "$1");
+}
+
+/** Decodes a part of a URL. Returns it unchanged if it is malformed, such as a password with a plain `%`. */
+export function percentDecoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
 }
 
 /**

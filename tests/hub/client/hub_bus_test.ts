@@ -481,31 +481,15 @@ Deno.test("ollie pub and ollie sub use a hub, and a hub can serve another hub", 
   assert.match((await ollie(["sub", "ws://a b"])).stderr, /^ollie sub: "ws:\/\/a b" is not a hub's address/);
 });
 
-Deno.test("ollie pub reports a hub without TLS at a wss: address and sends it no token", async () => {
-  const shown: (string | null)[] = [];
-  await using hub = await startHub("mem:");
-  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, ({ url, headers }) => {
-    shown.push(headers.get("authorization"));
-    return fetch(new URL(new URL(url).pathname, hub.url.replace("ws:", "http:")));
-  });
+Deno.test("ollie pub sends no request to a server without TLS at a wss: address", async () => {
+  let requests = 0;
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => Response.json(++requests));
   const where = `127.0.0.1:${server.addr.port}`;
   const { code, stderr } = await ollie(["pub", "-d", "x", `wss://:secret@${where}`]);
-  assert.deepEqual([code, stderr], [
+  assert.deepEqual([code, stderr, requests], [
     1,
-    `ollie pub: cannot connect to wss://${where}/: a hub without TLS answers there; if that is intended, use ws://${where}/\n`,
+    `ollie pub: cannot connect to wss://${where}/: the server there does not speak TLS; ` +
+    `if that is intended, use ws://${where}/\n`,
+    0,
   ]);
-  assert.deepEqual(shown, [null]);
-});
-
-Deno.test("ollie pub does not report a hub if another server without TLS answers at a wss: address", async () => {
-  for (const response of [new Response("", { status: 400 }), new Response("hello\n")]) {
-    await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, () => response.clone());
-    const where = `127.0.0.1:${server.addr.port}`;
-    const { code, stderr } = await ollie(["pub", "-d", "x", `wss://:secret@${where}`]);
-    assert.deepEqual([code, stderr], [
-      1,
-      `ollie pub: cannot connect to wss://${where}/: the server there does not speak TLS ` +
-      "(received corrupt message of type InvalidContentType)\n",
-    ]);
-  }
 });

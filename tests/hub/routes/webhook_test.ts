@@ -262,6 +262,32 @@ Deno.test("a hub without tokens keeps the headers of a webhook, and none of a pl
   ]);
 });
 
+/** Headers that browsers and proxies add to any request. */
+const ADDED = {
+  "priority": "u=1, i",
+  "dnt": "1",
+  "early-data": "1",
+  "upgrade-insecure-requests": "1",
+  "sec-fetch-mode": "cors",
+  "x-forwarded-for": "192.0.2.7",
+  "gap-signature": "sha1 abc",
+  "x-vercel-proxy-signature": "Bearer abc",
+};
+
+Deno.test("the headers of browsers and proxies do not turn a request into a webhook", async () => {
+  await using hub = await served();
+  await hub.post("/pub/a", { ...ADDED, ...bearer("all-t0ken"), "ollie-header-reply-to": "b" });
+  assert.deepEqual(await hub.headersOfLast(), { "reply-to": "b", "published-by": "alice" });
+});
+
+Deno.test("the event of a webhook has the priority of its sender, and no header of a browser or a proxy", async () => {
+  await using hub = await served();
+  await hub.post(PLAIN, ADDED);
+  assert.deepEqual(Object.keys(await hub.headersOfLast()).filter((name) => name in ADDED), []);
+  await hub.post(PLAIN, { priority: "high, u=3" });
+  assert.equal((await hub.headersOfLast()).priority, "high");
+});
+
 Deno.test("a delivery is published once in four days", async () => {
   await using hub = await served();
   const deliver = async () => (await hub.post(GITHUB, signedByGitHub("1", "a"))).text;

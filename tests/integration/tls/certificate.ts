@@ -1,8 +1,12 @@
 /** Certificates for tests of TLS. */
 import assert from "node:assert/strict";
 
+/** The reason and the remedy if a client does not trust a certificate. */
+export const UNKNOWN_ISSUER = "its certificate is self-signed, or its issuer is unknown; to trust it, give the " +
+  "self-signed certificate, or else the issuer's, with --ca FILE (in a program, the option ca)";
+
 /**
- * Creates a self-signed certificate for `localhost` and 127.0.0.1.
+ * Creates a self-signed certificate for `localhost`, 127.0.0.1 and 0.0.0.0.
  *
  * @param directory the directory for the files
  * @param name the beginning of their names
@@ -13,7 +17,8 @@ export async function certificate(directory: string, name: string): Promise<[cer
   const made = await new Deno.Command("openssl", {
     args: [
       ..."req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost".split(" "),
-      ..."-addext subjectAltName=DNS:localhost,IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE".split(" "),
+      ..."-addext subjectAltName=DNS:localhost,IP:127.0.0.1,IP:0.0.0.0 -addext basicConstraints=critical,CA:FALSE"
+        .split(" "),
       "-keyout",
       key,
       "-out",

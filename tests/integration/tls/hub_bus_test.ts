@@ -1,38 +1,24 @@
 /** A `HubBus` over TLS. */
 import { HubProcess } from "../../hub/hub_process.ts";
-import { ollie, shell } from "../../support/ollie.ts";
+import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { certificate, UNKNOWN_ISSUER } from "./certificate.ts";
 import assert from "node:assert/strict";
-
-/** Creates a self-signed certificate. Returns the paths of the certificate and its key. */
-async function makeCertificate(directory: string): Promise<[cert: string, key: string]> {
-  const { code, stderr } = await shell(
-    `openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost \\
-       -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE \\
-       -keyout key.pem -out cert.pem`,
-    { cwd: directory },
-  );
-  assert.equal(code, 0, stderr);
-  return [`${directory}/cert.pem`, `${directory}/key.pem`];
-}
 
 Deno.test("ollie pub reports that it does not trust a hub's certificate", async () => {
   using directory = temporaryDirectory();
-  const [cert, key] = await makeCertificate(directory.path);
+  const [cert, key] = await certificate(directory.path, "hub");
   await using hub = await HubProcess.start("--cert", cert, "--key", key);
   const { code, stderr } = await ollie(["pub", "-d", "x", `wss://127.0.0.1:${hub.port}`], {
     env: { DENO_TLS_CA_STORE: "mozilla" },
   });
   assert.equal(code, 1);
-  assert.match(
-    stderr,
-    /: its certificate is not trusted \(invalid peer certificate: UnknownIssuer\); if it should be/,
-  );
+  assert.equal(stderr, `ollie pub: cannot connect to wss://127.0.0.1:${hub.port}/: ${UNKNOWN_ISSUER}\n`);
 });
 
 Deno.test("ollie pub reports a certificate that it does not trust, also if a proxy answers a request without TLS", async () => {
   using directory = temporaryDirectory();
-  const [cert, key] = (await makeCertificate(directory.path)).map((path) => Deno.readTextFileSync(path));
+  const [cert, key] = (await certificate(directory.path, "hub")).map((path) => Deno.readTextFileSync(path));
   let plain = 0;
   await using encrypted = Deno.serve({ hostname: "127.0.0.1", port: 0, cert, key, onListen: () => {} }, () => {
     return new Response("", { status: 400 });
@@ -59,12 +45,10 @@ Deno.test("ollie pub reports a certificate that it does not trust, also if a pro
   const untrusted = await ollie(["pub", "-d", "x", url], { env: { DENO_TLS_CA_STORE: "mozilla" } });
   assert.deepEqual([untrusted.code, untrusted.stderr, plain], [
     1,
-    `ollie pub: cannot connect to wss://127.0.0.1:${proxy.addr.port}/: its certificate is not trusted ` +
-    "(invalid peer certificate: UnknownIssuer); if it should be, set DENO_CERT to a file with its issuer's certificate, " +
-    "or DENO_TLS_CA_STORE=system\n",
+    `ollie pub: cannot connect to wss://127.0.0.1:${proxy.addr.port}/: ${UNKNOWN_ISSUER}\n`,
     0,
   ]);
-  const trusted = await ollie(["pub", "-d", "x", url], { env: { DENO_CERT: `${directory.path}/cert.pem` } });
+  const trusted = await ollie(["pub", "-d", "x", "--ca", `${directory.path}/hub-cert.pem`, url]);
   assert.match(trusted.stderr, /the server there accepts no WebSocket \(status 400\)/);
   proxy.close();
   await serving.catch(() => {});

@@ -72,7 +72,9 @@ async function examine(address: string, given: Parameters<typeof findAnyBus>[1])
   // Only a directory has a path, and the lines above have checked it.
   if (found.path !== undefined) return [];
   await using bus = found.bus;
-  return await (findBackend(address).name === "hub" ? checkHub(address, bus) : checkServer(withoutLogin(address), bus));
+  return await (findBackend(address).name === "hub"
+    ? checkHub(address, bus, found.options.ca)
+    : checkServer(withoutLogin(address), bus));
 }
 
 function lineOf({ check, level, found, remedy }: Finding): string {

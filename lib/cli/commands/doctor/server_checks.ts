@@ -6,10 +6,11 @@
 import { waitAtMost } from "../../../internal/async/timers.ts";
 import type { Bus } from "../../../bus/bus.ts";
 import { parseHubAddress } from "../../../hub/client/address.ts";
-import { connectFailureReason } from "../../../hub/client/connect_error.ts";
+import { requestFailureReason } from "../../../hub/client/connect_error.ts";
 import { type HubResponse, requestTo } from "../../../hub/client/http_request.ts";
 import { VERSION } from "../../../internal/version.ts";
 import { messageOf } from "../../../internal/errors.ts";
+import { proxyFor } from "../../../internal/network/proxy.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 
@@ -38,22 +39,26 @@ export async function checkServer(address: string, bus: Bus): Promise<readonly F
  *
  * @param address of the hub, as a bus
  * @param bus at that address
+ * @param ca further certificates to trust, PEM
  */
-export async function checkHub(address: string, bus: Bus): Promise<readonly Finding[]> {
-  const parsed = parseHubAddress(address);
+export async function checkHub(address: string, bus: Bus, ca?: string): Promise<readonly Finding[]> {
+  const parsed = parseHubAddress(address, undefined, ca);
+  const proxy = proxyFor(new URL(parsed.url));
+  const way = proxy === undefined ? "" : ` through ${proxy.name}`;
   const began = Date.now();
   let response: HubResponse | undefined;
   try {
     await waitAtMost(ANSWER_MS, requestTo(parsed, "GET", "access", undefined).then((received) => response = received));
   } catch (error) {
-    const reason = await connectFailureReason(parsed, messageOf(error), undefined);
-    return [problem("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address")];
+    const reason = await requestFailureReason(parsed, error);
+    return [explained("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address")];
   }
   if (response === undefined) {
-    return [problem("server", `${parsed.url} has not answered in ${ANSWER_MS / 1000} s`, "look at the hub's log")];
+    const remedy = proxy === undefined ? "look at the hub's log" : "look at the logs of the proxy and of the hub";
+    return [problem("server", `${parsed.url} has not answered${way} in ${ANSWER_MS / 1000} s`, remedy)];
   }
   const { status, text } = response;
-  const reached = ok("server", `${parsed.url} answers`);
+  const reached = ok("server", `${parsed.url} answers${way}`);
   if (status === 401) return [reached, problem("token", text.trimEnd(), "write the token as in ws://:TOKEN@HOST")];
   const access = status === 200 ? parseAccess(text) : undefined;
   if (access === undefined) {
@@ -71,6 +76,17 @@ export async function checkHub(address: string, bus: Bus): Promise<readonly Find
       "update the older one",
     ),
   ];
+}
+
+/**
+ * Reports an error as a problem.
+ *
+ * @param error its text, `REASON` or `REASON; REMEDY`
+ * @param otherwise the remedy if the error has none
+ */
+function explained(check: Finding["check"], error: string, otherwise: string): Finding {
+  const [found, ...remedies] = error.split("; ");
+  return problem(check, found, remedies.join("; ") || otherwise);
 }
 
 function parseAccess(text: string): HubAccess | undefined {
@@ -92,7 +108,7 @@ async function checkIdentity(address: string, bus: Bus, remedy: string): Promise
   try {
     await waitAtMost(ANSWER_MS, bus.identity().then((found) => identity = found));
   } catch (error) {
-    return problem("bus", messageOf(error), remedy);
+    return explained("bus", messageOf(error), remedy);
   }
   if (identity === undefined) {
     return problem("bus", `${address} has not answered in ${ANSWER_MS / 1000} s`, remedy);

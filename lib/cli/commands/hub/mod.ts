@@ -3,13 +3,16 @@
  *
  * @module
  */
+import { findBackend } from "../../../backends/registry.ts";
 import { withoutLogin } from "../../../bus/address.ts";
 import { defaultTransport, type HubTransport, SHORT_CONNECTIONS } from "../../../hub/options.ts";
 import { RESERVED_FILES } from "../../../internal/network/accept.ts";
 import { AddressRange, hostAndPort, isLoopback } from "../../../internal/network/address.ts";
+import { certificateProblem, isAnsweredWithoutTls } from "../../../internal/network/certificates.ts";
+import { hostsToReach, settleProxy } from "../../../internal/network/proxy.ts";
 import { CommandError, UsageError } from "../../errors.ts";
-import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
-import { BACKEND_OPTIONS } from "../../options/backend.ts";
+import { checkOperands, type GivenOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
 import { defaultBus } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
 import { readOptionFile } from "../../options/file.ts";
@@ -19,11 +22,11 @@ import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { logLine } from "../../output/failure.ts";
 import { LOG_OPTION, useLogFormat } from "../../output/log.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";
-import { isHub } from "../../sandbox/port_owner.ts";
+import { askHealth } from "../../sandbox/port_owner.ts";
 import {
   checkFileNames,
   FILE_OPTIONS,
-  keyHostsOf,
+  keysUrlOf,
   pathsOf,
   portToServe,
   readHubFiles,
@@ -41,12 +44,16 @@ const SPARE_FILES = 2 * RESERVED_FILES;
 /** Maximum time for the answer to `--check`, in milliseconds. Docker's limit for a health check is the same. */
 const CHECK_MS = 30_000;
 
+/** Maximum time to find out whether a server that has failed `--check` speaks TLS, in milliseconds. */
+const TLS_PROBE_MS = 1000;
+
 const TRANSPORTS = ["deno", "ws"] as const satisfies readonly HubTransport[];
 
 const options = {
   listen: { short: "l", value: "[HOST:]PORT", help: "listen at this address (default: 127.0.0.1:8080)" },
   check: {
-    help: "exit with 0 if a hub answers at --listen, else with 1; this starts no hub; add --cert if the hub speaks TLS",
+    help:
+      "exit with 0 if a hub answers at --listen, else with 1; this starts no hub; add --cert or --ca if the hub speaks TLS",
   },
   "reuse-port": {
     help:
@@ -130,12 +137,7 @@ export async function run(args: readonly string[]): Promise<number> {
     );
   }
   const { hostname = "127.0.0.1", port: asked } = parseListen("--listen", values.listen ?? "8080");
-  if (values.check) {
-    const certificate = values.cert === undefined ? undefined : await readOptionFile("--cert", values.cert);
-    keepPermissions("net");
-    if (await isHub(hostname, asked, CHECK_MS, certificate)) return 0;
-    throw new CommandError(`no hub answers at ${hostAndPort(hostname, asked)}`);
-  }
+  if (values.check) return await checkHealth(hostname, asked, values.cert, given);
   checkFileNames(values);
   const port = await portToServe(hostname, asked);
   if (isAddressOf(bus, port)) {
@@ -155,7 +157,13 @@ export async function run(args: readonly string[]): Promise<number> {
   const irohOptions = parseIrohOptions(values, port);
   const trustedProxies = values["trust-proxy"].map(checkProxy);
   const transport = parseTransport(values.transport ?? defaultTransport(hostname, trustedProxies));
-  const served = await readServedBus(bus, given, values.retain);
+  const keysUrl = keysUrlOf(values);
+  const keysCa = keysUrl && await readCa(given);
+  if (keysUrl !== undefined) settleProxy(keysUrl);
+  // The server of the keys may be the only one that needs --ca.
+  const { ca: _ca, ...withoutCa } = given;
+  const isCaOfKeys = keysUrl !== undefined && findBackend(bus).options.ca === undefined;
+  const served = await readServedBus(bus, isCaOfKeys ? withoutCa : given, values.retain);
   const clients = new MessageChannel();
   // The library of Iroh can be loaded only before the process drops its permissions, and not in the worker.
   await using iroh = irohOptions && await serveIrohTo(clients.port1, irohOptions);
@@ -169,13 +177,14 @@ export async function run(args: readonly string[]): Promise<number> {
     log: values.log,
     module: new URL("./worker.ts", import.meta.url),
     served,
-    access: { hosts: [hostAndPort(hostname, port), ...keyHostsOf(values)] },
+    access: { hosts: [hostAndPort(hostname, port), ...keysUrl === undefined ? [] : hostsToReach(keysUrl)] },
     settings: {
       hostname,
       port,
       transport,
       reusePort: values["reuse-port"],
-      files: await readHubFiles(values),
+      files: await readHubFiles(WHO, values),
+      keysCa,
       changes: changes.port2,
       anonymous: values.anonymous,
       allowedOrigins,
@@ -199,6 +208,30 @@ export async function run(args: readonly string[]): Promise<number> {
       ...values.verbose ? [`serving ${bus === "mem:" ? "mem:, which keeps nothing" : withoutLogin(bus)}`] : [],
     ].join(", "),
   }, [clients.port2, changes.port2]);
+}
+
+/**
+ * Runs `ollie hub --check`. It speaks TLS if it is given a certificate to trust.
+ *
+ * @throws {CommandError} If no hub answers.
+ */
+async function checkHealth(hostname: string, port: number, cert: string | undefined, given: GivenOptions) {
+  const own = cert === undefined ? [] : [await readOptionFile("--cert", cert)];
+  const trusted = cert === undefined && given.ca === undefined ? undefined : [...own, await readCa(given)].join("\n");
+  keepPermissions("net");
+  const { isHub, error } = await askHealth(hostname, port, CHECK_MS, trusted);
+  if (isHub) return 0;
+  const address = hostAndPort(hostname, port);
+  let problem = certificateProblem(error);
+  if (isAnsweredWithoutTls(error)) problem = "the server there does not speak TLS; leave out --cert and --ca";
+  else if (trusted === undefined && error !== undefined) {
+    const overTls = await askHealth(hostname, port, TLS_PROBE_MS, "");
+    const hasTls = overTls.isHub || certificateProblem(overTls.error) !== undefined;
+    if (hasTls) problem = "the server there requires TLS; add its --cert, or --ca with the certificate of the issuer";
+  }
+  throw new CommandError(
+    problem === undefined ? `no hub answers at ${address}` : `cannot check ${address}: ${problem}`,
+  );
 }
 
 /**

@@ -23,6 +23,8 @@ export interface HubSettings extends FollowedFiles {
   readonly transport: HubTransport;
   /** Whether to share the port with other hubs. */
   readonly reusePort: boolean;
+  /** Further certificates to trust at the URL of `--jwks`, PEM. */
+  readonly keysCa: string | undefined;
   /** Whether clients without a token may connect. */
   readonly anonymous: boolean;
   /** The origins of other pages that may connect. */
@@ -54,7 +56,7 @@ serveSandboxed<HubSettings>(WHO, async (settings, supervisor) => {
     settings;
   const { tls } = files;
   const onRefused = settings.verbose ? (reason: string) => say(`refused a request: ${reason}`) : undefined;
-  const tokens = await readTokens(files, onRefused);
+  const tokens = await readTokens(files, settings.keysCa, onRefused);
   const bus = await supervisor.openBus();
   const options: ServeHubOptions = {
     hostname,
@@ -99,7 +101,7 @@ serveSandboxed<HubSettings>(WHO, async (settings, supervisor) => {
   settings.clients.onmessage = ({ data, ports: [port] }: MessageEvent<number | undefined>) => {
     served.accept(new LentStream(port, data));
   };
-  followChanges(WHO, served, settings, (files) => readTokens(files, onRefused));
+  followChanges(WHO, served, settings, (files) => readTokens(files, settings.keysCa, onRefused));
   supervisor.listening([served.url]);
   await supervisor.stopped;
 });
@@ -111,6 +113,7 @@ function named(name: string | undefined): string {
 /** Reads the tokens, and the keys of JSON Web Tokens. Returns `undefined` if the hub asks for no token. */
 async function readTokens(
   files: HubFiles,
+  ca: string | undefined,
   onRefused: ((reason: string) => void) | undefined,
 ): Promise<TokenVerifier | undefined> {
   const { jwt } = files;
@@ -121,7 +124,9 @@ async function readTokens(
     // Load the library only if it is needed. The worker may read no modules, so write the name as a literal: Deno then
     // loads the module in advance.
     const { JwtTokens } = await import("../../../auth/jwt_tokens.ts");
-    verifiers.push(await parseTokenSource(`--jwks ${jwt.file}`, () => new JwtTokens({ ...jwt.options, onRefused })));
+    const onKeysFailed = (reason: string) => say(`cannot read the keys of --jwks: ${reason}`, { level: "warning" });
+    const options = { ...jwt.options, ca, onRefused, onKeysFailed };
+    verifiers.push(await parseTokenSource(`--jwks ${jwt.file}`, () => new JwtTokens(options)));
   }
   return verifiers.length === 0 ? undefined : firstOf(verifiers);
 }

@@ -115,7 +115,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { groups } = bus;
   if (groups === undefined) {
     throw new BusError(
-      `cannot list the work groups of ${address}: this bus has none; on NATS, name a JetStream stream with --stream`,
+      `cannot list the work groups of ${address}: this bus has none; use a directory or a stream`,
     );
   }
   const states = JOB_STATES.filter((state) => values.state.includes(state));

@@ -192,6 +192,9 @@ const ENVIRONMENT: Words = {
   "OLLIE_GROUP, OLLIE_ATTEMPT": "the work group of that command, and the number of the attempt, from 1 on",
   TRACEPARENT:
     "the trace that an event of ollie pub and ollie request belongs to; a command of ollie work gets that of its event",
+  "HTTP_PROXY, HTTPS_PROXY, ALL_PROXY":
+    "the proxy for ws://, for wss:// and --jwks, and for both; also in small letters",
+  NO_PROXY: "the hosts to reach without a proxy, besides this machine, separated by commas; also in small letters",
   NO_COLOR: "if it is set, and not empty, nothing that is printed is in colour or bold",
 };
 

@@ -14,13 +14,13 @@ export const command: Command = {
 another. It also takes MQTT over WebSocket. BUS is a directory, another server's address, or mem:, a bus in
 memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing directory is created.
 
-The event color.wall is a message with the topic color/wall. A new subscriber first gets the last event of each
-topic, as retained messages. With --tokens, a client sends its token as its password.`,
+The event color.wall is a message with the topic color/wall. A new subscriber first gets the retained message
+of each topic, as from mosquitto_pub -r or ollie pub --retain. With --tokens, a client's password is its token.`,
   options: NETWORK_OPTIONS,
   examples: [
     ["ollie mqtt /tmp/a", "serve the directory /tmp/a to this machine"],
-    ["mosquitto_pub -t color/wall -m red", "publish an event there"],
-    ["mosquitto_sub -v -t 'color/#'", "print the last event of each topic, and then new ones"],
+    ["mosquitto_pub -r -t color/wall -m red", "publish an event there, and retain it"],
+    ["mosquitto_sub -v -t 'color/#'", "print the retained events, and then new ones"],
     ["ollie mqtt -l 0.0.0.0:8883 --cert c.pem --key k.pem --tokens t /tmp/a", "serve other machines, with TLS"],
   ],
 };

@@ -15,8 +15,8 @@ export const command: Command = {
 directory, another server's address, or mem:, a bus in memory that ends with the server (default: $OLLIE_BUS, or mem:).
 A missing directory is created.
 
-Clients publish with POST /TOPIC, and subscribe with GET /TOPIC/json, /TOPIC/sse or /TOPIC/raw. The title, the priority and
-the tags of a message are headers of the event.`,
+Clients publish with POST /TOPIC, and subscribe with GET /TOPIC/json, /TOPIC/sse, /TOPIC/raw or /TOPIC/ws. The title, the
+priority and the tags of a message are headers of the event.`,
   options: NETWORK_OPTIONS,
   examples: [
     ["ollie ntfy /tmp/a", "serve the directory /tmp/a to this machine"],

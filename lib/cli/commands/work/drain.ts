@@ -28,7 +28,7 @@ export class Drain {
   static async begin({ groups }: Bus, group: string): Promise<Drain> {
     if (groups === undefined) {
       throw new BusError(
-        "cannot use --drain: this bus has no work groups; on NATS, name a JetStream stream with --stream",
+        "cannot use --drain: this bus has no work groups; use a directory or a stream",
       );
     }
     const drain = new Drain(groups, group);

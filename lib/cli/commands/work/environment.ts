@@ -4,25 +4,30 @@
  * @module
  */
 import { pathOfBus } from "../../../backends/registry.ts";
+import { CA_VARIABLE } from "../../../bus/ca_option.ts";
 import type { EventHeaders } from "../../../bus/event/event.ts";
 import { wordOfTopic } from "../../../bus/event/topic.ts";
 import { cString } from "../../../internal/libc.ts";
+import type { GivenOptions } from "../../options/args.ts";
 import { BUS_VARIABLE } from "../../options/bus.ts";
-import { traceOf } from "../../options/environment.ts";
+import { optionalVariable, traceOf } from "../../options/environment.ts";
 import type { ReceivedJob } from "./bus_thread.ts";
 import { ownEnvironment, type Variable } from "./system.ts";
 
 /** The variables that a worker sets. If the command of another worker has started it, they describe another job. */
-const SET_BY_WORKER = /^OLLIE_(?:BUS|TOPIC|ID|ATTEMPT|GROUP|LOCK|HEADER_\w*)=/;
+const SET_BY_WORKER = /^OLLIE_(?:BUS|CA|TOPIC|ID|ATTEMPT|GROUP|LOCK|HEADER_\w*)=/;
 
 /**
  * Returns the variables that all commands have.
  *
  * @param address the address of the bus, as the user has written it
+ * @param given options of its backend
  */
-export function workerEnvironment(address: string): Variable[] {
+export function workerEnvironment(address: string, given: GivenOptions): Variable[] {
   const inherited = ownEnvironment().filter((variable) => !SET_BY_WORKER.test(new TextDecoder().decode(variable)));
-  return [...inherited, cString(`${BUS_VARIABLE}=${publicAddress(address)}`)];
+  const ca = given.ca ?? optionalVariable(CA_VARIABLE);
+  const trust = typeof ca === "string" && ca !== "" ? [cString(`${CA_VARIABLE}=${absolute(ca)}`)] : [];
+  return [...inherited, cString(`${BUS_VARIABLE}=${publicAddress(address)}`), ...trust];
 }
 
 /** Returns an address without secrets, which is also valid in another working directory. */

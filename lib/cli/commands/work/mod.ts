@@ -77,11 +77,12 @@ export async function run(args: readonly string[]): Promise<number> {
   checkShared(address);
   if (handler !== undefined) checkProgram(handler.command[0]);
   checkSystem();
+  // Reading the options of the bus may change NO_PROXY.
+  const environment = workerEnvironment(address, given);
   const served = await readServedBus(address, given, undefined);
 
   using signals = stopSignals();
   const { stopped, cancelled } = signals;
-  const environment = workerEnvironment(address);
   using children = new Children();
   await using attempts = new Attempts(children, environment);
   // The workers of a directory share a machine, where the lock of a job keeps its attempts apart.

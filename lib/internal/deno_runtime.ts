@@ -1,0 +1,27 @@
+/**
+ * Deno, for the modules that also run in browsers, Node and Bun. Its types are missing there, too.
+ *
+ * @module
+ */
+
+/** The parts of Deno that these modules use. */
+export interface DenoRuntime {
+  readonly build: { readonly standalone: boolean };
+  readonly env: {
+    get(name: string): string | undefined;
+    set(name: string, value: string): void;
+    delete(name: string): void;
+  };
+  readonly permissions: { querySync(wanted: { name: "env"; variable: string }): { readonly state: string } };
+  connect(options: { hostname: string; port: number }): Promise<{ close(): void }>;
+  createHttpClient(options: {
+    caCerts: string[];
+    proxy?: { url: string; basicAuth?: { username: string; password: string } };
+  }): { close(): void };
+}
+
+/** Returns Deno; `undefined` in another runtime. */
+export function denoRuntime(): DenoRuntime | undefined {
+  // The types of other runtimes lack this member.
+  return (globalThis as { readonly Deno?: DenoRuntime }).Deno;
+}
