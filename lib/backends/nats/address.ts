@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { decodeLogin, quoteAddress } from "../../bus/address.ts";
+import { quoteAddress } from "../../bus/address.ts";
 import { BusError } from "../../bus/errors.ts";
+import { percentDecoded } from "../../internal/network/address.ts";
 
 /** The parts of a NATS bus's address. */
 export interface NatsAddress {
@@ -54,7 +55,7 @@ export function parseNatsAddress(address: string): NatsAddress {
   const servers = hosts.split(",").map((host) => serverOf(host) ?? "");
   if (servers.includes("")) throw notAnAddress(address, `${JSON.stringify(hosts)} is not a list of hosts`);
   if (prefix === "") throw notAnAddress(address, "it has no prefix for its subjects");
-  if (/[?#]/.test(prefix)) throw notAnAddress(address, "nothing may follow the prefix (name the stream with --stream)");
+  if (/[?#]/.test(prefix)) throw notAnAddress(address, "nothing may follow the prefix");
   if (!isPrefix(prefix)) {
     throw notAnAddress(
       address,
@@ -90,7 +91,9 @@ function isPrefix(text: string): boolean {
 
 function loginOf(text: string): Login {
   const [, user, pass] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
-  return pass === undefined ? { token: decodeLogin(user) } : { user: decodeLogin(user), pass: decodeLogin(pass) };
+  return pass === undefined
+    ? { token: percentDecoded(user) }
+    : { user: percentDecoded(user), pass: percentDecoded(pass) };
 }
 
 function notAnAddress(address: string, reason: string): BusError {

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Backend } from "../../bus/backend.ts";
+import { CA_OPTION } from "../../bus/ca_option.ts";
 import type { NatsOptions } from "./options.ts";
 
 /** NATS as a bus. */
@@ -16,20 +17,21 @@ export const nats: Backend<NatsOptions> = {
     `A topic is a subject below PREFIX. With several HOSTs, separated by commas, ollie uses any that answers. USER:PASSWORD@ may
 stand before the first. tls:// refuses a server that does not speak TLS.
 
-NATS keeps events only in a JetStream stream. Without --stream, only new events can be read.
+NATS keeps events only in a JetStream stream. ollie uses the stream that stores PREFIX.>. Without one, only new events
+can be read.
 
-Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-creds are for TO, and --from-stream and --from-creds
-for FROM.`,
+Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-creds are for TO, and --from-stream and
+--from-creds for FROM.`,
   needsDeno: true,
   isShared: true,
   options: {
     stream: {
       flag: "stream",
       value: "NAME",
-      help: "keep the events in this JetStream stream, and read them from there",
+      help: "require this JetStream stream (default: the one that stores PREFIX.>)",
       fromFlag: "from-stream",
     },
-    createStream: { flag: "create-stream", help: "make the stream if it is missing", requires: "stream" },
+    createStream: { flag: "create-stream", help: "create the stream if it is missing (default name: PREFIX)" },
     credentials: {
       flag: "nats-creds",
       value: "FILE",
@@ -37,13 +39,15 @@ for FROM.`,
       variable: "NATS_CREDS",
       fromFlag: "from-creds",
     },
+    ca: CA_OPTION,
   },
   examples: [
     ["ollie sub -m nats://127.0.0.1/app", "print new events"],
     [
-      "ollie pub --stream EVENTS --create-stream -d red nats://127.0.0.1/app color",
-      "publish an event that the stream EVENTS keeps",
+      "ollie pub --create-stream -d red nats://127.0.0.1/app color",
+      "publish an event that a stream keeps",
     ],
+    ["ollie events nats://127.0.0.1/app", "print the events of that stream"],
   ],
   access: async (address) => ({ hosts: (await import("./address.ts")).parseNatsAddress(address).servers }),
   async open(address, options) {

@@ -14,14 +14,17 @@ import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
 import { isForbidden, jetStreamReason } from "./error_reason.ts";
 import {
   asHeaders,
+  EXPECTED,
   type HeaderLine,
   headersOfStored,
   MESSAGE_ID,
   readHeaders,
   repeatableMessageId,
+  valueOf,
 } from "./headers.ts";
 import { JetStreamApiError, type StoredMsg } from "./library.ts";
-import { type NatsPublisher, PATIENCE_MS } from "./publisher.ts";
+import { PATIENCE_MS } from "./publisher.ts";
+import type { NatsRetainedEvents } from "./retained_events.ts";
 import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectOf, topicOfSubject } from "./subject.ts";
@@ -47,7 +50,7 @@ export class NatsDelayedEvents implements DelayedEvents {
    * @param bus the stream of the bus
    * @param publisher the publisher of this stream
    */
-  constructor(bus: Stream, publisher: NatsPublisher) {
+  constructor(bus: Stream, publisher: NatsRetainedEvents) {
     this.#bus = bus;
     this.#side = new SideStream(bus, "later");
     this.#due = new DuePublisher(bus, publisher);
@@ -159,8 +162,6 @@ const EVENTS = 64;
 
 /** The header of a claimed event: the last event of the bus before it was claimed. */
 const AFTER = "Ollie-After";
-/** The server stores a message only if the last one of its subject has this number. */
-const EXPECTED = "Nats-Expected-Last-Subject-Sequence";
 
 /** JetStream's error code for a message that another process has changed or removed. */
 const CHANGED = 10_071;
@@ -189,13 +190,13 @@ interface DelayedMessage {
  */
 export class DuePublisher {
   readonly #bus: Stream;
-  readonly #publisher: NatsPublisher;
+  readonly #publisher: NatsRetainedEvents;
 
   /**
    * @param bus the stream of the bus
    * @param publisher the publisher of this stream
    */
-  constructor(bus: Stream, publisher: NatsPublisher) {
+  constructor(bus: Stream, publisher: NatsRetainedEvents) {
     this.#bus = bus;
     this.#publisher = publisher;
   }
@@ -293,11 +294,6 @@ async function cancelDelayed(delayed: Stream, subject: string): Promise<boolean>
       cause: error,
     });
   }
-}
-
-/** Returns the value of a header; `undefined` if there is none with this name. */
-function valueOf(lines: readonly HeaderLine[], header: string): string | undefined {
-  return lines.find(([name]) => name === header)?.[1];
 }
 
 function encodeLines(lines: readonly HeaderLine[]): Uint8Array {

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { distrustOf, reasonOf } from "../../internal/errors.ts";
+import { reasonOf } from "../../internal/errors.ts";
+import { certificateProblem } from "../../internal/network/certificates.ts";
 import { errors } from "./library.ts";
 
 /**
@@ -18,7 +19,8 @@ export function natsReason(error: unknown): string {
   if (error instanceof Deno.errors.NotCapable) return "Deno does not allow it: it takes --allow-net";
   const reason = reasonOf(error);
   if (reason === "unable to parse credentials") return "the credentials are not in the format of a credentials file";
-  return distrustOf(reason) ?? reason;
+  if (reason === "server does not support 'tls'") return "it does not speak TLS; if that is intended, write nats://";
+  return certificateProblem(error) ?? reason;
 }
 
 /** Whether the server does not permit something. The client wraps such an error if it is the answer to a request. */
@@ -32,6 +34,10 @@ export function isForbidden(error: unknown): boolean {
  * @param error the value that was thrown
  */
 export function jetStreamReason(error: unknown): string {
-  const reason = natsReason(error);
-  return /jetstream (is )?not enabled/i.test(reason) ? "the server has no JetStream; start it with -js" : reason;
+  return isWithoutJetStream(error) ? "the server has no JetStream; start it with -js" : natsReason(error);
+}
+
+/** Whether a request has failed because the server or the account has no JetStream. */
+export function isWithoutJetStream(error: unknown): boolean {
+  return /jetstream (is )?not enabled/i.test(reasonOf(error));
 }

@@ -3,7 +3,8 @@
  * stream is removed and created again, its sequence numbers begin again, and ids of the old one must not match.
  *
  * A position is such an id, with the sequence 0 before the first event. After a received event, `@` and the time of the
- * event follow. The time shows whether the server has lost the event and given its number to another one.
+ * event follow. The time shows whether the server has lost the event and given its number to another one. `~` and
+ * a sequence may follow last. The subscriber wants no event up to there, so their removal is not a gap.
  *
  * @module
  */
@@ -20,6 +21,14 @@ export interface EventIdParts {
   readonly sequence: number;
   /** The id of the stream, from {@linkcode streamIdOf}. */
   readonly streamId: string;
+}
+
+/** The parts of a position. */
+export interface PositionParts extends EventIdParts {
+  /** The time of the event, if the subscriber has received it. */
+  readonly time: string | undefined;
+  /** The sequence up to which the subscriber wants no further events. */
+  readonly passed: number;
 }
 
 /** Formats the id of an event. */
@@ -56,9 +65,13 @@ export function streamIdOf(created: string): string {
   return nanosecondsOf(created).toString(36);
 }
 
-/** Returns the position after a received event. */
-export function positionOfEvent({ id, time }: EventKey): Position {
-  return `${id}@${time}`;
+/**
+ * Returns the position after a received event.
+ *
+ * @param passed the sequence up to which the subscriber wants none of the next events, if that is known
+ */
+export function positionOfEvent({ id, time }: EventKey, passed?: number): Position {
+  return passed === undefined ? `${id}@${time}` : `${id}@${time}~${passed}`;
 }
 
 /**
@@ -66,9 +79,10 @@ export function positionOfEvent({ id, time }: EventKey): Position {
  *
  * @throws {BusError} If the text is neither.
  */
-export function parsePosition(position: Position): EventIdParts & { readonly time: string | undefined } {
-  const [, id = position, time] = /^(.*)@(\d{4}-[\d:.T-]+Z)$/.exec(position) ?? [];
-  return { ...parseEventId(id), time };
+export function parsePosition(position: Position): PositionParts {
+  const [, id = position, time, passed] = /^(.*)@(\d{4}-[\d:.T-]+Z)(?:~(\d{1,16}))?$/.exec(position) ?? [];
+  const parts = parseEventId(id);
+  return { ...parts, time, passed: Number(passed ?? parts.sequence) };
 }
 
 /**

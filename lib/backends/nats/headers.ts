@@ -27,6 +27,8 @@ import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 
 /** The header by which a stream recognizes a repeated event. */
 export const MESSAGE_ID = "Nats-Msg-Id";
+/** The server stores a message only if the last one of its subject has this number. */
+export const EXPECTED = "Nats-Expected-Last-Subject-Sequence";
 const TIME = "Ollie-Time";
 const VIA = "Ollie-Via";
 /** The names that are not those of an event's headers. */
@@ -59,12 +61,18 @@ export interface MessageHeaders {
  *
  * @param messageId ASCII text without a newline; it begins with the time, unless `time` is given
  * @param members the other headers
+ * @param reserved further headers of NATS or Ollie, in ASCII
  * @throws {RefusedEventError} If a header of the event has a name that NATS or Ollie uses.
  */
-export function encodeHeaders(messageId: string, { time, originalTime, via, headers }: MessageHeaders): Uint8Array {
+export function encodeHeaders(
+  messageId: string,
+  { time, originalTime, via, headers }: MessageHeaders,
+  reserved: readonly HeaderLine[] = [],
+): Uint8Array {
   let text = `NATS/1.0\r\n${MESSAGE_ID}: ${messageId}\r\n`;
   if (time !== undefined) text += `${TIME}: ${originalTime === undefined ? time : `${time} ${originalTime}`}\r\n`;
   if (via !== undefined) text += `${VIA}: ${via.join(" ")}\r\n`;
+  for (const [name, value] of reserved) text += `${name}: ${value}\r\n`;
   if (headers === undefined) return asciiBytes(`${text}\r\n`);
   for (const [name, value] of Object.entries(headers)) {
     if (RESERVED.test(name)) {
@@ -179,6 +187,11 @@ function eventHeaders(own: readonly HeaderLine[]): EventHeaders | undefined {
 export type HeaderLine = readonly [name: string, value: string];
 
 const decoder = new TextDecoder();
+
+/** Returns the first value of a header. */
+export function valueOf(lines: readonly HeaderLine[], header: string): string | undefined {
+  return lines.find(([name]) => name === header)?.[1];
+}
 
 /**
  * Returns the headers of a message from a subscription.

@@ -6,7 +6,7 @@
  * ```ts ignore
  * import { NatsBus } from "@ollie/ollie/nats";
  *
- * await using bus = new NatsBus("nats://nats.example/app", { stream: "EVENTS", createStream: true });
+ * await using bus = new NatsBus("nats://nats.example/app", { createStream: true });
  * await bus.publish("color", "red");
  * ```
  *

@@ -3,7 +3,8 @@
  * suffice. A topic is a subject below a prefix, so any NATS client can take part.
  *
  * A server alone only passes events on. A JetStream stream also stores them. A subscription is then a position in the
- * stream.
+ * stream. The bus searches its stream when it connects. If it finds none, it searches again from time to time, and for
+ * each call that needs one.
  *
  * @module
  */
@@ -14,11 +15,14 @@ import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
 import { refuseRecurrence } from "../../bus/recurrence.ts";
+import type { Timer } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
 import { LiveSelection } from "../../bus/subscription/live_source.ts";
 import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
+import { RetainedSubscription } from "../../bus/subscription/retained.ts";
 import { MAX_COMPARED_FILTERS } from "../../bus/subscription/shared_readers.ts";
+import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
@@ -27,8 +31,11 @@ import { parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
 import type { NatsOptions } from "./options.ts";
+import { ProvisionalSubscription } from "./provisional_subscription.ts";
 import { NatsPublisher } from "./publisher.ts";
+import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
+import { type NoStream, searchStream } from "./stream/search.ts";
 import { SharedConsumer, type SharedConsumerReader } from "./stream/shared_consumer.ts";
 import { Stream } from "./stream/stream.ts";
 import { StreamSubscription } from "./stream/subscription.ts";
@@ -42,18 +49,25 @@ import { NatsWorker } from "./work/nats_worker.ts";
 const MAX_CONSUMERS = 16;
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
 const CLOSE_MS = 5000;
+/** Time between two searches for a stream that was missing, in milliseconds. */
+const SEARCH_MS = 5000;
 
 /** The parts of a connected bus. */
-interface Connected {
+type Connected = WithStream | WithoutStream;
+
+interface WithStream extends GroupSource {
   readonly connection: ServerConnection;
-  readonly stream: Stream | undefined;
   readonly publisher: NatsPublisher;
-  /** The parts that a bus has only with a stream. */
-  readonly stored: StoredParts | undefined;
+  readonly retained: NatsRetainedEvents;
+  readonly delayed: NatsDelayedEvents;
 }
 
-interface StoredParts extends GroupSource {
-  readonly delayed: NatsDelayedEvents;
+interface WithoutStream {
+  readonly connection: ServerConnection;
+  readonly publisher: NatsPublisher;
+  readonly stream?: undefined;
+  /** The result of the last search. */
+  noStream: NoStream;
 }
 
 /**
@@ -72,7 +86,7 @@ interface StoredParts extends GroupSource {
  * import { NatsBus } from "@ollie/ollie/nats";
  *
  * async function printColors(server: string): Promise<void> {
- *   await using bus = new NatsBus(`${server}/app`, { stream: "EVENTS", createStream: true });
+ *   await using bus = new NatsBus(`${server}/app`, { createStream: true });
  *   for await (const { payload } of bus.subscribe("color", { from: "start" })) {
  *     console.log(new TextDecoder().decode(payload));
  *   }
@@ -80,28 +94,24 @@ interface StoredParts extends GroupSource {
  * ```
  */
 export class NatsBus extends AbstractBus {
-  /** The work groups of the stream; `undefined` without a stream. */
-  readonly groups?: WorkGroups;
-  /**
-   * The delayed events, which this object publishes when they are due, once it has connected; `undefined` without a
-   * stream.
-   */
-  readonly later?: DelayedEvents;
-  /** Subscribes to live events by filters that change; `undefined` with a stream. */
-  readonly select?: (options?: SubscribeOptions) => Selection;
+  readonly #groups = new NatsGroups(() => this.#connectToStream("use the work groups"));
+  readonly #later: DelayedEvents;
   readonly #address: NatsAddress;
   readonly #options: NatsOptions;
   readonly #backlog: Backlog;
-  readonly #subscriptions = new Set<StreamSubscription | QueuedSubscription>();
+  readonly #subscriptions = new Set<PulledSubscription>();
   readonly #consumers = new Set<SharedConsumer>();
-  /**
-   * Receives live events for all subscriptions. It is `undefined` if there are no subscriptions, or if the bus has a
-   * stream.
-   */
+  /** Receives live events for all subscriptions without a stream; `undefined` if there are none. */
   #live: SharedSubscription | undefined;
   readonly #workers = new Set<NatsWorker>();
   /** Connections to each server of a cluster; `undefined` if there is one server, or no selection. */
   #barrier: SubscriptionBarrier | undefined;
+  /** The name of the stream, once it is known. The bus never continues without a stream that it has used. */
+  #streamName: string | undefined;
+  #searching: Promise<void> | undefined;
+  #searchTimer: Timer | undefined;
+  /** The publisher from before the bus found its stream. It may still have queued events. */
+  #earlierPublisher: NatsPublisher | undefined;
   #connecting: Promise<Connected> | undefined;
   #connected: Connected | undefined;
   /** The identity, and the name that it was computed from. */
@@ -120,17 +130,47 @@ export class NatsBus extends AbstractBus {
     this.#address = parseNatsAddress(address);
     this.#options = options;
     this.#backlog = new Backlog(options.maxQueueBytes);
-    if (options.stream === undefined) {
-      this.select = (options = {}) => this.#select(options);
-      return;
-    }
-    this.groups = new NatsGroups(() => this.#connectToStream("list the work groups"));
-    const delayed = async () => (await this.#connectToStream("read the delayed events")).delayed;
-    this.later = {
+    this.#streamName = options.stream;
+    const delayed = async () => (await this.#connectToStream("use the delayed events")).delayed;
+    this.#later = {
       list: async () => await (await delayed()).list(),
       cancel: async (id) => await (await delayed()).cancel(id),
       publishDue: async () => await (await delayed()).publishDue(),
     };
+  }
+
+  /**
+   * The work groups of the stream; `undefined` while the bus is connected without one. Before the bus has connected, it
+   * has them, and their methods reject if it finds no stream.
+   */
+  get groups(): WorkGroups | undefined {
+    return this.#isWithoutStream ? undefined : this.#groups;
+  }
+
+  /**
+   * The delayed events, which this object publishes when they are due, once it has connected. They need a stream, as
+   * {@linkcode NatsBus.groups} do.
+   */
+  get later(): DelayedEvents | undefined {
+    return this.#isWithoutStream ? undefined : this.#later;
+  }
+
+  /**
+   * Subscribes to live events by filters that change; `undefined` once the bus is known to have a stream. If the bus
+   * finds one when it connects, the selection returns all events, with positions. If it finds one later, the selection
+   * fails.
+   */
+  get select(): ((options?: SubscribeOptions) => Selection) | undefined {
+    return this.#hasStream ? undefined : (options = {}) => this.#select(options);
+  }
+
+  /** Whether the bus is known to use a stream, even if it has not connected. */
+  get #hasStream(): boolean {
+    return this.#streamName !== undefined || this.#options.createStream === true;
+  }
+
+  get #isWithoutStream(): boolean {
+    return this.#connected !== undefined && this.#connected.stream === undefined;
   }
 
   /**
@@ -151,16 +191,13 @@ export class NatsBus extends AbstractBus {
       refuseRecurrence(topic, options, "NATS");
       const checked = options && checkedPublishOptions(topic, options);
       const due = checked?.due;
-      if (due !== undefined && this.#options.stream === undefined) {
-        throw new RefusedEventError(
-          `cannot publish ${JSON.stringify(topic)} later: ${this.#address.shown} keeps no events without a stream; ` +
-            "name a JetStream stream, with --stream",
-        );
+      if (due !== undefined) {
+        return this.#connectToStream(`publish ${JSON.stringify(topic)} later`, RefusedEventError)
+          .then(({ delayed }) => delayed.add(topic, bytes, due, { ...checked }));
       }
-      const publish = ({ publisher, stored }: Connected) => {
-        if (due !== undefined && stored !== undefined) return stored.delayed.add(topic, bytes, due, { ...checked });
-        return publisher.publish(subjectOf(this.#address.prefix, topic), bytes, checked);
-      };
+      const subject = subjectOf(this.#address.prefix, topic);
+      const publish = (connected: Connected) =>
+        (connected.stream === undefined ? connected.publisher : connected.retained).publish(subject, bytes, checked);
       return this.#connected === undefined ? this.#connect().then(publish) : publish(this.#connected);
     } catch (error) {
       return Promise.reject(error);
@@ -168,30 +205,25 @@ export class NatsBus extends AbstractBus {
   }
 
   /**
-   * Subscribes, as soon as the bus is connected.
+   * Subscribes, as soon as the bus is connected. A subscription to stored events fails if there is no stream.
    *
-   * @throws {BusError} If `from` is not a position in the stream, or asks for stored events without a stream.
+   * @throws {BusError} If `from` is not a position in a stream.
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const subscription = this.#options.stream === undefined
-      ? this.#subscribeLive(filters, options)
-      : this.#subscribeToStream(filters, options);
-    if (options.signal?.aborted) subscription.end();
+    const needsStream = this.#hasStream || (options.from ?? "now") !== "now";
+    const subscription = needsStream
+      ? this.#subscribeToStream(filters, options)
+      : this.#subscribeLive(filters, options);
+    if (options.signal?.aborted) subscription.return();
     return subscription;
   }
 
   /**
-   * Adds a worker to a work group. A consumer of the stream hands out the jobs.
+   * Adds a worker to a work group. A consumer of the stream hands out the jobs. The worker fails if there is no stream.
    *
-   * @throws {BusError} If there is no stream, or NATS cannot honour an option.
+   * @throws {BusError} If NATS cannot honour an option.
    */
   protected override workOn(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    if (this.#options.stream === undefined) {
-      throw new BusError(
-        `cannot work on the group ${name}: ${this.#address.shown} keeps no events without a stream, so a failed job would be ` +
-          "lost; name a JetStream stream, with --stream",
-      );
-    }
     checkNatsOptions(name, options);
     const worker = new NatsWorker(
       async () => {
@@ -225,36 +257,31 @@ export class NatsBus extends AbstractBus {
     this.#closed = true;
     for (const subscription of this.#subscriptions) subscription.end();
     await Promise.all(Array.from(this.#workers, ({ jobs }) => jobs.return()));
-    const connected = await this.#connecting?.catch(() => {});
+    await this.#connecting?.catch(() => {});
+    clearInterval(this.#searchTimer);
     await this.#barrier?.close();
+    const connected = this.#connected;
     this.#connected = undefined;
     if (connected === undefined) return;
-    const { publisher, stored } = connected;
-    await waitAtMost(CLOSE_MS, Promise.all([publisher.settled(), stored?.delayed.settled()]));
-    publisher.close();
+    const stored = connected.stream === undefined ? undefined : connected;
+    const senders = [this.#earlierPublisher, connected.publisher, stored?.delayed, stored?.retained];
+    await waitAtMost(CLOSE_MS, Promise.all(senders.map((sender) => sender?.settled())));
+    for (const sender of senders) sender?.close();
     stored?.records.close();
-    stored?.delayed.close();
     await connected.connection.close();
   }
 
-  #subscribeLive(filters: readonly string[], options: SubscribeOptions): QueuedSubscription {
-    if ((options.from ?? "now") !== "now") {
-      throw new BusError(
-        `${this.#address.shown} keeps no events without a stream, so it has none to replay: name a JetStream stream, with ` +
-          "--stream, or subscribe from now",
-      );
-    }
+  #subscribeLive(filters: readonly string[], options: SubscribeOptions): Subscription {
     let shared: SharedSubscription | undefined;
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
       this.#subscriptions.delete(subscription);
       shared?.leave(subscription, filters);
     });
-    this.#begin(subscription, async ({ connection }) => {
+    return this.#beginLive(subscription, filters, options, async (connection) => {
       shared = this.#live ??= new SharedSubscription(connection, this.#address.prefix, () => this.#live = undefined);
       await shared.join(subscription, filters);
       subscription.begin();
     });
-    return subscription;
   }
 
   #select(options: SubscribeOptions): Selection {
@@ -262,7 +289,7 @@ export class NatsBus extends AbstractBus {
       this.#subscriptions.delete(selection);
       selection.leave();
     });
-    this.#begin(selection, async ({ connection }) => {
+    const subscription = this.#beginLive(selection, [">"], options, async (connection) => {
       await this.#watchCluster(connection);
       // The hub that reads this selection may have closed it meanwhile. Then nothing would end the shared subscription.
       if (!this.#subscriptions.has(selection)) return;
@@ -272,7 +299,26 @@ export class NatsBus extends AbstractBus {
       await source.checkRights();
       selection.begin();
     });
-    return selection;
+    // A selection that was replaced has no source, and ignores its filters.
+    return Object.assign(subscription, {
+      add: selection.add.bind(selection),
+      delete: selection.delete.bind(selection),
+    });
+  }
+
+  /** Begins a live subscription when the bus is connected, or replaces it if the bus has found a stream by then. */
+  #beginLive(
+    live: QueuedSubscription,
+    filters: readonly string[],
+    options: SubscribeOptions,
+    begin: (connection: ServerConnection) => Promise<void>,
+  ): Subscription {
+    const provisional = new ProvisionalSubscription(live);
+    this.#begin(live, this.#connected ?? this.#connect(), async ({ connection, stream }) => {
+      provisional.decide(stream && this.#subscribeToStream(filters, options));
+      if (stream === undefined) await begin(connection);
+    });
+    return provisional;
   }
 
   /** Lets subscriptions begin only when all named servers know them. */
@@ -280,38 +326,49 @@ export class NatsBus extends AbstractBus {
     const { servers } = this.#address;
     if (servers.length === 1) return;
     const barrier = this.#barrier ??= new SubscriptionBarrier(servers.map((server) => () => {
-      return ServerConnection.open({ ...this.#address, servers: [server] }, this.#options.credentials, true);
+      return ServerConnection.open({ ...this.#address, servers: [server] }, this.#options, true);
     }));
     await barrier.ready;
     connection.spread = () => barrier.learn(connection);
   }
 
-  #subscribeToStream(filters: readonly string[], options: SubscribeOptions): StreamSubscription {
-    if (typeof options.from === "object" && "after" in options.from) parsePosition(options.from.after);
+  #subscribeToStream(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const { from = "now" } = options;
+    if (from === "retained") return this.#readRetained(filters, options);
+    if (typeof from === "object" && "after" in from) parsePosition(from.after);
     const subscription = new StreamSubscription(filters, options, () => {
       this.#subscriptions.delete(subscription);
     });
-    this.#begin(subscription, async ({ stream, publisher }) => {
-      // The options name a stream, so there is one.
-      if (stream === undefined) return;
+    const connected = this.#connected?.stream === undefined ? this.#connectToStream("replay events") : this.#connected;
+    this.#begin(subscription, connected, async ({ stream, publisher }) => {
       const join = (reader: SharedConsumerReader) => {
         const shared = this.#consumerFor(stream, filters);
         shared.readers.add(reader, filters);
         return shared;
       };
-      await subscription.begin({ stream, join, published: publisher.last }, options);
+      await subscription.begin({ stream, join, published: publisher.last }, from);
+    });
+    return subscription;
+  }
+
+  #readRetained(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = new RetainedSubscription(options, () => this.#subscriptions.delete(subscription));
+    this.#begin(subscription, this.#connectToStream("read the retained events"), ({ retained }) => {
+      return subscription.deliver(retained.read(filters, subscription.isWanted));
     });
     return subscription;
   }
 
   /** Begins a subscription when the bus is connected, unless it has ended by then. */
-  async #begin(
-    subscription: StreamSubscription | QueuedSubscription,
-    begin: (connected: Connected) => Promise<void>,
+  async #begin<Parts>(
+    subscription: PulledSubscription,
+    connecting: Parts | Promise<Parts>,
+    begin: (connected: Parts) => Promise<void>,
   ): Promise<void> {
     this.#subscriptions.add(subscription);
     try {
-      const connected = this.#connected ?? await this.#connect();
+      // A connected bus subscribes at once, before it publishes the caller's next event.
+      const connected = connecting instanceof Promise ? await connecting : connecting;
       if (this.#subscriptions.has(subscription)) await begin(connected);
     } catch (error) {
       subscription.fail(error);
@@ -330,10 +387,18 @@ export class NatsBus extends AbstractBus {
     return shared;
   }
 
-  async #connectToStream(action: string): Promise<StoredParts> {
-    const { stored } = this.#connected ?? await this.#connect();
-    if (stored === undefined) throw new BusError(`cannot ${action}: ${this.#address.shown} has no stream`);
-    return stored;
+  /** Connects for an action that needs a stream. Searches it again if it was missing before this call. */
+  async #connectToStream(action: string, failure = BusError): Promise<WithStream> {
+    if (this.#isWithoutStream) {
+      // A running search may have begun before the stream was created.
+      await this.#searching?.catch(() => {});
+      await this.#searchAgain();
+    }
+    const connected = this.#connected ?? await this.#connect();
+    if (connected.stream !== undefined) return connected;
+    throw new failure(
+      `cannot ${action}: ${this.#address.shown} keeps no events, since ${connected.noStream.explanation}`,
+    );
   }
 
   #connect(): Promise<Connected> {
@@ -347,26 +412,80 @@ export class NatsBus extends AbstractBus {
   }
 
   async #open(): Promise<Connected> {
-    const { credentials, stream: name, createStream = false } = this.#options;
-    const connection = await ServerConnection.open(this.#address, credentials);
+    const connection = await ServerConnection.open(this.#address, this.#options);
     try {
-      const stream = name === undefined
-        ? undefined
-        : await Stream.open(connection, this.#address.prefix, { name, create: createStream });
-      const publisher = new NatsPublisher(connection, stream, this.#backlog.maxQueueBytes);
-      const stored = stream &&
-        { stream, records: new JobRecords(stream), delayed: new NatsDelayedEvents(stream, publisher) };
-      const connected = { connection, stream, publisher, stored };
+      const found = await this.#openStream(connection);
+      this.#connected = found instanceof Stream ? this.#withStream(found) : this.#withoutStream(connection, found);
       const lost = () => {
+        if (this.#connected?.stream !== undefined) this.#connected.delayed.settled();
         this.#connected = this.#connecting = undefined;
-        stored?.delayed.settled();
+        clearInterval(this.#searchTimer);
       };
       connection.add({ down() {}, up() {}, lost });
-      this.#connected = connected;
-      return connected;
+      return this.#connected;
     } catch (error) {
       await connection.close();
       throw error;
+    }
+  }
+
+  /** Opens the stream that the options name, or else the one that stores the prefix, or else creates one. */
+  async #openStream(connection: ServerConnection): Promise<Stream | NoStream> {
+    const { prefix, shown } = this.#address;
+    const { createStream: create = false } = this.#options;
+    let name = this.#streamName ?? await searchStream(connection, prefix);
+    if (typeof name !== "string") {
+      if (!create) return name;
+      if (name.kind === "taken") throw new BusError(`cannot create a stream for ${shown}: ${name.explanation}`);
+      // The name of a stream is that of a directory, and a word of subjects.
+      name = prefix.replace(/[.\\]/g, "_");
+    }
+    const stream = await Stream.open(connection, prefix, { name, create });
+    this.#streamName = name;
+    return stream;
+  }
+
+  #withStream(stream: Stream): WithStream {
+    const { connection } = stream;
+    const publisher = new NatsPublisher(connection, stream, this.#backlog.maxQueueBytes);
+    const retained = new NatsRetainedEvents(stream, publisher);
+    const delayed = new NatsDelayedEvents(stream, retained);
+    return { connection, stream, publisher, retained, delayed, records: new JobRecords(stream) };
+  }
+
+  #withoutStream(connection: ServerConnection, noStream: NoStream): WithoutStream {
+    const publisher = new NatsPublisher(connection, undefined, this.#backlog.maxQueueBytes);
+    const connected = { connection, publisher, noStream };
+    this.#searchTimer = setInterval(() => {
+      // The server logs each refused request. A failed search is repeated anyway.
+      if (connection.hasJetStream && connected.noStream.kind !== "forbidden") this.#searchAgain().catch(() => {});
+    }, SEARCH_MS);
+    return connected;
+  }
+
+  /** Begins to use a stream that was created after the bus connected. Callers at the same time share one search. */
+  #searchAgain(): Promise<void> {
+    return this.#searching ??= this.#adoptStream().finally(() => this.#searching = undefined);
+  }
+
+  async #adoptStream(): Promise<void> {
+    const before = this.#connected;
+    if (before === undefined || before.stream !== undefined || !before.connection.isUp) return;
+    const found = await this.#openStream(before.connection);
+    if (this.#connected !== before) return;
+    if (!(found instanceof Stream)) {
+      before.noStream = found;
+      return;
+    }
+    clearInterval(this.#searchTimer);
+    this.#earlierPublisher = before.publisher;
+    this.#connected = this.#withStream(found);
+    // Other live subscriptions continue. But a hub must begin again, since it joins replays to live events by positions.
+    const changed = new BusError(
+      `${this.#address.shown} now keeps its events in the stream ${JSON.stringify(found.name)}`,
+    );
+    for (const subscription of this.#subscriptions) {
+      if (subscription instanceof LiveSelection) subscription.fail(changed);
     }
   }
 }

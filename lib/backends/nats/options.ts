@@ -7,12 +7,18 @@
 
 /** Options of a NATS bus. Other buses ignore them. */
 export interface NatsOptions {
+  /** Further certificates to trust, PEM: that of the server, or that of its issuer. */
+  readonly ca?: string;
   /** The text of a credentials file, as `nsc generate creds` writes it. */
   readonly credentials?: string;
-  /** The JetStream stream that stores the events. Without one, subscribers only receive new events. */
+  /**
+   * The name of the JetStream stream that stores the events. With a name, the bus fails if that stream is missing.
+   * `@default the stream that stores the prefix; without one, subscribers only receive new events`
+   */
   readonly stream?: string;
   /**
-   * Whether to create the stream if it is missing. A new stream stores all events in files, without limits.
+   * Whether to create the stream if it is missing. A new stream stores all events in files, without limits. Its
+   * default name is the prefix, with `_` for each dot.
    * `@default {false}`
    */
   readonly createStream?: boolean;

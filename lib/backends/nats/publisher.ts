@@ -14,7 +14,7 @@ import type { Msg } from "./library.ts";
 import { natsReason } from "./error_reason.ts";
 import type { ServerConnection } from "./server_connection.ts";
 import { formatEventId } from "./event_id.ts";
-import { asHeaders, encodeHeaders, repeatableMessageId } from "./headers.ts";
+import { asHeaders, encodeHeaders, type HeaderLine, repeatableMessageId } from "./headers.ts";
 import { storedEvent } from "./message.ts";
 import { randomName } from "./subject.ts";
 import type { Stream } from "./stream/stream.ts";
@@ -123,10 +123,16 @@ export class NatsPublisher {
   /**
    * Publishes one event.
    *
+   * @param reserved further headers of NATS or Ollie
    * @throws {RefusedEventError} If the event is longer than the server accepts.
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
-  publish(subject: string, payload: Uint8Array, options: PublishOptions = {}): Promise<Published> {
+  publish(
+    subject: string,
+    payload: Uint8Array,
+    options: PublishOptions = {},
+    reserved?: readonly HeaderLine[],
+  ): Promise<Published> {
     const { via, headers: own, time: originalTime, deduplicationId } = options;
     const { maxPayload, address } = this.#connection;
     const time = formatTime(this.#clock());
@@ -137,7 +143,7 @@ export class NatsPublisher {
       originalTime,
       via,
       headers: own,
-    });
+    }, reserved);
     if (payload.length + headers.length > maxPayload) {
       throw new RefusedEventError(
         `the event has ${payload.length} bytes: ${address} takes at most ${maxPayload}, of which ${headers.length} are for its headers`,

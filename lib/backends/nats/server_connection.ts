@@ -8,6 +8,7 @@ import { BusError } from "../../bus/errors.ts";
 import type { NatsAddress } from "./address.ts";
 import { natsReason } from "./error_reason.ts";
 import { type ConnectionOptions, credsAuthenticator, type NatsConnection } from "./library.ts";
+import type { NatsOptions } from "./options.ts";
 import { connect, DenoTransport } from "./transport.ts";
 
 /** Maximum time for connecting, in milliseconds. */
@@ -61,11 +62,15 @@ export class ServerConnection {
    * Connects.
    *
    * @param address the servers, and the login
-   * @param credentials the text of a credentials file, if there is one
+   * @param security the credentials, and further certificates to trust
    * @param isFixed whether to connect only to the named servers, and not to others of their cluster
    * @throws {BusError} If none of the servers accepts the connection.
    */
-  static async open(address: NatsAddress, credentials: string | undefined, isFixed = false): Promise<ServerConnection> {
+  static async open(
+    address: NatsAddress,
+    { credentials, ca }: Pick<NatsOptions, "credentials" | "ca"> = {},
+    isFixed = false,
+  ): Promise<ServerConnection> {
     const options: ConnectionOptions = {
       servers: [...address.servers],
       name: "ollie",
@@ -83,7 +88,7 @@ export class ServerConnection {
       ...credentials === undefined ? {} : { authenticator: credsAuthenticator(new TextEncoder().encode(credentials)) },
     };
     try {
-      return new ServerConnection(await connect(options, () => new DenoTransport()), address.shown);
+      return new ServerConnection(await connect(options, () => new DenoTransport(ca)), address.shown);
     } catch (error) {
       throw new BusError(`cannot connect to ${address.shown}: ${natsReason(error)}`, { cause: error });
     }
@@ -102,6 +107,11 @@ export class ServerConnection {
   /** Maximum size of a message with its headers, in bytes. */
   get maxPayload(): number {
     return this.nats.info?.max_payload ?? Infinity;
+  }
+
+  /** Whether the server itself runs JetStream. */
+  get hasJetStream(): boolean {
+    return this.nats.info?.jetstream === true;
   }
 
   /** The name of the cluster, or of a server without one. */

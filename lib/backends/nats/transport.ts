@@ -54,6 +54,12 @@ export class DenoTransport implements Transport {
   #frames: Uint8Array[] = [];
   #sending: Promise<void> | undefined;
   #isConnected = false;
+  readonly #caCerts: string[];
+
+  /** @param ca further certificates to trust, PEM */
+  constructor(ca?: string) {
+    this.#caCerts = ca === undefined ? [] : [ca];
+  }
 
   get isClosed(): boolean {
     return this.#isClosed;
@@ -72,7 +78,7 @@ export class DenoTransport implements Transport {
       // The client's own check. Its rule is to encrypt whenever the server supports it.
       checkOptions(info as Parameters<typeof checkOptions>[0], options);
       if (info.tls_required || info.tls_available) {
-        const encrypted = await Deno.startTls(connection, { hostname });
+        const encrypted = await Deno.startTls(connection, { hostname, caCerts: this.#caCerts });
         this.#keep(encrypted);
         await encrypted.handshake();
         this.#isEncrypted = true;

@@ -17,7 +17,7 @@ Deno.test("errors of the NATS client have a reason for the user", () => {
 
 Deno.test("an untrusted certificate is reported as the reason", () => {
   const error = new Error("invalid peer certificate: Expired");
-  assert.equal(natsReason(error), "its certificate is not trusted (invalid peer certificate: Expired)");
+  assert.match(natsReason(error), /^its certificate has expired; renew it/);
 });
 
 Deno.test("a server without JetStream is reported, with the remedy", () => {

@@ -32,7 +32,13 @@ Deno.test("text that is not an event id is refused", () => {
 
 Deno.test("a position holds the id of an event, and its time if the event was received", () => {
   const time = "2026-05-08T12:34:56.123456789Z";
-  assert.deepEqual(parsePosition(positionOfEvent({ id: "42-a", time })), { sequence: 42, streamId: "a", time });
-  assert.deepEqual(parsePosition("0-a"), { sequence: 0, streamId: "a", time: undefined });
+  assert.deepEqual(parsePosition(positionOfEvent({ id: "42-a", time })), {
+    sequence: 42,
+    streamId: "a",
+    time,
+    passed: 42,
+  });
+  assert.equal(parsePosition(positionOfEvent({ id: "42-a", time }, 45)).passed, 45);
+  assert.deepEqual(parsePosition("0-a"), { sequence: 0, streamId: "a", time: undefined, passed: 0 });
   assert.throws(() => parsePosition("42-a@noon"), /"42-a@noon" is not the id of an event/);
 });

@@ -41,14 +41,15 @@ testOnNats(
     const ids = (await shell(`for n in 1 2 3; do ollie pub -v -d $n ${STREAM.join(" ")} ${bus} n; done`)).stdout.trim()
       .split("\n");
     assert.equal(ids.length, 3);
-    await using all = await Running.sub("-m", "-H", "-f", "json", "--stream", "EVENTS", bus);
+    await using all = await Running.sub("-m", "-H", "-f", "json", bus);
     assert.deepEqual((await all.stdout.take(3)).map((line) => JSON.parse(line ?? "").id), ids);
-    await using after = await Running.sub("-m", "-f", "text", "--after", ids[1], "--stream", "EVENTS", bus);
+    await using after = await Running.sub("-m", "-f", "text", "--after", ids[1], bus);
     await using live = await Running.sub("-m", "-f", "text", bus);
-    await ollie(["pub", "-d", "4", "--stream", "EVENTS", bus, "n"]);
+    await ollie(["pub", "-d", "4", bus, "n"]);
     assert.equal(JSON.parse(await all.stdout.next() ?? "").payload, 4);
     assert.deepEqual(await after.stdout.take(2), ["n 3", "n 4"]);
     assert.equal(await live.stdout.next(), "n 4");
+    assert.equal((await ollie(["events", "-f", "text", bus])).stdout, "n 1\nn 2\nn 3\nn 4\n");
   },
 );
 
@@ -213,7 +214,7 @@ testOnNats("ollie logs in with a password, and never prints it", {
       ["pub", "-d", "x", withLogin.replace(/\/ollie$/, "")],
       ["pub", "-d", "x", "/tmp", "color", withLogin],
       ["sub", "color", withLogin],
-      ["sub", "-H", withLogin],
+      ["sub", "-H", withLogin.replace(/ollie$/, "live")],
       ["sub", "--stream", "NONE", withLogin],
       ["sub", "--cursor", "/dev/null/x", withLogin],
       ["hub", "-l", "127.0.0.1:0", withLogin.replace("me:", "you:")],
@@ -290,7 +291,7 @@ Deno.test("ollie checks the server's name when it uses TLS", async () => {
       done`,
   );
   assert.equal(made.code, 0, made.stderr);
-  const env = { DENO_CERT: `${path}/ca.pem` };
+  const env = { OLLIE_CA: `${path}/ca.pem` };
   const hosts = ["localhost", "127.0.0.1"];
   for (const name of hosts) {
     await using server = await NatsServer.start({
@@ -300,19 +301,18 @@ Deno.test("ollie checks the server's name when it uses TLS", async () => {
       const bus = server.url().replace("nats://127.0.0.1", `tls://${host}`);
       const { code, stderr } = await ollie(["pub", "-d", "red", bus], { env });
       if (host === name) assert.deepEqual([code, stderr], [0, ""]);
-      else assert.match(stderr, /invalid peer certificate/);
-      assert.match((await ollie(["pub", "-d", "red", bus])).stderr, /invalid peer certificate/);
+      else assert.match(stderr, /its certificate is for another host/);
+      assert.match((await ollie(["pub", "-d", "red", bus])).stderr, /its issuer is unknown/);
     }
   }
   await using plain = await NatsServer.start();
   const { stderr } = await ollie(["pub", "-d", "red", plain.url().replace("nats:", "tls:")]);
-  assert.match(stderr, /server does not support 'tls'/);
+  assert.match(stderr, /: it does not speak TLS; if that is intended, write nats:/);
 });
 
 testOnNats("wrong options for NATS are refused before anything is done", {}, async (server) => {
   for (
     const [args, reason] of [
-      [["sub", "--create-stream", server.url()], "--create-stream needs --stream NAME"],
       [["sub", "--stream", "X", "/tmp"], "--stream needs nats://HOST:PORT/PREFIX, not /tmp"],
       [
         ["pub", "-d", "x", "--nats-creds", "f", "/tmp"],
@@ -334,6 +334,6 @@ testOnNats("wrong options for NATS are refused before anything is done", {}, asy
   assert.equal(code, 1);
   assert.match(
     stderr,
-    /keeps no events without a stream, so it has none to replay: name a JetStream stream, with --stream/,
+    /cannot replay events: .* keeps no events, since the server has no JetStream/,
   );
 });

@@ -5,6 +5,7 @@ import { testDelayedEvents } from "../../conformance/delayed.ts";
 import { testEvents } from "../../conformance/events.ts";
 import { testGaps } from "../../conformance/gaps.ts";
 import { testPeriods } from "../../conformance/periods.ts";
+import { testRetained, testRetainedAfterRemoval } from "../../conformance/retained.ts";
 import { testEngineWork, testWork } from "../../conformance/work.ts";
 import { NatsServer } from "./nats_server.ts";
 
@@ -24,6 +25,8 @@ testEvents({ name: "NATS", open: async (stack) => stack.use(new NatsBus(stack.us
 testEvents(jetStream);
 testPeriods(jetStream);
 testGaps(jetStream);
+testRetained(jetStream);
+testRetainedAfterRemoval(jetStream);
 testDelayedEvents(jetStream);
 testWork(jetStream);
 testEngineWork(jetStream);

@@ -18,7 +18,7 @@ Deno.test("an event on NATS is either cancelled or published if a client cancels
 
 Deno.test("several processes publish each delayed event on NATS once", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  await tickAtOnce(() => new NatsBus(server.url(), STREAM), ["--stream", "EVENTS", server.url()]);
+  await tickAtOnce(() => new NatsBus(server.url(), STREAM), [server.url()]);
 });
 
 Deno.test("delayed events on NATS are published when a killed server is back", async () => {
@@ -93,7 +93,7 @@ Deno.test("a delayed event that the stream refuses does not hold up the others",
     await streams.update("EVENTS", { ...config, max_msg_size: 2000 });
   });
   await until("the moment", () => Date.now() > due);
-  const { code, stderr } = await ollie(["tick", "--stream", "EVENTS", server.url()]);
+  const { code, stderr } = await ollie(["tick", server.url()]);
   assert.equal(code, 1);
   assert.match(stderr, /did not take the event: message size exceeds maximum allowed/);
   await using bus = new NatsBus(server.url(), STREAM);
@@ -124,14 +124,14 @@ for (const [moment, command] of [["before", /^HPUB ollie\.n /m], ["after", /STRE
       reached.resolve();
       return false;
     });
-    await using process = new Running([...OLLIE, "tick", "--stream", "EVENTS", `nats://127.0.0.1:${line.port}/ollie`]);
+    await using process = new Running([...OLLIE, "tick", `nats://127.0.0.1:${line.port}/ollie`]);
     await within(reached.promise, "the moment of the kill");
     process.signal("SIGKILL");
     await process.status;
     await server.administer(async ({ streams }) => {
       assert.equal((await streams.info("EVENTS")).state.messages, moment === "before" ? 0 : 1);
     });
-    assert.equal((await ollie(["tick", "--stream", "EVENTS", server.url()])).code, 0);
+    assert.equal((await ollie(["tick", server.url()])).code, 0);
     await using bus = new NatsBus(server.url(), STREAM);
     await until("the removal", async () => (await bus.later?.list())?.length === 0);
     assert.deepEqual(await storedTexts(bus), ["1"]);

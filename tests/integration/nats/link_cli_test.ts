@@ -124,7 +124,7 @@ testOnNats(
 
 testOnNats("a link between two streams copies each event once", { jetStream: true }, async (server, directory) => {
   await ollie(["pub", "-d", "red", ...TO_STREAM, server.url("a"), "color"]);
-  const args = ["--from-stream", "EVENTS", "--stream", "COPY", "--create-stream", server.url("a"), server.url("ollie")];
+  const args = ["--stream", "COPY", "--create-stream", server.url("a"), server.url("ollie")];
   await using link = await Running.link("--cursor", `${directory}/cursor`, ...args);
   await until("the event", async () => await countIn(server, "COPY") === 1);
   assert.deepEqual(await payloadsOf(server, "COPY", 1), ["red"]);

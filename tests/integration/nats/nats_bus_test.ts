@@ -150,10 +150,10 @@ testOnNats(
   "without a stream there are no stored events, and a subscriber that asks for them gets the remedy",
   {},
   async (bus) => {
-    for (const from of ["start", { after: "1" }, { last: 1 }] as const) {
-      assert.throws(
-        () => bus.subscribe(">", { ...REJECT, from }),
-        (error) => error instanceof BusError && /--stream/.test(error.message),
+    for (const from of ["start", { after: "1-a" }, { last: 1 }] as const) {
+      await assert.rejects(
+        bus.subscribe(">", { ...REJECT, from }).next(),
+        (error) => error instanceof BusError && /--create-stream/.test(error.message),
       );
     }
     const now = bus.subscribe(">", { ...REJECT, resumable: true });

@@ -33,6 +33,8 @@ interface Ports {
 
 /** A server. */
 export class NatsServer extends ServerProcess {
+  /** The program to run. `.ci/install` builds this one, the current release. */
+  static program = "nats-server-current";
   /** Its port at 127.0.0.1. */
   readonly port: number;
   readonly #arguments: readonly string[];
@@ -105,7 +107,8 @@ export class NatsServer extends ServerProcess {
 }
 
 function spawn(args: readonly string[]): Deno.ChildProcess {
-  return new Deno.Command("nats-server", { args: [...args], stdin: "null", stdout: "null", stderr: "null" }).spawn();
+  return new Deno.Command(NatsServer.program, { args: [...args], stdin: "null", stdout: "null", stderr: "null" })
+    .spawn();
 }
 
 /** Reads the port from a file that the server names after its process. */
@@ -123,7 +126,7 @@ async function portOf(directory: string, pid: number): Promise<number> {
 }
 
 function portsOf(directory: string, pid: number): Ports {
-  return JSON.parse(Deno.readTextFileSync(`${directory}/nats-server_${pid}.ports`));
+  return JSON.parse(Deno.readTextFileSync(`${directory}/${NatsServer.program}_${pid}.ports`));
 }
 
 async function answers(port: number): Promise<boolean> {

@@ -20,7 +20,7 @@ async function tryWith(permissions: string, run: (bus: NatsBus) => Promise<void>
   const url = (user: string) => server.url("app").replace("//", `//${user}:x@`);
   await using admin = new NatsBus(url("admin"), { stream: "EVENTS", createStream: true });
   await admin.publish("a", "1");
-  await using bus = new NatsBus(url("me"), { stream: "EVENTS" });
+  await using bus = new NatsBus(url("me"));
   await run(bus);
 }
 
@@ -81,7 +81,8 @@ Deno.test("a NATS user without permission for delayed events can use the other e
 });
 
 /** Rights with which a user can publish, and find the stream. */
-const FOR_PUBLISHING = `permissions { publish: ["app.>", "$JS.API.STREAM.INFO.EVENTS"], subscribe: ["_INBOX.>"] }`;
+const FOR_PUBLISHING =
+  `permissions { publish: ["app.>", "$JS.API.STREAM.NAMES", "$JS.API.STREAM.INFO.EVENTS"], subscribe: ["_INBOX.>"] }`;
 
 Deno.test("a NATS user without permission to read the stream gets an error", async () => {
   await tryWith(FOR_PUBLISHING, async (bus) => {

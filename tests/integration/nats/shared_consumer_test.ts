@@ -13,7 +13,7 @@ import { NatsServer } from "./nats_server.ts";
 for (const filter of ["n", ">"]) {
   Deno.test(`a reader of ${filter} gets a gap for a removed event, even if others follow at once`, async () => {
     await using server = await NatsServer.start({ jetStream: true });
-    const connection = await ServerConnection.open(parseNatsAddress(server.url()), undefined);
+    const connection = await ServerConnection.open(parseNatsAddress(server.url()));
     const stream = await Stream.open(connection, "ollie", { name: "EVENTS", create: true });
     const { streams } = stream.manager;
     for (const topic of ["n", "other", "n", "n", "n", "other", "other", "other", "n"]) {
@@ -60,7 +60,7 @@ for (const filter of ["n", ">"]) {
 
 Deno.test("a replay reports all events that the stream removes while the server sends others", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  const connection = await ServerConnection.open(parseNatsAddress(server.url()), undefined);
+  const connection = await ServerConnection.open(parseNatsAddress(server.url()));
   const stream = await Stream.open(connection, "ollie", { name: "EVENTS", create: true });
   const { streams } = stream.manager;
   for (let number = 1; number <= 9; number++) await connection.nats.request("ollie.n");

@@ -12,7 +12,7 @@ Deno.test(
   { sanitizeOps: true },
   async () => {
     await using server = await NatsServer.start();
-    const connection = await ServerConnection.open(parseNatsAddress(server.url("p")), undefined);
+    const connection = await ServerConnection.open(parseNatsAddress(server.url("p")));
     const shared = new SharedSubscription(connection, "p", () => {});
     const readers = ["a", "b"].map((filter) => {
       const reader: QueuedSubscription = new QueuedSubscription(

@@ -16,7 +16,7 @@ async function testInterest(
   run: (interest: SubjectInterest, received: string[], server: NatsServer) => Promise<void>,
 ): Promise<void> {
   await using server = await NatsServer.start({ config: MONITORED });
-  const connection = await ServerConnection.open(parseNatsAddress(server.url("p")), undefined);
+  const connection = await ServerConnection.open(parseNatsAddress(server.url("p")));
   const received: string[] = [];
   const interest = new SubjectInterest(connection, {
     all: "p.>",
@@ -103,7 +103,7 @@ Deno.test("a lost connection that the server believes to be open takes no events
   await using server = await NatsServer.start({ config: MONITORED });
   await using halfOpen = new HalfOpenProxy(server.port);
   const address = parseNatsAddress(`nats://127.0.0.1:${halfOpen.port}/p`);
-  const connection = await ServerConnection.open(address, undefined);
+  const connection = await ServerConnection.open(address);
   const received: string[] = [];
   const interest = new SubjectInterest(connection, {
     all: "p.>",

@@ -123,20 +123,33 @@ testOnNats(
   },
 );
 
-testOnNats("a worker that may not create the lost stream waits for it", STREAM, async (bus, server) => {
-  await bus.identity();
-  await using guest = new NatsBus(server.url(), { stream: "EVENTS" });
-  await using jobs = guest.work("g", "n");
-  await jobs.ready;
-  const next = take(jobs);
-  const { warn } = console;
-  const warned = new Promise((resolve) => console.warn = resolve).finally(() => console.warn = warn);
-  await server.restartEmpty();
-  assert.equal(await within(warned, "a warning"), 'the stream "EVENTS" is gone; the group g waits for it');
-  await using other = new NatsBus(server.url(), STREAM);
-  await other.publish("n", "new");
-  assert.equal((await next).text(), "new");
-});
+testOnNats(
+  "a worker that may not create the lost stream waits for it, and warns once of each cause",
+  STREAM,
+  async (bus, server) => {
+    await bus.identity();
+    await using guest = new NatsBus(server.url(), { stream: "EVENTS" });
+    await using jobs = guest.work("g", "n");
+    await jobs.ready;
+    const next = take(jobs);
+    const { warn } = console;
+    const warnings: string[] = [];
+    console.warn = (text) => warnings.push(text);
+    try {
+      await server.restartEmpty();
+      await until("two warnings", () => warnings.length >= 2);
+    } finally {
+      console.warn = warn;
+    }
+    assert.deepEqual(warnings, [
+      `${server.url()} is away; a worker of the group g waits for it`,
+      'the stream "EVENTS" is gone; the group g waits for it',
+    ]);
+    await using other = new NatsBus(server.url(), STREAM);
+    await other.publish("n", "new");
+    assert.equal((await next).text(), "new");
+  },
+);
 
 testOnNats("a slow job stays with its worker while that is alive", STREAM, async (bus, server) => {
   await createHastyGroup(bus, server);
@@ -330,13 +343,12 @@ testOnNats("an operator pauses a group if the server can do that", STREAM, async
   assert.equal((await next).text(), "x");
 });
 
-testOnNats("work groups without a stream are refused", {}, (bus) => {
-  assert.throws(
-    () => bus.work("g"),
-    (error) => error instanceof BusError && /name a JetStream stream/.test(error.message),
+testOnNats("work groups without a stream are refused", {}, async (bus) => {
+  await assert.rejects(
+    bus.work("g").next(),
+    (error) => error instanceof BusError && /keeps no events.*--create-stream/.test(error.message),
   );
   assert.equal(bus.groups, undefined);
-  return Promise.resolve();
 });
 
 for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {}]] as const) {

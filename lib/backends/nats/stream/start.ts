@@ -37,12 +37,12 @@ export interface StreamPresent {
  * Returns where a subscription begins.
  *
  * @param reader the stream, and the events that the subscription wants of it
- * @param from as the options of the subscription have it, but not `"latest"`
+ * @param from as the options of the subscription have it
  * @param present the present state of the stream
  */
 export async function streamStart(
   reader: StreamReader,
-  from: Exclude<StartPosition, "latest">,
+  from: Exclude<StartPosition, "latest" | "retained">,
   { reached, isRecent, end }: StreamPresent,
 ): Promise<StreamStart> {
   const { stream, isWanted } = reader;
@@ -68,7 +68,7 @@ async function resumeAt(
   { stream, isWanted }: StreamReader,
   isRecent: StreamPresent["isRecent"],
 ): Promise<StreamStart> {
-  const { sequence, streamId, time } = parsePosition(position);
+  const { sequence, streamId, time, passed } = parsePosition(position);
   const isOurs = streamId === stream.id;
   const isOther = isOurs && time !== undefined && await hasOtherEvent(stream, { sequence, time });
   if (isOurs && !isOther && isRecent(sequence)) return { after: sequence };
@@ -78,7 +78,9 @@ async function resumeAt(
     const after = isOurs ? Math.min(sequence, state.last) : removed;
     return { after, gap: replacedGap(stream, state, formatEventId({ sequence, streamId })) };
   }
+  // Read passed events again while they are there. After a power cut, others may have their numbers.
   if (sequence >= removed) return { after: sequence };
+  if (passed >= removed && passed <= state.last) return { after: passed };
   return { after: removed, gap: removedGap(stream, { after: sequence, until: removed, time: state.firstTime }) };
 }
 

@@ -7,9 +7,9 @@
  */
 import type { SubscribeOptions } from "../../../bus/bus.ts";
 import type { GapError } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
+import { BusEvent } from "../../../bus/event/event.ts";
 import { withinLimit } from "../../../bus/event/payload.ts";
-import type { Position } from "../../../bus/position/position.ts";
+import type { Position, StartPosition } from "../../../bus/position/position.ts";
 import { PulledSubscription, queuedBytes, type ReaderOptions } from "../../../bus/subscription/subscription.ts";
 import { compileFilters, isLiteral } from "../../../filter/filter.ts";
 import { Queue } from "../../../internal/async/queue.ts";
@@ -69,6 +69,8 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   /** The position where the subscription began, and the last event or gap that the subscriber has taken since. */
   #start: Position | undefined;
   #taken: Arrival | undefined;
+  /** The sequence before that of the next event, if that was read ahead, and unwanted events are between the two. */
+  #passed: number | undefined;
   #replay: BatchReader | undefined;
   #room: (() => void) | undefined;
   /** Whether all events have been read, up to the end of the subscription. */
@@ -89,7 +91,7 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   }
 
   /** Starts to deliver events, when the bus is connected. */
-  async begin(source: StreamSource, { from = "now" }: SubscribeOptions): Promise<void> {
+  async begin(source: StreamSource, from: Exclude<StartPosition, "retained">): Promise<void> {
     if (this.#hasEnded) return;
     this.#source = source;
     const { stream } = source;
@@ -149,7 +151,7 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   override get position(): Position | undefined {
     if (this.#taken === undefined) return this.#start;
     const { sequence, what } = this.#taken;
-    if (!(what instanceof Error)) return positionOfEvent(what);
+    if (!(what instanceof Error)) return positionOfEvent(what, this.#passed);
     return formatEventId({ sequence, streamId: parseEventId(what.until.id).streamId });
   }
 
@@ -207,6 +209,9 @@ export class StreamSubscription extends PulledSubscription implements SharedCons
   /** Moves the position past an event, and returns the event. Throws if an error must be reported in its place. */
   #checked(arrival: Arrival): BusEvent {
     this.#taken = arrival;
+    const following = this.#ahead.first;
+    const isFar = following?.what instanceof BusEvent && following.sequence > arrival.sequence + 1;
+    this.#passed = isFar ? following.sequence - 1 : undefined;
     const { what } = arrival;
     const given = what instanceof Error ? what : withinLimit(this.#source?.stream.connection.address ?? "NATS", what);
     if (given instanceof Error) throw given;

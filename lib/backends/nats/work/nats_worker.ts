@@ -68,6 +68,9 @@ export class NatsWorker implements ConnectionListener, RequestListener {
 
   down(): void {
     this.#dropRequests();
+    if (this.#place === undefined) return;
+    const { stream, group } = this.#place.group;
+    warn({ message: `${stream.connection.address} is away; a worker of the group ${group} waits for it` });
   }
 
   up(): void {

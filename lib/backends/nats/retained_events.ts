@@ -1,0 +1,153 @@
+/**
+ * The retained events of a bus on NATS. A stream cannot be searched by a header, and its limits spare no message. So a
+ * separate stream has a copy of the last retained event of each subject. Several buses may share a stream, so the topic
+ * of a copy begins with the prefix of its bus.
+ *
+ * The copies of several publishers can arrive in any order. So a copy names its event, and replaces only an earlier one.
+ *
+ * @module
+ */
+import type { Published, PublishOptions } from "../../bus/bus.ts";
+import { BusError } from "../../bus/errors.ts";
+import { BusEvent } from "../../bus/event/event.ts";
+import { isRetained } from "../../bus/retained.ts";
+import { compileFilters } from "../../filter/filter.ts";
+import { SingleFlight } from "../../internal/async/single_flight.ts";
+import { messageOf } from "../../internal/errors.ts";
+import { isEventId, parseEventId } from "./event_id.ts";
+import { EXPECTED, headersOfStored, valueOf } from "./headers.ts";
+import { type NatsPublisher, PATIENCE_MS } from "./publisher.ts";
+import { type OpenSideStream, SideStream } from "./stream/side_stream.ts";
+import type { Stream } from "./stream/stream.ts";
+import { latestEvents } from "./stream/subscription.ts";
+import { subjectOf, topicOfSubject } from "./subject.ts";
+
+/** The header of a copy: the id of its event. */
+const ORIGINAL = "Ollie-Original";
+
+/** A retained event that the stream of the bus has stored. */
+interface Original {
+  readonly id: string;
+  readonly payload: Uint8Array;
+  readonly options: PublishOptions;
+}
+
+/** Publishes the events of one bus, and keeps the retained ones. */
+export class NatsRetainedEvents {
+  readonly #bus: Stream;
+  readonly #publisher: NatsPublisher;
+  readonly #side: SideStream;
+  /** Resolves when the retained events so far have their copies. */
+  #copied: Promise<unknown> = Promise.resolve();
+  /** The subjects whose copies are being stored. Of the events that wait for their turn, only the last needs a copy. */
+  readonly #storing = new Map<string, { readonly turns: SingleFlight; last: Original; callers: number }>();
+
+  /**
+   * @param bus the stream of the bus
+   * @param publisher the publisher of this stream
+   */
+  constructor(bus: Stream, publisher: NatsPublisher) {
+    this.#bus = bus;
+    this.#publisher = publisher;
+    this.#side = new SideStream(bus, "retained");
+  }
+
+  /** Does what {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy. */
+  publish(subject: string, payload: Uint8Array, options: PublishOptions = {}): Promise<Published> {
+    const publishing = this.#publisher.publish(subject, payload, options);
+    if (!isRetained(options.headers)) return publishing;
+    const copying = this.#copy(publishing, subject, payload, options);
+    this.#copied = Promise.allSettled([this.#copied, copying]).then(() => {});
+    return copying;
+  }
+
+  async #copy(publishing: Promise<Published>, subject: string, payload: Uint8Array, options: PublishOptions) {
+    const opening = this.#side.open(true);
+    await Promise.allSettled([publishing, opening]);
+    const published = await publishing;
+    const { prefix } = this.#bus;
+    const copy = subjectOf(this.#side.prefix, `${prefix}.${topicOfSubject(prefix, subject)}`);
+    try {
+      const side = await opening;
+      if (side !== undefined) await this.#storeInTurn(side, copy, { id: published.id, payload, options });
+      return published;
+    } catch (error) {
+      throw new BusError(`published ${published.id}, but cannot retain it: ${messageOf(error)}`, { cause: error });
+    }
+  }
+
+  async #storeInTurn(side: OpenSideStream, subject: string, original: Original): Promise<void> {
+    const storing = this.#storing.get(subject) ?? { turns: new SingleFlight(), last: original, callers: 0 };
+    this.#storing.set(subject, storing);
+    if (replaces(original.id, storing.last.id)) storing.last = original;
+    storing.callers++;
+    try {
+      await storing.turns.get(subject, () => this.#store(side, subject, storing.last));
+    } finally {
+      if (--storing.callers === 0) this.#storing.delete(subject);
+    }
+  }
+
+  /** Stores the copy of an event, unless its subject has the copy of a later one. */
+  async #store({ stream, publisher }: OpenSideStream, subject: string, { id, payload, options }: Original) {
+    const until = performance.now() + PATIENCE_MS;
+    const ask = <Answer>(request: () => Promise<Answer>) => stream.insist(request, () => performance.now() < until);
+    for (;;) {
+      const last = await ask(() => stream.manager.streams.getMessage(stream.name, { last_by_subj: subject }));
+      const other = (last && valueOf(headersOfStored(last), ORIGINAL)) ?? "";
+      // After a power cut, the stream of the bus may lack that event, and use earlier numbers again.
+      if (!replaces(id, other) && parseEventId(other).sequence <= (await ask(() => this.#bus.info())).last) return;
+      const reserved = [[ORIGINAL, id], [EXPECTED, `${last?.seq ?? 0}`]] as const;
+      try {
+        await publisher.publish(subject, payload, { ...options, deduplicationId: undefined }, reserved);
+        return;
+      } catch (error) {
+        if (!messageOf(error).includes("wrong last sequence")) throw error;
+      }
+    }
+  }
+
+  /**
+   * Reads the retained events. They have the ids and times of the copies.
+   *
+   * @param filters the topics
+   * @param isWanted whether the events are still wanted
+   */
+  async *read(filters: readonly string[], isWanted: () => boolean): AsyncGenerator<BusEvent> {
+    const stream = (await this.#side.open(false))?.stream;
+    if (stream === undefined) return;
+    const prefix = `${this.#bus.prefix}.`;
+    const prefixed = filters.map((filter) => prefix + (filter === "*" ? ">" : filter));
+    const matches = compileFilters(prefixed);
+    const reader = await latestEvents({ stream, filters: prefixed, matches, isWanted }, true);
+    try {
+      for (let isLast = false; !isLast;) {
+        const batch = await reader.read();
+        isLast = batch.isLast;
+        for (const copy of batch.arrivals) {
+          if (copy instanceof Error || copy.payload.length === 0 || !matches(copy.topic)) continue;
+          yield new BusEvent({ ...copy, topic: copy.topic.slice(prefix.length) });
+        }
+      }
+    } finally {
+      reader.close();
+    }
+  }
+
+  /** Resolves when the server has stored all copies. */
+  async settled(): Promise<void> {
+    await this.#copied;
+  }
+
+  /** Closes the stream. */
+  close(): void {
+    this.#side.close();
+  }
+}
+
+/** Whether an event is later than another. The events of a replaced stream are all earlier. */
+function replaces(id: string, other: string): boolean {
+  if (!isEventId(other)) return true;
+  const [own, earlier] = [id, other].map(parseEventId);
+  return own.streamId !== earlier.streamId || own.sequence > earlier.sequence;
+}

@@ -1,0 +1,104 @@
+/**
+ * Finds the stream that stores the subjects of a bus. NATS lets no two streams store the same subject, so at most one
+ * has them all.
+ *
+ * @module
+ */
+import { BusError } from "../../../bus/errors.ts";
+import { isForbidden, isWithoutJetStream, natsReason } from "../error_reason.ts";
+import { errors, jetstreamManager, RetentionPolicy, type StreamConfig } from "../library.ts";
+import type { ServerConnection } from "../server_connection.ts";
+import { covers } from "../subject.ts";
+import { isMissing } from "./stream.ts";
+
+/** Maximum time for an answer of JetStream, in milliseconds. */
+const ANSWER_MS = 5000;
+/**
+ * The same if the server itself has no JetStream. Another server of its network may have it. If none has, the server
+ * reports that at once, unless a client has subscribed to all subjects.
+ */
+const REMOTE_ANSWER_MS = 1000;
+
+/** Why a bus has no stream. */
+export interface NoStream {
+  /** `"taken"` means that streams which the bus cannot use store its subjects. */
+  readonly kind: "missing" | "taken" | "forbidden" | "disabled";
+  /** `REASON; REMEDY`, for an error. */
+  readonly explanation: string;
+}
+
+/**
+ * Searches the stream of a bus.
+ *
+ * @param connection the connection to ask on
+ * @param prefix the prefix of the bus's subjects
+ * @returns the name of the stream, or why there is none
+ * @throws {BusError} If the server has JetStream, but cannot answer now. A publisher must not mistake that for a bus
+ * without acknowledgements.
+ */
+export async function searchStream(connection: ServerConnection, prefix: string): Promise<string | NoStream> {
+  const { nats, hasJetStream, address } = connection;
+  const subject = `${prefix}.>`;
+  const missing: NoStream = {
+    kind: "missing",
+    explanation: `no stream stores ${subject}; create one with --create-stream`,
+  };
+  try {
+    const names = await streamsWith(connection, subject);
+    if (names.length === 0) return missing;
+    if (names.length > 1) {
+      const [first, second] = names.map((name) => JSON.stringify(name));
+      return taken(`the streams ${first} and ${second} each store only a part of ${subject}`, "of one of them");
+    }
+    const { streams } = await jetstreamManager(nats, { checkAPI: false });
+    return usableName((await streams.info(names[0])).config, subject);
+  } catch (error) {
+    if (isMissing(error)) return missing;
+    if (isForbidden(error)) {
+      return {
+        kind: "forbidden",
+        explanation: `this user may not ask for the stream (${natsReason(error)}); permit that, or name the stream ` +
+          "with --stream",
+      };
+    }
+    const hasNoReceiver = error instanceof errors.RequestError && error.isNoResponders();
+    if (hasNoReceiver || isWithoutJetStream(error) || (!hasJetStream && error instanceof errors.TimeoutError)) {
+      return {
+        kind: "disabled",
+        explanation: "the server has no JetStream for this user; start it with -js, and add --create-stream",
+      };
+    }
+    throw new BusError(
+      `cannot find out whether a stream stores ${address}: ${natsReason(error)}; retry when JetStream is available`,
+      { cause: error },
+    );
+  }
+}
+
+/**
+ * Returns the names of the streams that store some of these subjects. The client's own request would leave a
+ * subscription behind, which counts against the limit of a bus without a stream.
+ */
+async function streamsWith({ nats, hasJetStream }: ServerConnection, subject: string): Promise<readonly string[]> {
+  const timeout = hasJetStream ? ANSWER_MS : REMOTE_ANSWER_MS;
+  const answer = await nats.request("$JS.API.STREAM.NAMES", JSON.stringify({ subject }), { noMux: true, timeout });
+  const { streams, error } = answer.json<{ streams?: string[] | null; error?: { description: string } }>();
+  if (error !== undefined) throw new Error(error.description);
+  return streams ?? [];
+}
+
+/** Returns the name of a stream that stores some subjects of a bus, or why the bus cannot use it. */
+function usableName({ name, subjects, retention, no_ack }: StreamConfig, subject: string): string | NoStream {
+  const stream = `the stream ${JSON.stringify(name)}`;
+  if (!subjects.some((stored) => covers(stored, subject))) {
+    return taken(`${stream} stores only a part of ${subject}, with ${subjects.join(" and ")}`, "of that part");
+  }
+  if (retention === RetentionPolicy.Workqueue) {
+    return taken(`${stream} is a work queue, which allows only one reader`, "of another stream");
+  }
+  return no_ack ? taken(`${stream} acknowledges no events`, "of another stream") : name;
+}
+
+function taken(reason: string, whose: string): NoStream {
+  return { kind: "taken", explanation: `${reason}; use the prefix ${whose}, or a new one with --create-stream` };
+}

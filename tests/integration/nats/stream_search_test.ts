@@ -1,0 +1,228 @@
+/** A bus whose options name no stream finds the one that stores its prefix, also if that is created later. */
+import assert from "node:assert/strict";
+import { RetentionPolicy, type StreamConfig } from "../../../lib/backends/nats/library.ts";
+import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { serveNtfy } from "../../../lib/ntfy/mod.ts";
+import { type Bus, openBus, RefusedEventError } from "../../../mod.ts";
+import { until } from "../../support/deadline.ts";
+import { payloadsOf, REJECT, take, takeJob, textsOf } from "../../support/reading.ts";
+import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
+
+const FAR = "2999-12-24";
+const STORED_ID = /^\d+-[0-9a-z]+$/;
+
+/** Runs a test on a new server, with a bus that has the prefix `app` and has not connected. */
+function test(
+  name: string,
+  run: (bus: Bus, server: NatsServer) => Promise<void>,
+  options: NatsServerOptions = { jetStream: true },
+): void {
+  Deno.test(name, async () => {
+    await using server = await NatsServer.start(options);
+    await using bus = await openBus(server.url("app"));
+    await run(bus, server);
+  });
+}
+
+function addStream(server: NatsServer, name: string, subject: string, more: Partial<StreamConfig> = {}): Promise<void> {
+  return server.administer(({ streams }) => streams.add({ name, subjects: [subject], ...more }));
+}
+
+async function storedTexts(bus: Bus): Promise<(string | undefined)[]> {
+  return payloadsOf(await take(bus.subscribe(">", { ...REJECT, from: "start", until: "now" }), Infinity));
+}
+
+/** Checks that a bus passes on live events, and refuses a replay with a reason. */
+async function checkOnlyLive(bus: Bus, reason: RegExp): Promise<void> {
+  await using events = bus.subscribe(">", REJECT);
+  await events.ready;
+  await bus.publish("a.b", "live");
+  assert.deepEqual([await textsOf(events, 1), events.position], [["live"], undefined]);
+  await assert.rejects(storedTexts(bus), reason);
+}
+
+test("a bus finds its stream for each call that is its first", async (bus, server) => {
+  await addStream(server, "OTHER", "other.>");
+  await addStream(server, "EVENTS", "app.>");
+  const first = async <Result>(call: (bus: Bus) => Promise<Result>) => {
+    await using fresh = await openBus(server.url("app"));
+    return await call(fresh);
+  };
+  assert.match((await first((bus) => bus.publish("n", "1"))).id, STORED_ID);
+  assert.deepEqual(await first(storedTexts), ["1"]);
+  assert.equal((await first((bus) => takeJob(bus.work("g")))).text(), "1");
+  assert.deepEqual((await first(async (bus) => await bus.groups?.list()))?.map(({ name }) => name), ["g"]);
+  const { id } = await first((bus) => bus.publish("n", "2", { due: FAR }));
+  assert.deepEqual((await first(async (bus) => await bus.later?.list()))?.map(({ id }) => id), [id]);
+  await using named = new NatsBus(server.url("app"), { stream: "EVENTS" });
+  assert.equal(await bus.identity(), await named.identity());
+});
+
+test("a bus finds a stream that also stores other prefixes", async (_, server) => {
+  await addStream(server, "EVENTS", "all.>");
+  await using one = await openBus(server.url("all.one"));
+  await using two = await openBus(server.url("all.two"));
+  await Promise.all([one.publish("n", "1"), two.publish("n", "2")]);
+  assert.deepEqual(await storedTexts(two), ["2"]);
+});
+
+test("a subscription from before the bus has connected reads the stream, with positions", async (bus, server) => {
+  await addStream(server, "EVENTS", "app.>");
+  await using events = bus.subscribe("n", REJECT);
+  const asked = [events.next(), events.next()];
+  await events.ready;
+  assert.notEqual(events.position, undefined);
+  const published = [await bus.publish("n", "1"), await bus.publish("n", "2")];
+  assert.deepEqual((await Promise.all(asked)).map(({ value }) => value?.id), published.map(({ id }) => id));
+});
+
+test("a subscription that is cancelled before the bus has connected stays cancelled", async (bus, server) => {
+  await addStream(server, "EVENTS", "app.>");
+  const stop = new AbortController();
+  const [returned, aborted] = [bus.subscribe("n"), bus.subscribe("n", { signal: stop.signal })];
+  const asked = [returned.next(), aborted.next()];
+  returned.return();
+  stop.abort();
+  await bus.publish("n", "1");
+  for (const next of [...asked, returned.next(), aborted.next()]) assert.equal((await next).done, true);
+});
+
+test("a hub finds the stream, and joins its replay to live events", async (bus, server) => {
+  await addStream(server, "EVENTS", "app.>");
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using client = new HubBus(hub.url.replace("http", "ws"));
+  await client.publish("n", "1");
+  await using events = client.subscribe("n", { ...REJECT, from: "start" });
+  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  const { id } = await client.publish("n", "2");
+  assert.deepEqual(await textsOf(events, 1), ["2"]);
+  assert(events.position?.startsWith(id));
+});
+
+test("createStream names a new stream after the prefix, and keeps one that exists", async (_, server) => {
+  await addStream(server, "EVENTS", "app.>");
+  for (const prefix of ["app", "shop.orders"]) {
+    await using bus = await openBus(server.url(prefix), { createStream: true });
+    assert.match((await bus.publish("n", "1")).id, STORED_ID);
+  }
+  await server.administer(async ({ streams }) => {
+    assert.deepEqual(await streams.names().next(), ["EVENTS", "shop_orders"]);
+  });
+});
+
+test("a bus without a stream refuses each call that needs one, with the remedy", async (bus) => {
+  const reason = /keeps no events, since no stream stores app\.>; create one with --create-stream/;
+  const { groups, later } = bus;
+  await assert.rejects(async () => await groups?.list(), reason);
+  await assert.rejects(async () => await later?.list(), reason);
+  await assert.rejects(bus.work("g").ready, reason);
+  await assert.rejects(bus.publish("n", "", { due: FAR }), RefusedEventError);
+  await checkOnlyLive(bus, reason);
+  assert.deepEqual([bus.groups, bus.later], [undefined, undefined]);
+});
+
+test("a bus is only live on a server without JetStream", (bus) => checkOnlyLive(bus, /start it with -js/), {});
+
+test(
+  "a bus is only live if a subscriber to all subjects receives its search, and no server answers",
+  async (bus, server) => {
+    const nats = await server.connect();
+    try {
+      nats.subscribe(">");
+      await nats.flush();
+      await checkOnlyLive(bus, /start it with -js/);
+    } finally {
+      await nats.close();
+    }
+  },
+  {},
+);
+
+test("a bus is only live, and names the streams, if they store parts of its prefix", async (bus, server) => {
+  await addStream(server, "A", "app.a.>");
+  await checkOnlyLive(bus, /the stream "A" stores only a part of app\.>, with app\.a\.>; use the prefix of that part/);
+  await addStream(server, "B", "app.b.>");
+  const reason = /the streams "A" and "B" each store only a part of app\.>; use the prefix of one of them/;
+  await checkOnlyLive(bus, reason);
+  await using creating = await openBus(server.url("app"), { createStream: true });
+  await assert.rejects(creating.publish("n", ""), reason);
+});
+
+test("a bus is only live if its stream is a work queue, or acknowledges nothing", async (bus, server) => {
+  await addStream(server, "QUEUE", "app.>", { retention: RetentionPolicy.Workqueue });
+  await checkOnlyLive(bus, /"QUEUE" is a work queue/);
+  await addStream(server, "SILENT", "silent.>", { no_ack: true });
+  await using silent = await openBus(server.url("silent"));
+  await checkOnlyLive(silent, /"SILENT" acknowledges no events/);
+});
+
+/** Users who lack one of the rights that the search needs. */
+const RESTRICTED = {
+  names: `publish: { deny: "$JS.API.STREAM.NAMES" }`,
+  info: `publish: { deny: "$JS.API.STREAM.INFO.*" }`,
+  inbox: `subscribe: "app.>"`,
+};
+const USERS = Object.entries(RESTRICTED).map(([user, rights]) =>
+  `{ user: ${user}, password: x, permissions: { ${rights} } }`
+);
+
+test("a bus is only live if its user may not ask for the stream", async (_, server) => {
+  await addStream(server, "EVENTS", "app.>");
+  for (const user of Object.keys(RESTRICTED)) {
+    await using bus = await openBus(server.url("app").replace("//", `//${user}:x@`));
+    await checkOnlyLive(bus, /this user may not ask for the stream \(Permissions Violation .*--stream/);
+  }
+}, {
+  jetStream: true,
+  config: `no_auth_user: admin\nauthorization { users = [{ user: admin, password: x }, ${USERS.join(", ")}] }`,
+});
+
+test("a bus uses a stream that was created later, and its live subscriptions continue", async (bus, server) => {
+  await using live = bus.subscribe("n", REJECT);
+  await live.ready;
+  await bus.publish("n", "1");
+  await addStream(server, "EVENTS", "app.>");
+  await bus.publish("n", "2");
+  assert.deepEqual(await storedTexts(bus), ["2"]);
+  assert.match((await bus.publish("n", "3")).id, STORED_ID);
+  assert.deepEqual(await textsOf(live, 3), ["1", "2", "3"]);
+});
+
+test("a hub finds a new stream by itself, and begins again with positions", async (bus, server) => {
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using client = new HubBus(hub.url.replace("http", "ws"));
+  await using live = client.subscribe("n", REJECT);
+  await live.ready;
+  await addStream(server, "EVENTS", "app.>");
+  await assert.rejects(take(live, 1), /events may have been missed/);
+  await until("a position", async () => {
+    await using events = client.subscribe("n", REJECT);
+    return await events.ready.then(() => events.position !== undefined, () => false);
+  });
+  assert.match((await client.publish("n", "1")).id, STORED_ID);
+});
+
+test("a hub refuses a replay until there is a stream, and then serves it", async (bus, server) => {
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using client = new HubBus(hub.url.replace("http", "ws"));
+  await assert.rejects(storedTexts(client), /no stream stores app\.>/);
+  await addStream(server, "EVENTS", "app.>");
+  await client.publish("n", "1");
+  // The hub closes its connections when it finds the stream, and refuses new ones for a moment.
+  await until("a replay", () => storedTexts(client).then(() => true, () => false));
+  assert.deepEqual(await storedTexts(client), ["1"]);
+});
+
+test("without a stream, a client of ntfy can update a notification, also behind a hub", async (bus, server) => {
+  await using served = await openBus(server.url("app"));
+  await using hub = await serveHub(served, { port: 0, dashboard: false });
+  await using remote = new HubBus(hub.url.replace("http", "ws"));
+  for (const source of [bus, remote]) {
+    await using ntfy = serveNtfy(source, { port: 0 });
+    const update = async (id: string) => (await fetch(`${ntfy.url}/a/${id}`, { method: "POST", body: "x" })).json();
+    const { id, sequence_id } = await update("name");
+    assert.equal(sequence_id, "name");
+    assert.equal((await update(encodeURIComponent(id))).sequence_id, id);
+  }
+});
