@@ -1,17 +1,36 @@
 /**
- * Parses the address of a Redis bus: the server, the login, the database and the key of the stream.
+ * Parses the address of a Redis bus: the servers, the login, the database and the key of the stream.
+ *
+ * | address | leads to |
+ * | --- | --- |
+ * | `redis://HOST:PORT/DATABASE/KEY` | a server, or a cluster |
+ * | `redis+sentinel://HOST:PORT/NAME/DATABASE/KEY` | the primary server that Sentinels know as NAME |
+ * | `redis+unix:///PATH?db=DATABASE&key=KEY` | a server at a Unix socket |
+ *
+ * The port, the database and the key are optional. `USER:PASSWORD@` may follow `//`, and `rediss` connects with TLS. A
+ * cluster and Sentinels may have several hosts, with commas between them.
  *
  * @module
  */
-import { decodeLogin, quoteAddress } from "../../bus/address.ts";
+import { quoteAddress } from "../../bus/address.ts";
 import { BusError } from "../../bus/errors.ts";
-import { hostAndPort } from "../../internal/network/address.ts";
+import { hostAndPort, percentDecoded } from "../../internal/network/address.ts";
+
+/** A server on the network. An IPv6 address has no brackets. */
+export interface Host {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Where a server listens: on the network, or at a Unix socket. */
+export type Endpoint = Host | { readonly path: string };
 
 /** The parts of a Redis bus's address. */
 export interface RedisAddress {
-  /** Name or IP address of the server, without the brackets of IPv6. */
-  readonly hostname: string;
-  readonly port: number;
+  /** The servers to ask first; at least one. */
+  readonly servers: readonly Endpoint[];
+  /** Name of the primary server, if the servers are Sentinels. */
+  readonly primary: string | undefined;
   /** Whether to connect with TLS. */
   readonly tls: boolean;
   /** Number of the database. */
@@ -19,15 +38,30 @@ export interface RedisAddress {
   /** Key of the stream; `undefined` for a bus on channels, which keeps no events. */
   readonly key: string | undefined;
   /** The login, if the address has one. Without a user, it is that of the user `default`. */
-  readonly login: { readonly user: string; readonly password: string } | undefined;
+  readonly login: { readonly username: string; readonly password: string } | undefined;
   /** The address without the login, for messages. */
   readonly shown: string;
 }
 
+/** The forms of an address, as errors show them. */
+export const FORMS = {
+  server: "redis://HOST:PORT/KEY",
+  sentinel: "redis+sentinel://HOST:PORT/NAME/KEY",
+  unix: "redis+unix:///PATH?key=KEY",
+};
+
+/** Returns the form in which an address with the same kind of server names a stream. */
+export function formOf({ servers, primary }: RedisAddress): string {
+  return primary !== undefined ? FORMS.sentinel : "path" in servers[0] ? FORMS.unix : FORMS.server;
+}
+
 /** The pattern of an address. The login ends at the last `@`, since it may contain one that is not written as `%40`. */
-const ADDRESS = /^(rediss?):\/\/(?:(.*)@)?([\w.-]+|\[[0-9a-f:.]+\])(?::(\d+))?(?:\/(?:(\d+)(?:\/|$))?(.*))?$/is;
+const ADDRESS = /^(rediss?(?:\+sentinel)?|redis\+unix):\/\/(?:(.*)@)?([^/]*)(.*)$/is;
+const HOST = /^(?:([\w.-]+)|\[([0-9a-f:.]+)\])(?::(\d+))?$/i;
+const DATABASE_AND_KEY = /^\/?(?:(\d+)(?:\/|$))?(.*)$/s;
 
 const DEFAULT_PORT = 6379;
+const SENTINEL_PORT = 26_379;
 
 /**
  * Keys that need no quotes in a shell or in `redis-cli`. Braces would choose the server of a cluster by a part of the
@@ -35,10 +69,18 @@ const DEFAULT_PORT = 6379;
  */
 const KEY = /^[\w.:-]{1,200}$/;
 
+/** The parts that each form writes in its own way. The database and the key are empty if they are missing. */
+interface Place extends Pick<RedisAddress, "servers" | "primary"> {
+  readonly database: string;
+  readonly key: string;
+  /** The address after the login. */
+  readonly shown: string;
+}
+
 /**
  * Parses the address of a Redis bus.
  *
- * @param address `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]/KEY`, or `rediss://` for TLS
+ * @param address in one of the forms above
  * @throws {BusError} If the text is not such an address. The message does not contain the login.
  *
  * @example
@@ -46,56 +88,71 @@ const KEY = /^[\w.:-]{1,200}$/;
  * import { parseRedisAddress } from "./address.ts";
  * import assert from "node:assert/strict";
  *
- * const { port, database, key, shown } = parseRedisAddress("redis://:secret@localhost/2/events");
- * assert.deepEqual([port, database, key], [6379, 2, "events"]);
- * assert.equal(shown, "redis://localhost:6379/2/events");
+ * const { database, key, shown } = parseRedisAddress("redis://:secret@localhost/2/events");
+ * assert.deepEqual([database, key, shown], [2, "events", "redis://localhost:6379/2/events"]);
  * ```
  */
 export function parseRedisAddress(address: string): RedisAddress {
-  const [, scheme, login, host, digits, database, key = ""] = ADDRESS.exec(address) ?? [];
-  if (scheme === undefined) throw notAnAddress(address, "it does not begin with redis:// or rediss:// and a host");
-  const port = digits === undefined ? DEFAULT_PORT : Number(digits);
-  if (port < 1 || port > 65_535) throw notAnAddress(address, `${digits} is not a port`);
+  const [, written = "", login, hosts, path] = ADDRESS.exec(address) ?? [];
+  const scheme = written.toLowerCase();
+  const form = /^[^:]*sentinel/i.test(address) ? "sentinel" : /^[^:]*(unix|socket)/i.test(address) ? "unix" : "server";
+  const refuse = (reason: string): never => {
+    // Other clients take a password after the question mark.
+    const quoted = quoteAddress(address.replace(/(pass\w*=)[^&]*/gi, "$1…"));
+    throw new BusError(`${quoted} is not the address of a Redis bus: ${reason}; write ${FORMS[form]}`);
+  };
+  if (scheme === "") refuse("it does not begin with a scheme of Redis and //");
+  if (/pass\w*=/i.test(path)) refuse("its login must stand after //, as USER:PASSWORD@");
+  const place = form === "unix" ? socketPlace(hosts, path, refuse) : hostPlace(form, hosts, path, refuse);
+  const { servers, primary, database, key, shown } = place;
   if (key !== "" && !KEY.test(key)) {
-    throw notAnAddress(
-      address,
+    refuse(
       `${JSON.stringify(key)} is not the key of a stream: ` +
         "a key has up to 200 letters, digits, and characters of _ . : -",
     );
   }
-  const path = [database, key].filter((part) => part !== undefined && part !== "").map((part) => `/${part}`).join("");
   return {
-    hostname: host.replace(/^\[|\]$/g, ""),
-    port,
-    tls: scheme.toLowerCase() === "rediss",
-    database: Number(database ?? 0),
+    servers,
+    primary,
+    tls: scheme.startsWith("rediss"),
+    database: Number(database),
     key: key === "" ? undefined : key,
     login: login === undefined ? undefined : loginOf(login),
-    shown: `${scheme.toLowerCase()}://${host}:${port}${path}`,
+    shown: `${scheme}://${shown}`,
   };
 }
 
-/**
- * Returns the address of the same bus at another server.
- *
- * @param address the address
- * @param server `HOST:PORT`, in the form of a cluster: without brackets, and without a host if the host is the same
- */
-export function withServer(address: RedisAddress, server: string): RedisAddress {
-  const at = server.lastIndexOf(":");
-  const [hostname, port] = [server.slice(0, at) || address.hostname, Number(server.slice(at + 1))];
-  const shown = address.shown.replace(/(?<=:\/\/)[^/]*/, hostAndPort(hostname, port));
-  return { ...address, hostname, port, shown };
+/** Returns `HOST:PORT`, or the path of a socket. */
+export function nameOfServer(server: Endpoint): string {
+  return "path" in server ? server.path : hostAndPort(server.host, server.port);
+}
+
+function hostPlace(form: keyof typeof FORMS, hosts: string, path: string, refuse: (reason: string) => never): Place {
+  const isSentinel = form === "sentinel";
+  const servers = hosts.split(",").map((text) => {
+    const [, name, ipv6, digits] = HOST.exec(text) ?? refuse("it has no valid host");
+    const port = Number(digits ?? (isSentinel ? SENTINEL_PORT : DEFAULT_PORT));
+    return port >= 1 && port <= 65_535 ? { host: name ?? ipv6, port } : refuse(`${digits} is not a port`);
+  });
+  const [, primary, rest] = isSentinel
+    ? /^\/([^/]+)(.*)$/s.exec(path) ?? refuse("it lacks the name that the Sentinels have for the primary server")
+    : [path, undefined, path];
+  const [, database = "", key = ""] = DATABASE_AND_KEY.exec(rest) ?? [];
+  const shown = [servers.map(nameOfServer).join(","), primary, database, key].filter(Boolean).join("/");
+  return { servers, primary, database, key, shown };
+}
+
+function socketPlace(hosts: string, rest: string, refuse: (reason: string) => never): Place {
+  const [path, query] = rest.split(/\?(.*)/s);
+  if (hosts !== "" || path.length < 2) refuse("it has no absolute path of a socket");
+  const { db: database = "", key = "", ...others } = Object.fromEntries(new URLSearchParams(query));
+  if (Object.keys(others).length > 0) refuse("it may have only the parameters db and key");
+  if (!/^\d*$/.test(database)) refuse(`${JSON.stringify(database)} is not the number of a database`);
+  return { servers: [{ path: percentDecoded(path) }], primary: undefined, database, key, shown: rest };
 }
 
 /** Reads `USER:PASSWORD`, or a password alone. */
-function loginOf(text: string): { user: string; password: string } {
+function loginOf(text: string): RedisAddress["login"] {
   const [, user, password] = /^(?:([^:]*):)?(.*)$/s.exec(text) ?? [];
-  return { user: decodeLogin(user ?? "") || "default", password: decodeLogin(password) };
-}
-
-function notAnAddress(address: string, reason: string): BusError {
-  return new BusError(
-    `${quoteAddress(address)} is not the address of a Redis bus: ${reason}; write redis://HOST:PORT/KEY`,
-  );
+  return { username: percentDecoded(user ?? "") || "default", password: percentDecoded(password) };
 }

@@ -4,19 +4,27 @@
  * @module
  */
 import type { Backend } from "../../bus/backend.ts";
-import { hostAndPort } from "../../internal/network/address.ts";
+import { CA_OPTION } from "../../bus/ca_option.ts";
 import type { RedisOptions } from "./options.ts";
 
 /** Redis as a bus. */
 export const redis: Backend<RedisOptions> = {
   name: "redis",
   summary: "a Redis or Valkey server",
-  addresses: ["redis://HOST:PORT/KEY", "rediss://HOST:PORT/KEY"],
-  pattern: /^rediss?:/i,
+  addresses: [
+    "redis://HOST:PORT/KEY",
+    "rediss://HOST:PORT/KEY",
+    "redis+sentinel://HOST:PORT/NAME/KEY",
+    "redis+unix:///PATH?key=KEY",
+  ],
+  pattern: /^rediss?([+-](sentinel|unix|socket))?:/i,
   description:
     `The events are in the stream KEY, which is made if it is missing. USER:PASSWORD@ may stand before HOST, and the number of a
 database before KEY, as in redis://HOST/2/KEY. rediss:// connects with TLS. The server must be Redis 7 or later, or Valkey. In a
-cluster, HOST is any of its servers.
+cluster, HOST is any of its servers, or several with commas between them.
+
+With redis+sentinel:// or rediss+sentinel://, HOST is one Sentinel or several, and NAME is their name for the primary server. With
+redis+unix://, PATH is a Unix socket, and &db=2 chooses a database.
 
 Without KEY, events go through the channels of Redis, which keep none: a topic is a channel, and a payload is JSON, as in GraphQL
 Yoga's event target.`,
@@ -29,6 +37,7 @@ Yoga's event target.`,
       help: "remove old events while publishing; LIMIT is a number of events, or an age such as 7d (default: keep all)",
     },
     channels: { flag: "channels", help: "publish each event on the Redis channel of its topic, too" },
+    ca: CA_OPTION,
   },
   examples: [
     ["ollie sub -m -H redis://127.0.0.1/app", "print the stored events of the stream app, then new ones"],
@@ -38,12 +47,20 @@ Yoga's event target.`,
     ],
   ],
   async access(address) {
-    const { hostname, port } = (await import("./address.ts")).parseRedisAddress(address);
-    return { hosts: [hostAndPort(hostname, port)] };
+    const { nameOfServer, parseRedisAddress } = await import("./address.ts");
+    const { servers } = parseRedisAddress(address);
+    return { ["path" in servers[0] ? "sockets" : "hosts"]: servers.map(nameOfServer) };
   },
-  async otherHosts(address) {
+  async otherHosts(address, { ca }) {
     const { parseRedisAddress } = await import("./address.ts");
-    return await (await import("./cluster.ts")).clusterHosts(parseRedisAddress(address));
+    const { Topology }: typeof import("./topology.ts") = await import(new URL("./topology.ts", import.meta.url).href);
+    return await new Topology(parseRedisAddress(address), ca).hosts();
   },
-  open: async (address, options) => new (await import("./redis_bus.ts")).RedisBus(address, options),
+  async open(address, options) {
+    // `redis_bus.ts` brings a package, so only a program that opens such a bus loads it. If its name stood in the
+    // import, Deno and bundlers would always load it.
+    const url = new URL("./redis_bus.ts", import.meta.url).href;
+    const { RedisBus }: typeof import("./redis_bus.ts") = await import(url);
+    return new RedisBus(address, options);
+  },
 };

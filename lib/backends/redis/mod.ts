@@ -1,5 +1,7 @@
 /**
- * A bus on Redis or Valkey: {@linkcode RedisBus}. `openBus("redis://…")` of the main module loads it, too.
+ * A bus on Redis or Valkey: {@linkcode RedisBus}. `openBus("redis://…")` of the main module loads it, too, but by an
+ * import that bundlers and `deno compile` do not see. So a program that is bundled or compiled imports it from here. It
+ * brings the package `@redis/client`, which no other module of Ollie loads.
  *
  * ```ts ignore
  * import { RedisBus } from "@ollie/ollie/redis";

@@ -7,6 +7,8 @@
 
 /** Options of a Redis bus. Other buses ignore them. */
 export interface RedisOptions {
+  /** Further certificates to trust, PEM: that of the server, or that of its issuer. */
+  readonly ca?: string;
   /**
    * The events to keep: a number such as `"100000"`, or an age such as `"7d"`. A program that publishes removes the
    * others.

@@ -14,21 +14,25 @@ import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf, newIdentity } from "../../bus/identity.ts";
 import { LiveSelection } from "../../bus/subscription/live_source.ts";
 import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
+import { RetainedSubscription } from "../../bus/subscription/retained.ts";
+import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
-import { parseRedisAddress, type RedisAddress } from "./address.ts";
+import { formOf, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
 import { ChannelReader } from "./channels/reader.ts";
 import type { RedisOptions } from "./options.ts";
 import { RedisServer } from "./redis_server.ts";
-import { textOf } from "./resp.ts";
+import { textOf } from "./reply.ts";
 import { RedisDelayedEvents } from "./stream/delayed_events.ts";
 import { StreamFollower } from "./stream/follower.ts";
 import { BEFORE_FIRST, checkEventId } from "./stream/id.ts";
 import { StreamKeys } from "./stream/keys.ts";
 import { RedisPublisher } from "./stream/publisher.ts";
+import { retainedEvents } from "./stream/retained_events.ts";
 import { Retention } from "./stream/retention.ts";
 import { StreamSubscription } from "./stream/subscription.ts";
+import { Topology } from "./topology.ts";
 import { RedisGroups } from "./work/redis_groups.ts";
 
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
@@ -81,7 +85,7 @@ export class RedisBus extends AbstractBus {
   readonly #stream: StreamParts | undefined;
   readonly #publisher: RedisPublisher | ChannelPublisher;
   readonly #backlog: Backlog;
-  readonly #subscriptions = new Set<StreamSubscription | QueuedSubscription>();
+  readonly #subscriptions = new Set<PulledSubscription>();
   #follower: StreamFollower | undefined;
   #channels: ChannelReader | undefined;
   #connected: Promise<void> | undefined;
@@ -90,14 +94,15 @@ export class RedisBus extends AbstractBus {
   /**
    * Does not connect yet.
    *
-   * @param address `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]/KEY`, or `rediss://` for TLS
+   * @param address `redis://[USER:PASSWORD@]HOST[:PORT][/DATABASE]/KEY`, `redis+sentinel://HOST[:PORT]/NAME/KEY` or
+   * `redis+unix:///PATH?key=KEY`; `rediss` connects with TLS
    * @param options options of the bus
    * @throws {BusError} If the text is not such an address, or an option is not valid.
    */
   constructor(address: string, options: RedisOptions = {}) {
     super();
     this.#address = parseRedisAddress(address);
-    this.#server = new RedisServer(this.#address);
+    this.#server = new RedisServer(new Topology(this.#address, options.ca));
     this.#backlog = new Backlog(options.maxQueueBytes);
     const { key, shown } = this.#address;
     const { keepEvents, channels = false } = options;
@@ -145,7 +150,7 @@ export class RedisBus extends AbstractBus {
         `cannot publish ${
           JSON.stringify(topic)
         } later: ${this.#address.shown} has only channels, which keep no events; ` +
-          "name a stream, as in redis://HOST/KEY",
+          `name a stream, as in ${formOf(this.#address)}`,
       );
     }
     await (this.#connected ?? this.#connect());
@@ -176,7 +181,7 @@ export class RedisBus extends AbstractBus {
     if (this.#stream !== undefined) return this.#stream.groups.work(name, filters, options);
     throw new BusError(
       `cannot work on the group ${name}: ${this.#address.shown} has only channels, which keep no events; name a stream, as in ` +
-        "redis://HOST/KEY",
+        formOf(this.#address),
     );
   }
 
@@ -228,8 +233,14 @@ export class RedisBus extends AbstractBus {
     { keys, publisher }: Pick<StreamParts, "keys" | "publisher">,
     filters: readonly string[],
     options: SubscribeOptions,
-  ): StreamSubscription {
-    if (typeof options.from === "object" && "after" in options.from) checkEventId(options.from.after);
+  ): PulledSubscription {
+    const { from = "now" } = options;
+    if (from === "retained") {
+      const retained = new RetainedSubscription(options, () => this.#subscriptions.delete(retained));
+      this.#begin(retained, () => retained.deliver(retainedEvents(this.#server, keys, filters, retained.isWanted)));
+      return retained;
+    }
+    if (typeof from === "object" && "after" in from) checkEventId(from.after);
     const subscription = new StreamSubscription(filters, options, () => this.#subscriptions.delete(subscription));
     this.#begin(subscription, () => {
       return subscription.begin({
@@ -237,11 +248,11 @@ export class RedisBus extends AbstractBus {
         keys,
         published: publisher.last ?? BEFORE_FIRST,
         follow: (listener, filters) => {
-          this.#follower ??= new StreamFollower(this.#address, keys, () => this.#follower = undefined);
+          this.#follower ??= new StreamFollower(this.#server.another(), keys, () => this.#follower = undefined);
           this.#follower.add(listener, filters);
           return this.#follower;
         },
-      });
+      }, from);
     });
     return subscription;
   }
@@ -249,8 +260,8 @@ export class RedisBus extends AbstractBus {
   #subscribeToChannels(filters: readonly string[], options: SubscribeOptions): QueuedSubscription {
     if ((options.from ?? "now") !== "now") {
       throw new BusError(
-        `${this.#address.shown} has only channels, which keep no events to replay: name a stream, as in redis://HOST/KEY, or ` +
-          "subscribe from now",
+        `${this.#address.shown} has only channels, which keep no events to replay: name a stream, as in ` +
+          `${formOf(this.#address)}, or subscribe from now`,
       );
     }
     let channels: ChannelReader | undefined;
@@ -259,7 +270,7 @@ export class RedisBus extends AbstractBus {
       channels?.leave(subscription, filters);
     });
     this.#begin(subscription, async () => {
-      channels = this.#channels ??= new ChannelReader(this.#address, () => this.#channels = undefined);
+      channels = this.#channels ??= new ChannelReader(this.#server.another(), () => this.#channels = undefined);
       await channels.join(subscription, filters);
       subscription.begin();
     });
@@ -272,7 +283,7 @@ export class RedisBus extends AbstractBus {
       selection.leave();
     });
     this.#begin(selection, async () => {
-      const channels = new ChannelReader(this.#address, () => {});
+      const channels = new ChannelReader(this.#server.another(), () => {});
       selection.join(channels);
       // If the server refuses the connection, the hub must learn that before it accepts clients.
       await channels.connected;
@@ -282,10 +293,7 @@ export class RedisBus extends AbstractBus {
   }
 
   /** Begins a subscription when the bus is connected, unless it has ended by then. */
-  async #begin(
-    subscription: StreamSubscription | QueuedSubscription,
-    begin: () => Promise<void>,
-  ): Promise<void> {
+  async #begin(subscription: PulledSubscription, begin: () => Promise<void>): Promise<void> {
     this.#subscriptions.add(subscription);
     try {
       await (this.#connected ?? this.#connect());

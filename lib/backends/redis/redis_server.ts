@@ -1,14 +1,17 @@
 /**
- * The server of a Redis bus. The bus reconnects when the connection is lost, and retries until the server is back. In a
- * cluster, the named server may refer to another one.
+ * The server of a Redis bus. The library rejects the commands of a lost connection, since only the caller knows
+ * whether they may run twice. This module runs them again, until the server is back.
  *
  * @module
  */
+import { Buffer } from "node:buffer";
+import { once } from "node:events";
 import { BusError } from "../../bus/errors.ts";
 import { RETRY_MS, retryDelay, waitAtMost } from "../../internal/async/timers.ts";
-import { type RedisAddress, withServer } from "./address.ts";
-import { ConnectionLostError, MovedError, RedisConnection } from "./connection.ts";
-import { RedisError } from "./resp.ts";
+import type { RedisAddress } from "./address.ts";
+import { ConnectionLostError, failureOf, isRefusal, schemeHint } from "./errors.ts";
+import type { Reply } from "./reply.ts";
+import { type Route, SILENCE_MS, type Topology } from "./topology.ts";
 
 /**
  * Maximum wait before the next attempt to connect, in milliseconds. After an outage, events are late for as long, and
@@ -19,12 +22,14 @@ const MAX_RETRY_MS = 1000;
 /** Time after which a request fails if the server is away, in milliseconds. */
 const REQUEST_MS = 5000;
 
+/** An argument of a command. Text is sent as UTF-8. */
+export type Argument = string | number | Uint8Array;
+
 /** A server, and at most one connection to it. */
 export class RedisServer {
   /** The address of the bus. */
   readonly address: RedisAddress;
-  /** The address for the next connection: of the named server, or of the server to which it has referred. */
-  #target: RedisAddress;
+  readonly #topology: Topology;
   #connecting: Promise<RedisConnection> | undefined;
   #connection: RedisConnection | undefined;
   /** Number of connections that have failed since a command has succeeded. */
@@ -39,9 +44,15 @@ export class RedisServer {
   readonly #closed = Promise.withResolvers<void>();
   #isClosed = false;
 
-  /** @param address where the server is */
-  constructor(address: RedisAddress) {
-    this.address = this.#target = address;
+  /** @param topology finds the server */
+  constructor(topology: Topology) {
+    this.#topology = topology;
+    this.address = topology.address;
+  }
+
+  /** Returns the same server with a connection of its own, for commands that wait. */
+  another(): RedisServer {
+    return new RedisServer(this.#topology);
   }
 
   /** Why the last command has failed; `undefined` if it has succeeded. */
@@ -84,10 +95,9 @@ export class RedisServer {
         this.#trouble = undefined;
         return result;
       } catch (error) {
-        const isLost = error instanceof ConnectionLostError || (this.#wasPrimary && isFromReplica(error));
+        const isLost = error instanceof ConnectionLostError || (this.#wasPrimary && isRefusal(error, /^READONLY/));
         if (error instanceof ConnectionLostError) this.#trouble = error;
         if (isLost && connection !== undefined) this.#drop(connection);
-        if (error instanceof MovedError) this.#follow(error);
         if (this.#isClosed || !isLost || !isWanted()) throw this.#failure(error);
       }
     }
@@ -118,15 +128,13 @@ export class RedisServer {
         await waitAtMost(retryDelay(this.#failures - 1, RETRY_MS, MAX_RETRY_MS), this.#closed.promise);
       }
       if (this.#isClosed) throw new ConnectionLostError("the bus was closed");
-      this.#connection = await RedisConnection.open(this.#target);
+      this.#connection = await RedisConnection.open(this.#topology);
       this.#openedAt = Date.now();
-      this.#wasPrimary ||= this.#connection.isPrimary;
+      this.#wasPrimary ||= this.#connection.route.isPrimary;
       return this.#connection;
     } catch (error) {
       this.#connecting = undefined;
       this.#failures++;
-      // The cluster may have replaced that server.
-      this.#target = this.address;
       throw error;
     }
   }
@@ -139,17 +147,13 @@ export class RedisServer {
     this.#failures = Date.now() - this.#openedAt > MAX_RETRY_MS ? 1 : this.#failures + 1;
   }
 
-  #follow({ server }: MovedError): void {
-    // While a key moves, two servers may refer to each other. So only the first reference is followed without a pause.
-    if (this.#target === this.address) this.#failures = 0;
-    this.#target = withServer(this.#target, server);
-  }
-
   #failure(error: unknown): unknown {
     const { shown } = this.address;
     if (this.#isClosed) return new BusError(`the bus at ${shown} was closed`, { cause: error });
     if (!(error instanceof ConnectionLostError)) return error;
-    return new BusError(`cannot connect to ${shown}: ${error.message}`, { cause: error });
+    return new BusError(`cannot connect to ${shown}: ${error.message}${schemeHint(error, this.address)}`, {
+      cause: error,
+    });
   }
 }
 
@@ -163,7 +167,87 @@ export function countInAttempt(count: number, attempts: number): number {
   return Math.ceil(count / 4 ** attempts);
 }
 
-/** Whether a replica has refused a change. */
-function isFromReplica(error: unknown): boolean {
-  return error instanceof BusError && error.cause instanceof RedisError && error.cause.code === "READONLY";
+/** One connection of the library, until it is lost. Its errors are those of `failureOf`. */
+export class RedisConnection {
+  /** The library's clients. Use them through {@linkcode call}, which converts their errors. */
+  readonly route: Route;
+  readonly #address: RedisAddress;
+  /** Is aborted, with the reason, when the connection is lost. */
+  readonly #life: AbortController;
+  #unanswered = 0;
+  /** Since when commands have waited without any reply, on the clock of `performance.now()`. */
+  #waitingSince = 0;
+  readonly #held: (() => void)[] = [];
+
+  private constructor(address: RedisAddress, route: Route, life: AbortController) {
+    this.#address = address;
+    this.route = route;
+    this.#life = life;
+  }
+
+  /**
+   * Connects and logs in.
+   *
+   * @throws {ConnectionLostError} If the server cannot be reached, or is not ready.
+   * @throws {BusError} If it refuses the login, or is not the kind of server that the address needs.
+   */
+  static async open(topology: Topology): Promise<RedisConnection> {
+    const { address } = topology;
+    const clients = new DisposableStack();
+    const life = new AbortController();
+    life.signal.onabort = () => clients.dispose();
+    const lose = (error: unknown) => life.abort(failureOf(error, address));
+    try {
+      return new RedisConnection(address, await topology.connect(clients, lose), life);
+    } catch (error) {
+      lose(error);
+      throw life.signal.reason;
+    }
+  }
+
+  /** Rejects with a {@linkcode ConnectionLostError} when the connection is lost. */
+  async lost(): Promise<never> {
+    if (!this.#life.signal.aborted) await once(this.#life.signal, "abort");
+    throw this.#life.signal.reason;
+  }
+
+  /** Sends a command, without waiting for the replies to earlier ones. */
+  send(command: readonly Argument[]): Promise<Reply> {
+    return this.call(({ send }) => send(command.map(libraryArgument)));
+  }
+
+  /**
+   * Sends a command by a method of the library.
+   *
+   * @throws {ConnectionLostError} If the connection is lost before the reply has come, or the server is not ready.
+   * @throws {BusError} If the server refuses the command.
+   */
+  async call<Result>(request: (route: Route) => Promise<Result>): Promise<Result> {
+    // The library would keep a subscription waiting for ever.
+    this.#life.signal.throwIfAborted();
+    // The library counts writing as a sign of life, but the system also accepts bytes for a server that is gone. So
+    // further commands wait for a reply, and the connection can fall silent.
+    if (this.#unanswered > 0 && performance.now() - this.#waitingSince > SILENCE_MS / 2) {
+      return new Promise((resolve) => this.#held.push(() => resolve(this.call(request))));
+    }
+    if (this.#unanswered++ === 0) this.#waitingSince = performance.now();
+    try {
+      return await request(this.route);
+    } catch (error) {
+      throw this.#life.signal.reason ?? failureOf(error, this.#address);
+    } finally {
+      this.#unanswered--;
+      this.#waitingSince = performance.now();
+      for (const send of this.#held.splice(0)) send();
+    }
+  }
+
+  /** Closes the connection. Commands without a reply fail. */
+  close(): void {
+    this.#life.abort(new ConnectionLostError("the connection was closed"));
+  }
+}
+
+function libraryArgument(value: Argument): string | Buffer {
+  return value instanceof Uint8Array ? Buffer.from(value.buffer, value.byteOffset, value.length) : `${value}`;
 }

@@ -8,7 +8,7 @@ import type { Published } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import type { Timer } from "../../bus/event/time.ts";
-import { ConnectionLostError } from "./connection.ts";
+import { ConnectionLostError } from "./errors.ts";
 import type { RedisServer } from "./redis_server.ts";
 
 /** Maximum time until an event is acknowledged, in milliseconds. */

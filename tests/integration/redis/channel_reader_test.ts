@@ -5,6 +5,8 @@ import { Backlog } from "../../../lib/bus/subscription/queued.ts";
 import { LiveSelection } from "../../../lib/bus/subscription/live_source.ts";
 import { parseRedisAddress } from "../../../lib/backends/redis/address.ts";
 import { ChannelReader } from "../../../lib/backends/redis/channels/reader.ts";
+import { RedisServer } from "../../../lib/backends/redis/redis_server.ts";
+import { Topology } from "../../../lib/backends/redis/topology.ts";
 import { compileFilter } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { take, textsOf } from "../../support/reading.ts";
@@ -21,7 +23,7 @@ function testSelection(name: string, run: (selection: LiveSelection, server: Tes
     fn: async () => {
       await using server = await TestRedis.start();
       await using selection: LiveSelection = new LiveSelection(new Backlog(Infinity), {}, () => selection.leave());
-      selection.join(new ChannelReader(parseRedisAddress(server.url("")), () => {}, 1));
+      selection.join(new ChannelReader(new RedisServer(new Topology(parseRedisAddress(server.url("")))), () => {}, 1));
       selection.begin();
       await run(selection, server);
     },

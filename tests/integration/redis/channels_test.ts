@@ -98,23 +98,24 @@ Deno.test("channels continue when a server that had too many clients has room ag
 Deno.test("channels report a gap when the server has sent nothing for a while", async () => {
   await using server = await TestRedis.start();
   await using proxy = new SilencingProxy(server.port);
-  // The bus looks for a sign of life every half second, and not every five.
-  const { setInterval } = globalThis;
-  globalThis.setInterval = ((run: () => void, wait = 0) => setInterval(run, wait / 10)) as typeof setInterval;
-  try {
-    await using bus = new RedisBus(`redis://127.0.0.1:${proxy.port}`);
-    let gaps = 0;
-    await using events = bus.subscribe("n", { onGap: () => gaps++ });
-    await events.ready;
-    const next = take(events, 1);
-    proxy.silence();
-    await server.run("PUBLISH", "n", "lost");
-    await until("the gap", () => gaps > 0);
-    await server.run("PUBLISH", "n", "1");
-    assert.equal((await next)[0].text(), "1");
-  } finally {
-    globalThis.setInterval = setInterval;
-  }
+  await using bus = new RedisBus(`redis://127.0.0.1:${proxy.port}`);
+  let gaps = 0;
+  await using events = bus.subscribe("n", { onGap: () => gaps++ });
+  await events.ready;
+  await using publisher = new RedisBus(`redis://127.0.0.1:${proxy.port}`);
+  await publisher.identity();
+  const next = take(events, 1);
+  proxy.silence();
+  await server.run("PUBLISH", "n", "lost");
+  // A publisher notices it too, although the system accepts all that it sends.
+  const first = publisher.publish("other", "");
+  const published: Promise<unknown>[] = [];
+  const publishing = setInterval(() => published.push(publisher.publish("other", "")), 100);
+  await within(first, "the acknowledgement").finally(() => clearInterval(publishing));
+  await Promise.all(published);
+  await until("the gap", () => gaps > 0);
+  await server.run("PUBLISH", "n", "1");
+  assert.equal((await next)[0].text(), "1");
 });
 
 /** Forwards connections to a server. It can drop all that they send from then on, without closing them. */

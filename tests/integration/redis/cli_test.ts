@@ -21,7 +21,7 @@ Deno.test("a hub and a 9P server share the events of Redis", async () => {
   }
 });
 
-Deno.test("ollie rejects a Redis server whose certificate it does not trust", async () => {
+Deno.test("ollie uses a Redis server only if it trusts its certificate", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   const made = await shell(
@@ -40,12 +40,16 @@ Deno.test("ollie rejects a Redis server whose certificate it does not trust", as
     ...files,
   ]);
   const publish = ["pub", "-d", "red", `rediss://localhost:${port}/app`, "color"];
-  const { code, stderr } = await ollie(publish, { env: { DENO_CERT: `${path}/ca.pem` } });
+  const { code, stderr } = await ollie(publish, { env: { OLLIE_CA: `${path}/ca.pem` } });
   assert.deepEqual([code, stderr], [0, ""]);
+  await using hub = await startHub(`rediss://localhost:${port}/app`, { args: ["--ca", `${path}/ca.pem`] });
+  assert.equal((await ollie(["events", "-f", "text", hub.url])).stdout, "color red\n");
   assert.match(
     (await ollie(publish)).stderr,
-    /cannot connect to rediss:\/\/localhost.*its certificate is not trusted/,
+    /cannot connect to rediss:\/\/localhost.*its issuer is unknown; to trust it, .* --ca FILE/,
   );
+  const plain = await ollie(["pub", "-d", "red", `redis://localhost:${port}/app`]);
+  assert.match(plain.stderr, /; if it requires TLS, write rediss in place of redis\n/);
 });
 
 Deno.test("options of Redis are refused where they do not apply", async () => {
@@ -53,4 +57,19 @@ Deno.test("options of Redis are refused where they do not apply", async () => {
   assert.match(stderr, /--keep-events needs redis:\/\/HOST:PORT\/KEY, not \/tmp\/a/);
   const wrong = await ollie(["pub", "-d", "red", "--keep-events", "7", "redis://127.0.0.1:1/a/b", "color"]);
   assert.match(wrong.stderr, /"a\/b" is not the key of a stream/);
+});
+
+Deno.test("the command line and a hub use a server at a Unix socket", async () => {
+  using directory = temporaryDirectory();
+  const socket = `${directory.path}/redis.sock`;
+  await using server = await TestRedis.start(["--unixsocket", socket]);
+  const bus = `redis+unix://${socket}?db=2&key=app`;
+  await using hub = await startHub(bus);
+  for (const to of [bus, hub.url]) assert.equal((await ollie(["pub", "-d", "red", to, "color"])).stderr, "");
+  assert.equal(await server.run("-n", "2", "XLEN", "app"), "2");
+  const { stderr } = await ollie(["events", `redis+unix://${socket}2?key=app`]);
+  assert.match(stderr, /cannot connect to redis\+unix:.*: there is no such socket/);
+  const keyInPath = `redis+unix://${socket}/app`;
+  assert.match((await ollie(["pub", "-d", "red", keyInPath, "color"])).stderr, /a key follows its path as \?key=KEY/);
+  assert.match((await ollie(["events", keyInPath])).stderr, /name a stream, as in redis\+unix:\/\/\/PATH\?key=KEY/);
 });

@@ -1,5 +1,6 @@
 /** A Redis Cluster of three servers. An address may name any of them. */
 import assert from "node:assert/strict";
+import { openBus } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
@@ -7,9 +8,11 @@ import { ollie } from "../../support/ollie.ts";
 import { textsOf } from "../../support/reading.ts";
 import { CLIENT, TestRedis } from "./redis_server.ts";
 
+const CLUSTERED = ["--cluster-enabled", "yes"];
+
 /** Starts three servers. Each has a third of the slots. */
 async function startCluster(stack: AsyncDisposableStack): Promise<readonly TestRedis[]> {
-  const starting = Array.from({ length: 3 }, () => TestRedis.start(["--cluster-enabled", "yes"]));
+  const starting = Array.from({ length: 3 }, () => TestRedis.start(CLUSTERED));
   const servers = (await Promise.all(starting)).map((server) => stack.use(server));
   const args = ["--cluster", "create", ...servers.map(({ port }) => `127.0.0.1:${port}`), "--cluster-yes"];
   const { success, stdout } = await new Deno.Command(CLIENT, { args }).output();
@@ -68,4 +71,32 @@ Deno.test("the command line and a hub follow a cluster's reference to another se
   await using hub = await startHub(other.url("app"));
   assert.deepEqual((await ollie(["pub", "-d", "2", hub.url, "n"])).stderr, "");
   assert.equal((await ollie(["events", "-f", "text", owner.url("app")])).stdout, "n 1\nn 2\n");
+});
+
+Deno.test("a bus and a hub continue when a replica replaces the server of a cluster that they name", async () => {
+  await using stack = new AsyncDisposableStack();
+  const servers = await startCluster(stack);
+  const owner = await ownerOf("app", servers);
+  const replica = stack.use(await TestRedis.start(CLUSTERED));
+  const id = await owner.run("CLUSTER", "MYID");
+  await replica.run("CLUSTER", "MEET", "127.0.0.1", `${owner.port}`);
+  await until("the meeting", async () => await replica.run("CLUSTER", "REPLICATE", id) === "OK");
+  await replica.linked();
+  // A cluster lists a replica only when it has received a change.
+  await owner.run("SET", "{app}:other", "");
+  for (const server of servers) {
+    await until("the replica", async () => (await server.run("CLUSTER", "SLOTS")).includes(`\n${replica.port}\n`));
+  }
+  const hub = stack.use(await startHub(owner.url("app")));
+  const buses = [stack.use(new RedisBus(owner.url("app"))), stack.use(await openBus(hub.url))];
+  const subscriptions = buses.map((bus) => stack.use(bus.subscribe("n")));
+  await Promise.all(subscriptions.map(({ ready }) => ready));
+  await buses[0].publish("n", "1");
+  await owner.replicatedTo(replica);
+  await owner.kill();
+  assert.equal(await replica.run("CLUSTER", "FAILOVER", "TAKEOVER"), "OK");
+  for (const bus of buses) await bus.publish("n", "2");
+  for (const events of subscriptions) assert.deepEqual(await textsOf(events, 3), ["1", "2", "2"]);
+  const both = stack.use(new RedisBus(`redis://127.0.0.1:${owner.port},127.0.0.1:${replica.port}/app`));
+  assert.deepEqual(await textsOf(both.subscribe("n", { from: "start" }), 3), ["1", "2", "2"]);
 });

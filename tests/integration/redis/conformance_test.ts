@@ -5,6 +5,7 @@ import { testDelayedEvents } from "../../conformance/delayed.ts";
 import { testEvents } from "../../conformance/events.ts";
 import { testGaps } from "../../conformance/gaps.ts";
 import { testPeriods } from "../../conformance/periods.ts";
+import { testRetained, testRetainedAfterRemoval } from "../../conformance/retained.ts";
 import { testEngineWork, testOrderedWork, testWork } from "../../conformance/work.ts";
 import { TestRedis } from "./redis_server.ts";
 
@@ -24,6 +25,8 @@ testEvents(redis);
 testPeriods(redis);
 testPeriods(hubOn(redis));
 testGaps(redis);
+testRetained(redis);
+testRetainedAfterRemoval(redis);
 testDelayedEvents(redis);
 testWork(redis);
 testEngineWork(redis);

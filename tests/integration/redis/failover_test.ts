@@ -21,21 +21,12 @@ class ReplicatedRedis implements AsyncDisposable {
   static async start(): Promise<ReplicatedRedis> {
     const primary = await TestRedis.start();
     const replica = await TestRedis.start(["--replicaof", "127.0.0.1", `${primary.port}`]);
-    await until("the replica", async () => /master_link_status:up/.test(await replica.run("INFO", "replication")));
+    await replica.linked();
     return new ReplicatedRedis(primary, replica);
   }
 
   get url(): string {
     return `redis://127.0.0.1:${this.line.port}/ollie`;
-  }
-
-  /** Waits until the replica has all events that the primary server has acknowledged. */
-  async replicated(): Promise<void> {
-    const offsetOf = async (server: TestRedis) => {
-      return Number(/master_repl_offset:(\d+)/.exec(await server.run("INFO", "replication"))?.[1]);
-    };
-    const written = await offsetOf(this.primary);
-    await until("the replica", async () => await offsetOf(this.replica) >= written);
   }
 
   /** Makes the replica the primary server. */
@@ -75,7 +66,7 @@ Deno.test("publishers, subscribers and workers continue when a replica that has 
   };
   const numbers = Array.from({ length: 400 }, (_, number) => `${number}`);
   assert.deepEqual(await done(100), numbers.slice(0, 100));
-  await redis.replicated();
+  await redis.primary.replicatedTo(redis.replica);
   await redis.primary.kill();
   // These calls wait until the replica has taken over.
   const second = publish(bus, 200, 400);
@@ -108,7 +99,7 @@ Deno.test("a subscriber gets a gap, and a group continues, when the replica has 
   });
   await publish(bus, 0, 10);
   await until("the first jobs", () => done.size === 10);
-  await redis.replicated();
+  await redis.primary.replicatedTo(redis.replica);
   await redis.replica.run("REPLICAOF", "NO", "ONE");
   const lost = await publish(bus, 10, 20);
   assert.equal((await textsOf(events, 20)).length, 20);
@@ -131,7 +122,7 @@ Deno.test("a publisher waits while its server is a replica, until the address le
   await using redis = await ReplicatedRedis.start();
   await using bus = new RedisBus(redis.url);
   await bus.publish("n", "1");
-  await redis.replicated();
+  await redis.primary.replicatedTo(redis.replica);
   await redis.replica.run("REPLICAOF", "NO", "ONE");
   await redis.primary.run("REPLICAOF", "127.0.0.1", `${redis.replica.port}`);
   const published = bus.publish("n", "2");
@@ -149,7 +140,7 @@ Deno.test("a subscriber receives the first events of a replica whose clock is be
   await using events = bus.subscribe("n", { onGap: () => gaps++ });
   await events.ready;
   const replicated = await publish(bus, 0, 10);
-  await redis.replicated();
+  await redis.primary.replicatedTo(redis.replica);
   await redis.replica.run("REPLICAOF", "NO", "ONE");
   await publish(bus, 10, 20);
   assert.equal((await textsOf(events, 20)).length, 20);

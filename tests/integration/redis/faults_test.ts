@@ -253,3 +253,18 @@ Deno.test("a publisher waits until the server has enough replicas", async () => 
   await within(published, "the acknowledgement");
   assert.deepEqual(await storedTexts(bus), ["1", "2"]);
 });
+
+Deno.test("an error about an unknown command shows neither a script nor a password", async () => {
+  for (
+    const [command, expected] of [["EVAL", /unknown command 'EVAL'$/], [
+      "HELLO",
+      /is too old; use Redis 7 or later, or Valkey$/,
+    ]] as const
+  ) {
+    await using server = await TestRedis.start(["--rename-command", command, ""]);
+    await using bus = new RedisBus(server.url("app", ":secret@"));
+    const message = await messageOf(bus.publish("n", "1"));
+    assert.match(message, expected);
+    assert.doesNotMatch(message, /secret|redis\.call/);
+  }
+});

@@ -192,3 +192,26 @@ Deno.test("a subscriber that resumes after a gap gets no second one if another p
   await assert.rejects(events.next(), { name: "GapError" });
   assert.equal(await read(bus, { after: events.position ?? after }), "3");
 });
+
+Deno.test("a subscriber that resumes gets no gap for removed events of other topics that it had passed", async () => {
+  await using server = await TestRedis.start();
+  const found: Record<string, string> = {};
+  for (const from of ["start", "now"] as const) {
+    for (const topics of ["n other n", "n other other", "other other"]) {
+      const key = `bus${Object.keys(found).length}`;
+      await using bus = new RedisBus(server.url(key));
+      const publishAll = () => Promise.all(topics.split(" ").map((topic) => bus.publish(topic, topic)));
+      const stored = from === "start" ? await publishAll() : [];
+      await using events = bus.subscribe("n", { from });
+      await using all = bus.subscribe(">", { from });
+      await Promise.all([events.ready, all.ready]);
+      const published = [...stored, ...from === "now" ? await publishAll() : []];
+      await textsOf(all, published.length);
+      if (topics.startsWith("n")) await textsOf(events, 1);
+      const removed = published.slice(0, topics.endsWith("n") ? -1 : undefined);
+      await server.run("XDEL", key, ...removed.map(({ id }) => id));
+      found[`${from}: ${topics}`] = await read(bus, { after: events.position ?? "" });
+    }
+  }
+  assert.deepEqual(Object.values(found), ["n", "", "", "n", "", ""], JSON.stringify(found));
+});

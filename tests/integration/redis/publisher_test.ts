@@ -6,6 +6,7 @@ import { ChannelPublisher } from "../../../lib/backends/redis/channels/publisher
 import { RedisPublisher } from "../../../lib/backends/redis/stream/publisher.ts";
 import { RedisServer } from "../../../lib/backends/redis/redis_server.ts";
 import { StreamKeys } from "../../../lib/backends/redis/stream/keys.ts";
+import { Topology } from "../../../lib/backends/redis/topology.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { textsOf } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -27,7 +28,7 @@ const PUBLISHERS: Readonly<Record<string, (server: RedisServer) => ChannelPublis
 for (const [name, open] of Object.entries(PUBLISHERS)) {
   Deno.test(`all events that wait too long for ${name} fail with the reason`, async () => {
     await using redis = await TestRedis.start();
-    const server = new RedisServer(parseRedisAddress(redis.url("")));
+    const server = new RedisServer(new Topology(parseRedisAddress(redis.url(""))));
     const publisher = open(server);
     // To connect may take longer than an event waits.
     const acknowledged = () => publisher.publish("n", Uint8Array.of(1)).then(() => true, () => false);
@@ -48,7 +49,7 @@ for (const [name, open] of Object.entries(PUBLISHERS)) {
 
 Deno.test("a publisher waits long enough for a server that takes no events", async () => {
   await using redis = await TestRedis.start();
-  const server = new RedisServer(parseRedisAddress(redis.url("")));
+  const server = new RedisServer(new Topology(parseRedisAddress(redis.url(""))));
   const publisher = PUBLISHERS["a stream"](server);
   await redis.run("CONFIG", "SET", "min-replicas-to-write", "1");
   // While other commands succeed, there is little time between the attempts.

@@ -33,9 +33,42 @@ export class TestRedis extends ServerProcess {
     const port = freePort();
     const network = ["--port", `${port}`, "--bind", "127.0.0.1"];
     const storage = ["--dir", directory.path, "--save", "", "--appendonly", "yes", "--appendfsync", "no"];
-    const server = new TestRedis(directory, [...network, ...storage, ...options], port);
+    // By default, a server waits five seconds before it sends its data to a new replica.
+    const server = new TestRedis(
+      directory,
+      [...network, ...storage, "--repl-diskless-sync-delay", "0", ...options],
+      port,
+    );
     await server.#ready();
     return server;
+  }
+
+  /**
+   * Starts a Sentinel.
+   *
+   * @param settings the lines of its configuration
+   */
+  static async startSentinel(settings: readonly string[]): Promise<TestRedis> {
+    const directory = temporaryDirectory();
+    const [file, port] = [`${directory.path}/sentinel.conf`, freePort()];
+    Deno.writeTextFileSync(file, [`port ${port}`, "bind 127.0.0.1", ...settings, ""].join("\n"));
+    const sentinel = new TestRedis(directory, [file, "--sentinel"], port);
+    await sentinel.#ready();
+    return sentinel;
+  }
+
+  /** Waits until a replica has all events that this server has acknowledged. */
+  async replicatedTo(replica: TestRedis): Promise<void> {
+    const offsetOf = async (server: TestRedis) => {
+      return Number(/master_repl_offset:(\d+)/.exec(await server.run("INFO", "replication"))?.[1]);
+    };
+    const written = await offsetOf(this);
+    await until("the replica", async () => await offsetOf(replica) >= written);
+  }
+
+  /** Waits until this replica follows its primary server. */
+  async linked(): Promise<void> {
+    await until("the replica", async () => /master_link_status:up/.test(await this.run("INFO", "replication")));
   }
 
   /** Returns the address of a bus on this server. */

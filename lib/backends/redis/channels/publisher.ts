@@ -10,6 +10,7 @@ import { unmarkedId } from "../../../bus/event/event.ts";
 import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
 import { channelOf } from "./name.ts";
 import { channelText } from "./text.ts";
+import { formOf } from "../address.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
 
@@ -44,14 +45,15 @@ export class ChannelPublisher {
     if (headers !== undefined || via !== undefined) {
       throw new RefusedEventError(
         `cannot publish ${JSON.stringify(topic)} to ${this.#server.address.shown}: a channel carries neither headers ` +
-          "nor the list of buses that an event has been on; use a stream, as in redis://HOST/KEY, with --channels",
+          `nor the list of buses that an event has been on; use a stream, as in ${formOf(this.#server.address)}, ` +
+          "with --channels",
       );
     }
     const message = channelText(payload);
     if (message === undefined) {
       throw new RefusedEventError(
         `cannot publish ${JSON.stringify(topic)} to ${this.#server.address.shown}: a channel carries no binary or ` +
-          "deeply nested payload; use a stream, as in redis://HOST/KEY",
+          `deeply nested payload; use a stream, as in ${formOf(this.#server.address)}`,
       );
     }
     const event = this.#events.add(payload);

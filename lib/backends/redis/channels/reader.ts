@@ -11,16 +11,11 @@ import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../bus/event/topi
 import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
 import { LiveSource } from "../../../bus/subscription/live_source.ts";
 import { isLiteral } from "../../../filter/filter.ts";
-import type { RedisAddress } from "../address.ts";
-import { ConnectionLostError, type RedisConnection } from "../connection.ts";
-import { isForbidden } from "../error_reason.ts";
-import { RedisServer } from "../redis_server.ts";
-import { itemsOf, RedisError, type Reply, textOf } from "../resp.ts";
+import { ConnectionLostError, FORBIDDEN, isRefusal } from "../errors.ts";
+import type { RedisConnection, RedisServer } from "../redis_server.ts";
+import { plainBytes, textOf } from "../reply.ts";
 import { channelOf, patternOf, topicOfChannel } from "./name.ts";
 import { payloadOfMessage } from "./text.ts";
-
-/** Time between two pings, in milliseconds, which show that the server is there. */
-const PING_MS = 5000;
 
 /** Number of bytes of a channel's name that are read. No topic has so many, and another program may send 512 MB. */
 const NAME_BYTES = 1000;
@@ -34,20 +29,20 @@ export class ChannelReader extends LiveSource {
   readonly #interest: ChannelInterest;
   /** The channel of the last message. */
   #channel: string | undefined;
-  /** The patterns by which the last event has come; `""` stands for the channel itself. */
+  /** The names by which the last event has come. */
   readonly #sources = new Set<string>();
+  /** The connection, unless a gap has yet to be reported. */
+  #connection: RedisConnection | undefined;
 
   /**
-   * Begins.
-   *
-   * @param address the server
+   * @param server the server, for this reader alone
    * @param onEnd is called once when it has ended
    * @param unusedMs how long to receive a channel that no subscription wants any more, in milliseconds
    */
-  constructor(address: RedisAddress, onEnd: () => void, unusedMs?: number) {
-    super(address.shown, onEnd);
-    this.#server = new RedisServer(address);
-    this.#interest = new ChannelInterest(address.shown, unusedMs);
+  constructor(server: RedisServer, onEnd: () => void, unusedMs?: number) {
+    super(server.address.shown, onEnd);
+    this.#server = server;
+    this.#interest = new ChannelInterest(server.address.shown, this.#receive, unusedMs);
     this.#run().catch((error) => {
       this.#interest.fail(error);
       this.fail(error);
@@ -86,33 +81,19 @@ export class ChannelReader extends LiveSource {
         this.#interest.begin(connection);
       } else {
         // Ignore the events that come before the gap is reported. The gap includes them.
-        connection.onReceive = isMessage;
+        this.#connection = undefined;
         await this.#interest.renew(connection);
         this.reportGap();
       }
-      connection.onReceive = (received) => this.#receive(received);
-      const pings = setInterval(() => connection.send(["PING"]).catch(() => {}), PING_MS);
-      try {
-        await connection.lost;
-      } finally {
-        clearInterval(pings);
-      }
+      this.#connection = connection;
+      await connection.lost();
     });
   }
 
-  /** Reads `["message", channel, message]` or `["pmessage", pattern, channel, message]`. Returns whether it is one. */
-  #receive(received: Reply): boolean {
-    if (!isMessage(received)) {
-      // The server may have subscribed to another pattern.
-      this.#channel = undefined;
-      return false;
-    }
-    const items = itemsOf(received);
-    const [name, message] = items.slice(-2);
-    const isRepeated = this.#isRepeated(textOf(name), items.length === 4 ? textOf(items[1]) : "");
-    if (!isRepeated && name instanceof Uint8Array && message instanceof Uint8Array) this.#take(name, message);
-    return true;
-  }
+  readonly #receive: Receiver = (source, channel, message) => {
+    if (this.#connection === undefined || this.#isRepeated(this.#connection, textOf(channel), source)) return;
+    this.#take(channel, message);
+  };
 
   #take(name: Uint8Array, message: Uint8Array): void {
     const channel = textOf(name.subarray(0, NAME_BYTES));
@@ -122,7 +103,9 @@ export class ChannelReader extends LiveSource {
     const time = formatTime(clock());
     const event = { id: unmarkedId(time), time, topic };
     const fault = faultOf(name, topic);
-    if (fault === undefined) return this.deliver(new BusEvent({ ...event, payload: payloadOfMessage(message) }));
+    if (fault === undefined) {
+      return this.deliver(new BusEvent({ ...event, payload: payloadOfMessage(plainBytes(message)) }));
+    }
     const reason =
       `cannot read a message of the channel ${JSON.stringify(channel)} at ${this.#server.address.shown}: ` +
       `${fault}; publish it on another channel`;
@@ -132,21 +115,16 @@ export class ChannelReader extends LiveSource {
   /**
    * Whether a message is a copy of the last event. Redis sends an event once for its channel, if that is wanted, and
    * once for each matching pattern. These copies come in a row. So a second copy from the same pattern is the next
-   * event of the channel.
+   * event of the channel. So is any message after the end of a subscription that has brought a copy.
    */
-  #isRepeated(channel: string, source: string): boolean {
-    const isRepeated = channel === this.#channel && !this.#sources.has(source);
+  #isRepeated(connection: RedisConnection, channel: string, source: string): boolean {
+    const isRepeated = channel === this.#channel && !this.#sources.has(source) &&
+      this.#sources.values().every((name) => isSubscribed(connection, name));
     if (!isRepeated) this.#sources.clear();
     this.#channel = channel;
     this.#sources.add(source);
     return isRepeated;
   }
-}
-
-/** Whether the server has sent a message of a channel, and not a reply. */
-function isMessage(received: Reply): boolean {
-  const [kind] = itemsOf(received);
-  return kind instanceof Uint8Array && /^p?message$/.test(textOf(kind));
 }
 
 /** Returns why no event can have the topic of a channel; `undefined` if it can. */
@@ -173,6 +151,9 @@ const ALL = `${PATTERN}*`;
  */
 const MAX = { channels: 100_000, patterns: 20 };
 
+/** Receives a message, with the name of the channel or pattern that has brought it. */
+type Receiver = (source: string, channel: Uint8Array, message: Uint8Array) => void;
+
 /** A channel or pattern that is wanted, or was a moment ago. */
 interface WantedChannel extends Wanted {
   /** What the server is asked for: the channel or pattern itself, or {@linkcode ALL} if there were too many. */
@@ -184,18 +165,23 @@ interface WantedChannel extends Wanted {
  */
 class ChannelInterest extends Interest<WantedChannel> {
   readonly #address: string;
+  readonly #receive: Receiver;
   readonly #first = Promise.withResolvers<RedisConnection>();
   #connection = this.#first.promise;
   /** The numbers of channels and patterns that the server knows. */
   readonly #known = { channels: 0, patterns: 0 };
+  /** The names whose subscriptions the server has yet to confirm. */
+  readonly #asking = new Set<string>();
 
   /**
    * @param address the address of the bus, for messages
+   * @param receive receives the messages
    * @param unusedMs how long to keep a channel that no reader wants, in milliseconds
    */
-  constructor(address: string, unusedMs?: number) {
+  constructor(address: string, receive: Receiver, unusedMs?: number) {
     super(unusedMs);
     this.#address = address;
+    this.#receive = receive;
     this.#connection.catch(() => {});
   }
 
@@ -236,6 +222,8 @@ class ChannelInterest extends Interest<WantedChannel> {
   }
 
   protected override dropUnused(name: string): void {
+    // If the library unsubscribed before the server has confirmed the subscription, it could skip the next one.
+    if (this.#asking.has(name)) return this.keep(name);
     const wanted = this.forget(name);
     if (wanted?.source === name) this.#unsubscribe(name);
     else if (wanted !== undefined) this.unwant(wanted.source);
@@ -256,7 +244,9 @@ class ChannelInterest extends Interest<WantedChannel> {
   async #unsubscribe(name: string): Promise<void> {
     this.#known[kindOf(name)]--;
     try {
-      await (await this.#connection).send(command("UNSUBSCRIBE", name));
+      const connection = await this.#connection;
+      const method = name.startsWith(CHANNEL) ? "unsubscribe" : "pUnsubscribe";
+      await connection.call(({ client }) => client[method](name.slice(1)));
     } catch {
       // The next connection does not subscribe to it.
     }
@@ -264,16 +254,21 @@ class ChannelInterest extends Interest<WantedChannel> {
 
   /** Subscribes. An error about missing rights names them. */
   async #ask(connection: RedisConnection, name: string): Promise<void> {
+    const method = name.startsWith(CHANNEL) ? "subscribe" : "pSubscribe";
+    const listener = (message: Uint8Array, channel: Uint8Array) => this.#receive(name, channel, message);
+    this.#asking.add(name);
     try {
-      await connection.send(command("SUBSCRIBE", name));
+      await connection.call(({ client }) => client[method](name.slice(1), listener, true));
     } catch (error) {
-      if (!(error instanceof BusError && error.cause instanceof RedisError && isForbidden(error.cause))) throw error;
+      if (!isRefusal(error, FORBIDDEN)) throw error;
       const [shown, right] = [name.slice(1), `&${name.slice(1)}`].map((text) => JSON.stringify(text));
       throw new BusError(
         `cannot subscribe to ${shown} at ${this.#address}: the ACL of this user does not allow it; ` +
           `add the rights +@pubsub and ${right}`,
-        { cause: error.cause },
+        { cause: error },
       );
+    } finally {
+      this.#asking.delete(name);
     }
   }
 }
@@ -287,7 +282,7 @@ function kindOf(name: string): keyof typeof MAX {
   return name.startsWith(CHANNEL) ? "channels" : "patterns";
 }
 
-/** Returns a command for a channel or a pattern. The server replies to it once. */
-function command(verb: "SUBSCRIBE" | "UNSUBSCRIBE", name: string): string[] {
-  return [name.startsWith(CHANNEL) ? verb : `P${verb}`, name.slice(1)];
+/** Whether the server sends a channel or pattern, at this point of its replies. */
+function isSubscribed({ route: { client } }: RedisConnection, name: string): boolean {
+  return client.getPubSubListeners(name.startsWith(CHANNEL) ? "CHANNELS" : "PATTERNS").has(name.slice(1));
 }

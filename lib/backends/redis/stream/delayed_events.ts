@@ -8,13 +8,13 @@
  * @module
  */
 import { type DelayedEvents, dueOfDelayedId, DueTimer } from "../../../bus/delayed.ts";
-import { BusError } from "../../../bus/errors.ts";
 import type { EventHead } from "../../../bus/event/event.ts";
 import { millisecondsOf, timeAt } from "../../../bus/event/time.ts";
-import { isForbidden } from "../error_reason.ts";
+import { FORBIDDEN, isRefusal } from "../errors.ts";
 import type { RedisServer } from "../redis_server.ts";
-import { itemsOf, RedisError, textOf } from "../resp.ts";
+import { itemsOf, textOf } from "../reply.ts";
 import type { StreamKeys } from "./keys.ts";
+import { RETAIN_FUNCTION } from "./retained_events.ts";
 
 /**
  * Maximum number of events that one script publishes, and of their bytes, which the last event may exceed. The server
@@ -29,14 +29,14 @@ const TOPICS = 1000;
 const CANCEL_SECONDS = 300;
 
 /**
- * Keys: the ids of the delayed events, the stream, and the last event of each topic.
+ * Keys: the ids of the delayed events, the stream, the last event of each topic, and the retained events.
  *
  * Returns a list: first the time until the next event is due, in milliseconds, or -1 if there is none. The ids of the
  * published events follow. `XADD` is the first change for each event. It fails if the memory is full, and the event
  * stays delayed. `PUBLISH` may fail because of the ACL. An error would end the script before it removes the event,
  * which would then be published again and again.
  */
-const DUE_SCRIPT = `
+const DUE_SCRIPT = `${RETAIN_FUNCTION}
 local time = redis.call('TIME')
 local now = time[1] * 1000 + math.floor(time[2] / 1000)
 local waiting = redis.call('ZRANGE', KEYS[1], 0, ${EVENTS}, 'WITHSCORES')
@@ -64,6 +64,7 @@ for at = 1, #waiting, 2 do
     if isNew then redis.call('DEL', KEYS[3]) end
     redis.call('HSET', KEYS[3], event.topic, id)
     redis.call('HINCRBY', KEYS[3], '', 1)
+    retain(KEYS[4], id, fields)
     if event.channel then redis.pcall('PUBLISH', event.channel, event.message) end
     found[#found + 1] = id
   end
@@ -152,14 +153,14 @@ export class RedisDelayedEvents implements DelayedEvents {
       return (await this.#publishSome()).left;
     } catch (error) {
       // Stop, since the server logs each refused attempt.
-      if (error instanceof BusError && error.cause instanceof RedisError && isForbidden(error.cause)) return undefined;
+      if (isRefusal(error, FORBIDDEN)) return undefined;
       throw error;
     }
   }
 
   async #publishSome(): Promise<{ readonly ids: readonly string[]; readonly left: number }> {
-    const { server, keys: { later, stream, latest } } = this.#bus;
-    const command = ["EVAL", DUE_SCRIPT, 3, later, stream, latest];
+    const { server, keys: { later, stream, latest, retained } } = this.#bus;
+    const command = ["EVAL", DUE_SCRIPT, 4, later, stream, latest, retained];
     const [left, ...ids] = itemsOf(await server.request((connection) => connection.send(command)));
     return { ids: ids.map(textOf), left: typeof left === "number" && left >= 0 ? left : Infinity };
   }

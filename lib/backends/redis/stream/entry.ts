@@ -14,7 +14,7 @@ import { isHeaders } from "../../../bus/event/headers.ts";
 import { canonicalTime } from "../../../bus/event/parse_time.ts";
 import { parseVia } from "../../../bus/identity.ts";
 import { countInAttempt, type RedisServer } from "../redis_server.ts";
-import { itemsOf, type Reply, textOf } from "../resp.ts";
+import { itemsOf, plainBytes, type Reply, textOf } from "../reply.ts";
 import { readId, timeOfId } from "./id.ts";
 
 /** Returns the fields of an entry besides the topic and the payload: names and values in turn. */
@@ -72,7 +72,7 @@ function entryOf({ id, time }: EventKey, fields: readonly Reply[]): Entry {
         topic = topicIn(value);
         break;
       case "payload":
-        if (value instanceof Uint8Array) payload = value;
+        if (value instanceof Uint8Array) payload = plainBytes(value);
         break;
       case "headers":
         headers = headersIn(shortText(value));

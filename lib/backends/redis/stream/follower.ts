@@ -10,21 +10,23 @@ import { notifyInTurns } from "../../../internal/async/event_loop.ts";
 import { withinLimit } from "../../../bus/event/payload.ts";
 import { SharedReaders } from "../../../bus/subscription/shared_readers.ts";
 import type { Arrival } from "../../../bus/subscription/subscription.ts";
-import type { RedisAddress } from "../address.ts";
 import type { Entry } from "./entry.ts";
-import { RedisServer } from "../redis_server.ts";
+import type { RedisServer } from "../redis_server.ts";
 import type { StreamKeys } from "./keys.ts";
 import { positionAfterGap, StreamReader } from "./reader.ts";
 
 /** A subscription that receives new events. */
 export interface FollowerListener {
-  /** An event that matches has come. `turn` resolves when the subscription may return it; `undefined` means at once. */
-  arrived(arrival: Arrival, id: string, turn: Promise<void> | undefined): void;
   /**
-   * Events were removed before they came. The next ones follow the entry `after`. If the server has lost its last
-   * entries, this entry is older than the last event that came.
+   * An event that matches has come, after the entry `previous`. `turn` resolves when the subscription may return it;
+   * `undefined` means at once.
    */
-  missed(gap: GapError, after: string): void;
+  arrived(arrival: Arrival, id: string, previous: string, turn: Promise<void> | undefined): void;
+  /**
+   * Events were removed before they came. The follower had reached the entry `previous`. If the server has lost its
+   * last entries, the follower has now gone back.
+   */
+  missed(gap: GapError, previous: string): void;
   /** No more events follow. */
   fail(error: unknown): void;
 }
@@ -41,14 +43,12 @@ export class StreamFollower {
   #hasEnded = false;
 
   /**
-   * Begins.
-   *
-   * @param address the server
+   * @param server the server, for this follower alone
    * @param keys the stream
    * @param onEnd is called once when it has ended
    */
-  constructor(address: RedisAddress, keys: StreamKeys, onEnd: () => void) {
-    this.#server = new RedisServer(address);
+  constructor(server: RedisServer, keys: StreamKeys, onEnd: () => void) {
+    this.#server = server;
     this.#reader = new StreamReader(this.#server, keys);
     this.#onEnd = onEnd;
     this.started = this.#start();
@@ -80,23 +80,26 @@ export class StreamFollower {
       if (this.#hasEnded) return;
       const { entries, gap, after } = page;
       if (gap !== undefined) {
-        for (const listener of this.#listeners) listener.missed(gap, positionAfterGap(gap, page));
+        const previous = this.#reached;
+        this.#reached = positionAfterGap(gap, page);
+        for (const listener of this.#listeners) listener.missed(gap, previous);
+      }
+      for (const entry of entries) {
+        this.#deliver(entry);
+        this.#reached = entry.id;
       }
       this.#reached = after;
-      this.#deliver(entries);
     }
   }
 
-  #deliver(entries: readonly Entry[]): void {
-    for (const { id, event } of entries) {
-      if (event === undefined) continue;
-      const listeners = this.#listeners.match(event.topic);
-      if (listeners.size === 0) continue;
-      // The subscribers may keep the event for long, and the chunk that it came in has many others.
-      const own = new BusEvent({ ...event, payload: new Uint8Array(event.payload) });
-      const arrival = withinLimit(this.#server.address.shown, own);
-      notifyInTurns(listeners, (listener, turn) => listener.arrived(arrival, id, turn));
-    }
+  #deliver({ id, event }: Entry): void {
+    if (event === undefined) return;
+    const listeners = this.#listeners.match(event.topic);
+    if (listeners.size === 0) return;
+    // The subscribers may keep the event for long, and the chunk that it came in has many others.
+    const own = new BusEvent({ ...event, payload: new Uint8Array(event.payload) });
+    const arrival = withinLimit(this.#server.address.shown, own);
+    notifyInTurns(listeners, (listener, turn) => listener.arrived(arrival, id, this.#reached, turn));
   }
 
   #fail(error: unknown): void {

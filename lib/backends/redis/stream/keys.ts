@@ -10,6 +10,8 @@ export class StreamKeys {
   readonly stream: string;
   /** A hash with the id of the last event of each topic. */
   readonly latest: string;
+  /** A hash with the retained event of each topic. */
+  readonly retained: string;
   /** Prefix of a key for each deduplication id. */
   readonly names: string;
   /** The identity of the bus. */
@@ -21,6 +23,7 @@ export class StreamKeys {
   constructor(stream: string) {
     this.stream = stream;
     this.latest = `{${stream}}:latest`;
+    this.retained = `{${stream}}:retained`;
     this.identity = `{${stream}}:identity`;
     this.later = `{${stream}}:later`;
     this.names = `{${stream}}:name:`;

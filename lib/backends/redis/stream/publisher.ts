@@ -11,13 +11,14 @@ import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
 import { Queue } from "../../../internal/async/queue.ts";
 import { channelOf } from "../channels/name.ts";
 import { channelText } from "../channels/text.ts";
-import type { RedisServer } from "../redis_server.ts";
-import { type Argument, textOf } from "../resp.ts";
+import type { Argument, RedisServer } from "../redis_server.ts";
+import { textOf } from "../reply.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
 import { dueAt } from "./delayed_events.ts";
 import { extraFields } from "./entry.ts";
 import { BEFORE_FIRST, isAfterId, timeOfId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
+import { RETAIN_FUNCTION } from "./retained_events.ts";
 import type { Retention } from "./retention.ts";
 
 // The script that adds events to a stream. The server runs it as a whole or not at all.
@@ -39,8 +40,8 @@ const BATCH_SECONDS = 300;
 const NOT_ON_CHANNEL = "!";
 
 /**
- * Keys: the stream, the publisher's last batch, the last event of each topic, and the delayed events. In the third key,
- * the field without a name counts the events.
+ * Keys: the stream, the publisher's last batch, the last event of each topic, the delayed events, and the retained ones.
+ * In the third key, the field without a name counts the events.
  *
  * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if events go to channels, too. Then
  * for each event: topic, payload, deduplication id, number of further arguments for `XADD`, these arguments, and the
@@ -48,7 +49,7 @@ const NOT_ON_CHANNEL = "!";
  * id in place of the deduplication id, and its further arguments begin with `due` and the time in milliseconds since
  * 1970.
  */
-const PUBLISH_SCRIPT = `
+const PUBLISH_SCRIPT = `${RETAIN_FUNCTION}
 local last = redis.call('GET', KEYS[2])
 if last then
   local batch, ids = string.match(last, '^(%d+) (.*)$')
@@ -71,7 +72,9 @@ while at <= #ARGV do
     if more == 0 then
       id = redis.call('XADD', KEYS[1], '*', 'topic', topic, 'payload', ARGV[at + 1])
     else
-      id = redis.call('XADD', KEYS[1], '*', 'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 4, at + 3 + more))
+      local fields = {'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 4, at + 3 + more)}
+      id = redis.call('XADD', KEYS[1], '*', unpack(fields))
+      retain(KEYS[5], id, fields)
     end
     latest[topic] = id
     added = added + 1
@@ -231,9 +234,9 @@ export class RedisPublisher {
 
   /** Sends a batch, again and again while the server is away. Returns the ids of its events. */
   async #send(batch: readonly Waiting[]): Promise<string[]> {
-    const { stream, latest, names, later } = this.#keys;
+    const { stream, latest, names, later, retained } = this.#keys;
     const { channels, retention } = this.#options;
-    const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 4, stream, this.#batchKey, latest, later];
+    const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 5, stream, this.#batchKey, latest, later, retained];
     command.push(++this.#batches, names, channels ? 1 : 0);
     for (const { command: event } of batch) for (const argument of event) command.push(argument);
     const ids = await this.#server.run(async (connection) => {

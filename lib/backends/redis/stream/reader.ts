@@ -6,8 +6,8 @@
  */
 import { GapError } from "../../../bus/errors.ts";
 import { entriesIn, type Entry } from "./entry.ts";
-import { countInAttempt, type RedisServer } from "../redis_server.ts";
-import { type Argument, itemsOf, type Reply, textOf } from "../resp.ts";
+import { type Argument, countInAttempt, type RedisServer } from "../redis_server.ts";
+import { itemsOf, type Reply, textOf } from "../reply.ts";
 import { BEFORE_FIRST, idBefore, isAfterId, timeOfId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 
@@ -131,7 +131,7 @@ export class StreamReader {
         const rest = kept === "" && isAfterId(after, state.last) ? state.last : kept;
         if (rest !== "") return { entries: [], gap, after: rest, isLast: false };
       }
-      const entries = entriesIn(itemsOf(itemsOf(reply)[0])[1]);
+      const entries = entriesIn(itemsOf(reply)[1]);
       this.#adapt(entries);
       this.#remember(after, entries);
       // If no entry came, the server has removed all of them, up to its last one.
@@ -176,6 +176,8 @@ export class StreamReader {
    * @returns the newest one first
    */
   async readBack(before: string, most: number, isWanted: () => boolean): Promise<readonly Entry[]> {
+    // Redis refuses a range that ends before the lowest id.
+    if (before === BEFORE_FIRST) return [];
     const command: Argument[] = ["XREVRANGE", this.#key, before === "" ? "+" : `(${before}`, "-", "COUNT"];
     const count = Math.min(this.#count, most);
     const reply = await this.#server.run((connection, attempts) => {

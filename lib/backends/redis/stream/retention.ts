@@ -9,7 +9,7 @@
  */
 import { BusError } from "../../../bus/errors.ts";
 import { parseDuration } from "../../../internal/text/duration.ts";
-import type { RedisConnection } from "../connection.ts";
+import type { RedisConnection } from "../redis_server.ts";
 import type { StreamKeys } from "./keys.ts";
 
 /** Old events are removed after this number of published ones, or after this time in milliseconds if that is sooner. */

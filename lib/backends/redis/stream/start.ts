@@ -31,11 +31,11 @@ export interface StreamPart {
  * Returns the start of a subscription that does not begin now.
  *
  * @param part what it reads
- * @param from as its options have it, but neither `"now"` nor `"latest"`
+ * @param from as its options have it, if that is a place in the stream
  */
 export async function streamStart(
   part: StreamPart,
-  from: Exclude<StartPosition, "now" | "latest">,
+  from: Exclude<StartPosition, "now" | "latest" | "retained">,
 ): Promise<StreamStart> {
   const { reader, isWanted } = part;
   if (typeof from === "object" && "after" in from) return { after: from.after, isKnown: true, position: from.after };

@@ -9,12 +9,12 @@ import type { SubscribeOptions } from "../../../bus/bus.ts";
 import type { GapError } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
 import { withinLimit } from "../../../bus/event/payload.ts";
-import type { Position } from "../../../bus/position/position.ts";
+import type { Position, StartPosition } from "../../../bus/position/position.ts";
 import { type Arrival, PulledSubscription, queuedBytes } from "../../../bus/subscription/subscription.ts";
 import { compileFilters, isLiteral } from "../../../filter/filter.ts";
 import { Queue } from "../../../internal/async/queue.ts";
 import type { RedisServer } from "../redis_server.ts";
-import { itemsOf, type Reply, textOf } from "../resp.ts";
+import { itemsOf, type Reply, textOf } from "../reply.ts";
 import { eventsById } from "./entry.ts";
 import type { FollowerListener, StreamFollower } from "./follower.ts";
 import { BEFORE_FIRST, idAtTime, idBefore, isAfterId, LAST_ID } from "./id.ts";
@@ -41,7 +41,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
   readonly #options: SubscribeOptions;
   readonly #matches: (topic: string) => boolean;
   readonly #onEnd: () => void;
-  readonly #ahead = new Queue<{ readonly arrival: Arrival; readonly position: Position }>();
+  readonly #ahead = new Queue<{ readonly arrival: Arrival; position: Position }>();
   #aheadBytes = 0;
   #reader: StreamReader | undefined;
   #address = "";
@@ -75,12 +75,12 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
   }
 
   /** Starts to deliver events, when the bus is connected. */
-  async begin(source: StreamSource): Promise<void> {
+  async begin(source: StreamSource, from: Exclude<StartPosition, "retained">): Promise<void> {
     if (this.#hasEnded) return;
     const { server, keys, published } = source;
     this.#address = server.address.shown;
     const reader = this.#reader = new StreamReader(server, keys);
-    const { from = "now", until } = this.#options;
+    const { until } = this.#options;
     const isPast = this.isPast;
     if (!isPast) {
       this.#follower = source.follow(this, this.#filters);
@@ -121,6 +121,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
   readonly #isWanted = (): boolean => !this.#hasEnded;
 
   override get position(): Position | undefined {
+    this.#passFollowed();
     return this.#position;
   }
 
@@ -129,11 +130,12 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
   }
 
   override get caughtUp(): boolean {
-    return super.caughtUp === true && this.#isLive && !isAfterId(this.#after, this.#follower?.reached ?? BEFORE_FIRST);
+    return super.caughtUp === true && this.#isLive && !isAfterId(this.#after, this.#reached);
   }
 
-  arrived(arrival: Arrival, id: string, turn: Promise<void> | undefined): void {
+  arrived(arrival: Arrival, id: string, previous: string, turn: Promise<void> | undefined): void {
     if (!this.#isLive || !isAfterId(id, this.#after)) return;
+    if (isAfterId(previous, this.#after)) this.#pass(previous);
     this.#after = id;
     this.#isKnown = true;
     this.#put(arrival, id);
@@ -141,18 +143,17 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
     this.wakeIn(turn);
   }
 
-  missed(gap: GapError, after: string): void {
+  missed(gap: GapError, previous: string): void {
     // A subscription that is ahead of the follower may have read these events before they were removed.
-    const isAhead = isAfterId(this.#after, this.#follower?.reached ?? BEFORE_FIRST);
-    if (!this.#isLive || isAhead) {
+    if (!this.#isLive || isAfterId(this.#after, previous)) {
       this.#isDoubtful = true;
       this.#reader?.forgetNext();
       if (!this.#isLive) return;
       this.#isKnown = true;
       return this.#readSoon();
     }
-    this.#after = after;
-    this.#put(gap, after);
+    this.#after = this.#reached;
+    this.#put(gap, this.#after);
     this.wake();
   }
 
@@ -171,6 +172,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
   }
 
   protected release(): void {
+    this.#passFollowed();
     this.#hasEnded = true;
     this.#isLive = false;
     this.#ahead.clear();
@@ -184,6 +186,24 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
     this.#aheadBytes += queuedBytes(arrival);
   }
 
+  /** Moves the position past an entry that does not match. Otherwise its removal would be a gap after a resume. */
+  #pass(id: string): void {
+    const { last } = this.#ahead;
+    if (last === undefined) this.#position = id;
+    else last.position = id;
+  }
+
+  /** Passes the entries that the follower has read since the last match. */
+  #passFollowed(): void {
+    if (!this.#isLive || !isAfterId(this.#reached, this.#after)) return;
+    this.#after = this.#reached;
+    this.#pass(this.#after);
+  }
+
+  get #reached(): string {
+    return this.#follower?.reached ?? BEFORE_FIRST;
+  }
+
   /** Waits until the subscriber has taken enough events. */
   async #hasRoom(): Promise<void> {
     if (this.#aheadBytes > MAX_AHEAD_BYTES && !this.#hasEnded) await new Promise<void>((done) => this.#room = done);
@@ -192,8 +212,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
 
   /** Reads the last stored events of a subscription whose end was in the future when it began. */
   #readRest(): void {
-    const reached = this.#follower?.reached ?? BEFORE_FIRST;
-    if (isAfterId(reached, this.#after)) this.#after = reached;
+    this.#passFollowed();
     // The server may have sent them before the last events were published.
     this.#reader?.forgetNext();
     const { until } = this.#options;
@@ -214,7 +233,7 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
     for (;;) {
       await this.#hasRoom();
       if (this.#hasEnded || this.#reader === undefined) return;
-      const reached = last ?? this.#follower?.reached ?? BEFORE_FIRST;
+      const reached = last ?? this.#reached;
       if (!this.#isDoubtful && !isAfterId(reached, this.#after)) {
         if (last !== undefined) break;
         this.#isLive = true;
@@ -228,10 +247,10 @@ export class StreamSubscription extends PulledSubscription implements FollowerLi
       let [topic, isWanted] = ["", false];
       for (const { id, event } of page.entries) {
         if (last !== undefined && isAfterId(id, last)) break;
-        if (event === undefined) continue;
         // The next event often has the same topic.
-        if (event.topic !== topic) [topic, isWanted] = [event.topic, this.#matches(event.topic)];
-        if (isWanted) this.#put(withinLimit(this.#address, event), id);
+        if (event !== undefined && event.topic !== topic) [topic, isWanted] = [event.topic, this.#matches(event.topic)];
+        if (event !== undefined && isWanted) this.#put(withinLimit(this.#address, event), id);
+        else this.#pass(id);
       }
       this.wake();
       this.#after = page.after;

@@ -4,8 +4,7 @@
  * @module
  */
 import type { SubscribeOptions, Subscription } from "../../../bus/bus.ts";
-import type { RedisServer } from "../redis_server.ts";
-import type { Argument } from "../resp.ts";
+import type { Argument, RedisServer } from "../redis_server.ts";
 import type { StreamKeys } from "../stream/keys.ts";
 import { GROUP_KEYS } from "./scripts.ts";
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { RedisServer } from "../redis_server.ts";
+import type { RedisServer } from "../redis_server.ts";
 import type { GroupBus } from "./consumer_group.ts";
 
 /** Maximum time that the server waits, in milliseconds. Then it answers, which shows that it is there. */
@@ -32,7 +32,7 @@ export class IdleWorkers {
    * @param group name of the group
    */
   constructor({ server, keys }: GroupBus, group: string) {
-    this.#server = new RedisServer(server.address);
+    this.#server = server.another();
     this.#streams = [keys.stream, keys.group(group, "changes")];
   }
 

@@ -20,7 +20,8 @@ import {
 } from "../../../bus/work.ts";
 import { compileFilters } from "../../../filter/filter.ts";
 import { checkEngineOptions, checkOpenStates, finishedJob } from "../../../work/engines.ts";
-import { type Argument, itemsOf, type Reply, textOf } from "../resp.ts";
+import type { Argument } from "../redis_server.ts";
+import { itemsOf, type Reply, textOf } from "../reply.ts";
 import { entriesIn } from "../stream/entry.ts";
 import { isAfterId, isEventId, timeOfId } from "../stream/id.ts";
 import { type GroupBus, type JobRecord, NAME_PREFIX, scriptCommand, workerOf } from "./consumer_group.ts";

@@ -14,9 +14,8 @@ import { delayAfterFailure, MAX_WORKER_NAME, type WorkOptions } from "../../../b
 import { waitAtMost } from "../../../internal/async/timers.ts";
 import { VANISHED } from "../../../work/engines.ts";
 import { LEAVE_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
-import type { RedisConnection } from "../connection.ts";
-import { countInAttempt } from "../redis_server.ts";
-import { itemsOf, type Reply, textOf } from "../resp.ts";
+import { countInAttempt, type RedisConnection } from "../redis_server.ts";
+import { itemsOf, type Reply, textOf } from "../reply.ts";
 import { entriesIn } from "../stream/entry.ts";
 import { BEFORE_FIRST } from "../stream/id.ts";
 import { ClaimedJob, type JobHolder, type Outcome } from "./claimed_job.ts";
@@ -153,9 +152,14 @@ export class RedisWorker implements JobHolder, IdleWorker {
 
   async #work(): Promise<void> {
     while (this.#phase !== "left") {
+      let failures = 0;
       const { sent, held, isLeaving, reply } = await this.#bus.server.run(
         (connection, attempts) => this.#exchange(connection, attempts),
-        () => this.#phase !== "left",
+        () => {
+          // After the first failure, the worker may reconnect at once.
+          if (++failures === 2 && this.#phase === "working") this.#warnOfOutage();
+          return this.#phase !== "left";
+        },
       );
       if (reply === null) {
         // The lease has ended, or the server has lost the group.
@@ -172,6 +176,12 @@ export class RedisWorker implements JobHolder, IdleWorker {
       for (const { id, event } of entriesIn(entries)) this.#deliver(id, event, report.taken[id], sent);
       await this.#rest(report);
     }
+  }
+
+  #warnOfOutage(): void {
+    const { address, trouble } = this.#bus.server;
+    const reason = trouble?.message ?? "it is a replica";
+    warn({ message: `${address.shown} is away (${reason}); a worker of the group ${this.group} waits for it` });
   }
 
   get #hasLeft(): boolean {

@@ -1,0 +1,104 @@
+/**
+ * Sorts the errors of the Redis library into those that another attempt can overcome, and those for the user.
+ *
+ * @module
+ */
+import { BusError } from "../../bus/errors.ts";
+import { causesOf, messageOf, reasonOf, withoutPermission } from "../../internal/errors.ts";
+import { certificateProblem, isAnsweredWithoutTls } from "../../internal/network/certificates.ts";
+import type { RedisAddress } from "./address.ts";
+import { ErrorReply } from "./library.ts";
+
+/** The connection is lost, or the server is not ready. The caller tries again with another connection. */
+export class ConnectionLostError extends Error {
+  /** `"ConnectionLostError"`. */
+  override name = "ConnectionLostError";
+}
+
+/**
+ * Replies of a server that is starting, stopping, busy or full of clients, waits for its replicas, or is moving the key
+ * to another server. The same command succeeds later, or at another server.
+ */
+const TRANSIENT = /^(LOADING|BUSY|TRYAGAIN|CLUSTERDOWN|MASTERDOWN|NOREPLICAS|UNBLOCKED|ERR max number of clients)\b/;
+
+/** Replies to a user without a right. A script does not report this by its code, and Valkey has another text. */
+export const FORBIDDEN = /^(NOPERM|ERR The user executing the script can't|ERR ACL failure in script)/;
+
+const CLOSED = "it has closed the connection";
+const SILENT = "it does not answer";
+
+/** Errors of the library and of sockets, each in plain words. */
+const NETWORK_REASONS: readonly (readonly [error: RegExp, reason: string])[] = [
+  [/ECONNREFUSED/, "connection refused"],
+  [/ENOENT/, "there is no such socket"],
+  [/ENOTDIR/, "there is no such socket; a key follows its path as ?key=KEY"],
+  [/EACCES/, "permission denied"],
+  [/ENOTFOUND|EAI_AGAIN/, "its host name is not known"],
+  [/ECONNRESET|EPIPE|Socket closed unexpectedly/, CLOSED],
+  [/ETIMEDOUT|Connection timeout|Socket timeout/, SILENT],
+  [/Unknown RESP type/, "it is not a Redis server"],
+  [/no valid master node/, "the Sentinels report that the primary server is down"],
+];
+
+/** Whether the server has refused a command with such a reply. The error is one of {@linkcode failureOf}. */
+export function isRefusal(error: unknown, reply: RegExp): boolean {
+  return error instanceof BusError && error.cause instanceof ErrorReply && reply.test(error.cause.message);
+}
+
+/**
+ * Converts an error of the library.
+ *
+ * @param error the value that was thrown
+ * @param address the bus
+ * @returns a {@linkcode BusError} if another attempt would fail, too
+ */
+export function failureOf(error: unknown, address: RedisAddress): BusError | ConnectionLostError {
+  if (error instanceof BusError || error instanceof ConnectionLostError) return error;
+  if (error instanceof ErrorReply) {
+    // A server repeats the arguments of a command that it does not know: a script, a payload or a password.
+    error.message = error.message.replace(/, with args beginning with.*/s, "");
+    if (TRANSIENT.test(error.message)) return new ConnectionLostError(error.message);
+    return new BusError(`${address.shown} ${replyReason(error.message, address)}`, { cause: error });
+  }
+  const [, refusedHost] = /^getaddrinfo EPERM (.+)/.exec(messageOf(error)) ?? [];
+  if (error instanceof Deno.errors.NotCapable || refusedHost !== undefined) {
+    const reason = refusedHost === undefined ? reasonOf(error) : withoutPermission("net", refusedHost);
+    const remedy = "WorkerGlobalScope" in globalThis ? "; if that host is new, restart this server" : "";
+    return new BusError(`cannot connect to ${address.shown}: ${reason}${remedy}`, { cause: error });
+  }
+  const [, reason] = NETWORK_REASONS.find(([pattern]) => pattern.test(causesOf(error))) ?? [];
+  return new ConnectionLostError(certificateProblem(error) ?? reason ?? reasonOf(error), { cause: error });
+}
+
+/**
+ * Returns the remedy if the scheme of the address may be the cause of a failed connection, or an empty text. Redis
+ * closes a plain connection at its port for TLS, and mostly ignores a handshake at its plain port.
+ */
+export function schemeHint({ message, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
+  if (!servers.every((server) => "host" in server)) return "";
+  if (!tls) return message === CLOSED ? "; if it requires TLS, write rediss in place of redis" : "";
+  const mayBePlain = message === SILENT || isAnsweredWithoutTls(cause);
+  return mayBePlain ? "; if it does not speak TLS, write redis in place of rediss" : "";
+}
+
+/** Returns why a server has refused a command, as the rest of a sentence that begins with its address. */
+function replyReason(message: string, { key = "" }: RedisAddress): string {
+  if (/unknown command .HELLO/i.test(message)) return "is too old; use Redis 7 or later, or Valkey";
+  switch (FORBIDDEN.test(message) ? "NOPERM" : message.split(" ")[0]) {
+    case "WRONGPASS":
+      return "refuses this login: the user or the password is wrong";
+    case "NOAUTH":
+      return "requires a login: write it before the host, as in redis://USER:PASSWORD@HOST";
+    case "NOPERM":
+      return `does not permit this user to do it (${message}); its ACL needs the rights that docs/reference/redis.md lists`;
+    case "WRONGTYPE":
+      return `has another value than a stream at the key ${JSON.stringify(key)}; choose another key`;
+    case "OOM":
+      return "takes no more events, since its memory is full (maxmemory); raise the limit, or keep fewer events with --keep-events";
+    case "READONLY":
+      return "takes no events, since it is a replica; name the primary server";
+    case "MISCONF":
+      return "takes no events, since it cannot write them to its disk; its log says why";
+  }
+  return `has refused a command: ${message}`;
+}

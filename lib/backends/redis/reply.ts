@@ -1,0 +1,26 @@
+/**
+ * The replies of a Redis server.
+ *
+ * @module
+ */
+
+/** A reply. A simple string is text, a bulk string is bytes, and a map is an array of its names and values in turn. */
+export type Reply = string | number | null | Uint8Array | readonly Reply[];
+
+const text = new TextDecoder();
+
+/** Returns a reply that is a text; an empty text for any other. */
+export function textOf(reply: Reply | undefined): string {
+  if (typeof reply === "string") return reply;
+  return reply instanceof Uint8Array ? text.decode(reply) : "";
+}
+
+/** Returns the items of a reply that is an array; none for any other. */
+export function itemsOf(reply: Reply | undefined): readonly Reply[] {
+  return Array.isArray(reply) ? reply : [];
+}
+
+/** Returns the bytes of a reply as a plain `Uint8Array`. The library's `Buffer` has methods that behave differently. */
+export function plainBytes({ buffer, byteOffset, length }: Uint8Array): Uint8Array {
+  return new Uint8Array(buffer, byteOffset, length);
+}
