@@ -9,9 +9,11 @@ import { REJECT } from "../bus/subscription/subscription.ts";
 
 /** Capabilities of a bus besides delivering live events. */
 export interface Capabilities {
-  /** Whether it has the last event of each topic. */
-  readonly hasLatest: boolean;
-  /** Whether a client that reconnects can receive the events that it has missed. */
+  /** Whether it has the last retained event of each topic. */
+  readonly hasRetained: boolean;
+  /** Whether its events are known to carry headers. A channel of Redis refuses them, also behind a hub. */
+  readonly hasHeaders: boolean;
+  /** Whether a subscription can begin at the position of an earlier one. */
   readonly canResume: boolean;
 }
 
@@ -29,13 +31,12 @@ export async function capabilitiesOf(bus: Bus): Promise<Capabilities> {
     await using live = bus.subscribe(TOPIC);
     await live.ready;
   }
-  return {
-    hasLatest: await succeeds(bus, { from: "latest", until: "now" }, (subscription) => subscription.next()),
-    canResume: await succeeds(bus, { resumable: true }, async (subscription) => {
-      await subscription.ready;
-      return subscription.position !== undefined;
-    }),
-  };
+  const hasRetained = await succeeds(bus, { from: "retained", until: "now" }, (subscription) => subscription.next());
+  const canResume = await succeeds(bus, { resumable: true }, async (subscription) => {
+    await subscription.ready;
+    return subscription.position !== undefined;
+  });
+  return { hasRetained, canResume, hasHeaders: hasRetained || canResume || bus.keepsPublisher !== false };
 }
 
 /** Tries a subscription with these options. Returns false if the bus refuses it, or if `use` returns false. */

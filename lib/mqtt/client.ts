@@ -16,7 +16,7 @@ import { checkHandshake, wantsWebSocket } from "../serving/transports/transport.
 import type { WsConnections } from "../serving/transports/ws.ts";
 import type { WsSocket } from "../serving/transports/ws_socket.ts";
 import { type ConnectionHost, MqttConnection } from "./connection.ts";
-import { PacketType } from "./protocol/packet.ts";
+import { CONNECT } from "./protocol/codec.ts";
 
 /** The server, as connections that begin with MQTT or with HTTP use it. */
 export interface ProtocolHosts {
@@ -120,7 +120,7 @@ export class MqttClient implements FilterOwner {
       return this.close();
     }
     const stream = new PeekedStream(this.#stream, first[0]);
-    if (first[0] >> 4 === PacketType.connect) return await this.#speakMqtt(stream);
+    if (first[0] >> 4 === CONNECT) return await this.#speakMqtt(stream);
     const { http, app } = this.#host;
     let speaking: Promise<void> | undefined;
     const connection = this.#http = http.serve(stream, (request, { address, upgrade }) =>

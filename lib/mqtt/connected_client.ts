@@ -4,9 +4,11 @@
  * @module
  */
 import type { Bus } from "../bus/bus.ts";
+import type { MemoryBudget } from "../internal/memory.ts";
 import type { FilterQuota } from "../serving/filter_quota.ts";
 import type { Access } from "../auth/access.ts";
 import type { Capabilities } from "./capabilities.ts";
+import type { SharedFeeds } from "./feed.ts";
 import type { PacketStream } from "./protocol/packet_stream.ts";
 import type { Session } from "./sessions.ts";
 
@@ -20,6 +22,10 @@ export interface ClientHost {
   readonly maxSubscriptions: number;
   /** The topic filters of all connected clients. */
   readonly filters: FilterQuota;
+  /** The feeds of the shared subscriptions. */
+  readonly sharedFeeds: SharedFeeds;
+  /** The memory for messages that clients have yet to read or acknowledge. */
+  readonly unread: MemoryBudget;
   /** Receives what a client did wrong, as a sentence. */
   readonly report: (message: string) => void;
   /**

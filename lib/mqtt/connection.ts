@@ -11,18 +11,12 @@ import type { MemoryBudget } from "../internal/memory.ts";
 import type { ByteStream } from "../internal/network/input.ts";
 import type { FilterOwner } from "../serving/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
-import {
-  type ClientPacket,
-  type ConnectPacket,
-  encodeConnack,
-  encodeDisconnect,
-  encodePingresp,
-  type Message,
-} from "./protocol/packet.ts";
+import { Outbox } from "./outbox.ts";
+import type { Mqtt } from "./protocol/codec.ts";
 import { PacketStream, type PacketStreamOptions } from "./protocol/packet_stream.ts";
-import { MqttError, Reason, toMqttError } from "./protocol/reason.ts";
-import { checkedTopic, ClientPublisher, MAX_RECEIVED } from "./publisher.ts";
-import type { Session, SessionOwner, Sessions } from "./sessions.ts";
+import { connectReturnCode, MqttError, Reason, toMqttError } from "./protocol/reason.ts";
+import { checkedTopic, ClientPublisher, MAX_ALIAS, MAX_RECEIVED, willOf } from "./publisher.ts";
+import type { Session, SessionOwner, Sessions, Will } from "./sessions.ts";
 import { ClientSubscriber } from "./subscriber.ts";
 
 /** The server, as its connections use it. */
@@ -77,6 +71,9 @@ interface Service {
   readonly session: Session;
   readonly publisher: ClientPublisher;
   readonly subscriber: ClientSubscriber;
+  readonly outbox: Outbox;
+  /** Whether the CONNECT has asked for a session that outlasts the connection. */
+  readonly isDurable: boolean;
   /** Stops following the permissions of the client. */
   readonly forget: () => void;
 }
@@ -94,14 +91,15 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   #keepAliveMs = 0;
   /** The client identifier, once the CONNECT has arrived. */
   #clientId: string | undefined;
-  /** The name of the session, once it is open. */
+  /** The name of the session, and the session itself, once this connection has asked for it. */
   #name = "";
+  #opening: ReturnType<Sessions["open"]> | undefined;
   #service: Service | undefined;
   /** Whether the client has a CONNACK. */
   #isOpen = false;
-  /** Whether the connection is closing. It then handles no further packet. */
+  /** Whether the connection is closing. */
   #isEnding = false;
-  #will: Message | undefined;
+  #will: Will | undefined;
   readonly #closed = Promise.withResolvers<void>();
   readonly #ended = Promise.withResolvers<void>();
 
@@ -125,9 +123,15 @@ export class MqttConnection implements FilterOwner, SessionOwner {
 
   /** Closes the connection at once. */
   close(): void {
-    this.#isEnding = true;
+    this.#stop();
     this.#packets.close();
     this.#closed.resolve();
+  }
+
+  /** Handles no further packet, and sends no further message. Another client of a shared subscription can have it. */
+  #stop(): void {
+    this.#isEnding = true;
+    this.#service?.outbox.end();
   }
 
   get filters(): number {
@@ -169,12 +173,13 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       const first = await this.#packets.readConnect();
       if (first === undefined) return;
       const service = await this.#connect(first);
-      while (service !== undefined) {
+      while (service !== undefined && !this.#isEnding) {
         this.#waitingSince = performance.now();
         const packet = await this.#packets.read();
         this.#waitingSince = Infinity;
         // Handle no packet after `#end`, since nothing would cancel a new subscription.
-        if (packet === undefined || this.#isEnding || !await this.#handle(packet, service)) return;
+        if (packet === undefined || this.#isEnding) return;
+        await this.#handle(packet, service);
       }
     } catch (error) {
       await this.#fail(error);
@@ -187,45 +192,47 @@ export class MqttConnection implements FilterOwner, SessionOwner {
    */
   readonly #fail = async (error: unknown): Promise<void> => {
     if (this.#isEnding) return;
-    this.#isEnding = true;
+    this.#stop();
     this.#host.report(`closes the connection of ${JSON.stringify(this.#clientId ?? "")}: ${messageOf(error)}`);
     const refusal = toMqttError(error);
     const last = refusal && this.#farewell(refusal);
-    if (last !== undefined) await waitAtMost(FAREWELL_MS, this.#packets.write(last).catch(() => {}));
+    if (last !== undefined) await waitAtMost(FAREWELL_MS, this.#packets.send(last).catch(() => {}));
     this.close();
   };
 
   /** Returns the packet that tells the client of a refusal, if there is one. */
-  #farewell({ reason, message }: MqttError): Uint8Array | undefined {
-    const { version } = this.#packets;
-    if (this.#isOpen) return version === 5 ? encodeDisconnect(reason, message) : undefined;
+  #farewell({ reason: reasonCode, message }: MqttError): Mqtt.Packet | undefined {
+    const properties = { reasonString: message };
+    if (this.#isOpen) {
+      if (this.#packets.dialect.protocolVersion !== 5) return undefined;
+      // Only a CONNACK may have that reason. A client takes such a DISCONNECT for malformed.
+      const allowed = reasonCode === Reason.serverUnavailable ? Reason.unspecifiedError : reasonCode;
+      return { cmd: "disconnect", reasonCode: allowed, properties };
+    }
     // Without a CONNECT, the client may speak another protocol.
-    if (this.#clientId === undefined && reason !== Reason.unsupportedProtocolVersion) return undefined;
-    return encodeConnack(version, { reason, properties: { reasonString: message } });
+    if (this.#clientId === undefined && reasonCode !== Reason.unsupportedProtocolVersion) return undefined;
+    return { cmd: "connack", sessionPresent: false, reasonCode, returnCode: connectReturnCode(reasonCode), properties };
   }
 
   async #end(): Promise<void> {
-    const service = this.#service;
-    if (service === undefined) return;
-    service.forget();
-    await service.subscriber.end();
-    this.#host.sessions.release(this.#name, service.session);
-    try {
-      if (this.#will !== undefined) await service.publisher.publish(this.#will);
-    } catch (error) {
-      this.#host.report(`cannot publish the will of ${JSON.stringify(this.#clientId)}: ${messageOf(error)}`);
-    }
+    if (this.#opening === undefined) return;
+    this.#service?.forget();
+    await this.#service?.subscriber.end();
+    await this.#host.sessions.release(this.#name, (await this.#opening).session, this.#will);
   }
 
   /** Accepts a client. Returns `undefined` if the connection has closed meanwhile. */
-  async #connect(packet: ConnectPacket): Promise<Service | undefined> {
-    const { version, cleanStart, keepAliveSeconds, will, password, properties } = packet;
-    this.#packets.version = version;
+  async #connect(packet: Mqtt.IConnectPacket): Promise<Service | undefined> {
+    const { protocolVersion, clean: isClean = true, keepalive = 0, will, properties = {} } = packet;
+    const password = packet.password?.toString();
     this.#clientId = packet.clientId;
+    if (properties.receiveMaximum === 0 || properties.maximumPacketSize === 0) {
+      throw new MqttError(Reason.protocolError, "a CONNECT has a maximum of 0, so the client could receive nothing");
+    }
     if (properties.authenticationMethod !== undefined) {
       throw new MqttError(Reason.badAuthenticationMethod, "this server authenticates clients only by a password");
     }
-    if (packet.clientId === "" && version === 4 && !cleanStart) {
+    if (packet.clientId === "" && protocolVersion === 4 && !isClean) {
       throw new MqttError(Reason.clientIdentifierNotValid, "a session that is to be kept needs a client identifier");
     }
     if (packet.clientId.length > MAX_ID_CHARACTERS) {
@@ -235,6 +242,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
       );
     }
     const { access, keep } = await this.#host.logIn(password);
+    if (this.#isEnding) return undefined;
     if (will !== undefined) checkedTopic(will, access);
     const assignedClientIdentifier = packet.clientId === "" ? crypto.randomUUID() : undefined;
     const id = assignedClientIdentifier ?? packet.clientId;
@@ -243,81 +251,83 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     this.#host.connected();
     // Clients with other tokens cannot take over the session. The name in a token has no space.
     this.#name = `${access?.name ?? ""} ${id}`;
-    const lifetimeMs = this.#host.capabilities.canResume ? lifetimeOf(packet) : 0;
-    const options = { isClean: cleanStart, lifetimeMs };
-    const { session, isPresent } = await this.#host.sessions.open(this.#name, this, options);
+    const wantedSeconds = protocolVersion === 5 ? properties.sessionExpiryInterval ?? 0 : isClean ? 0 : Infinity;
+    const lifetimeMs = this.#lifetimeMs(wantedSeconds);
+    this.#opening = this.#host.sessions.open(this.#name, this, { isClean, lifetimeMs });
+    const { session, isPresent } = await this.#opening;
     // The connection may have closed while it waited for another one to end.
-    if (this.#isEnding) {
-      this.#host.sessions.release(this.#name, session);
-      return undefined;
-    }
+    if (this.#isEnding) return undefined;
     const client: ConnectedClient = { host: this.#host, packets: this.#packets, id, access, session, fail: this.#fail };
-    const subscriber = new ClientSubscriber(client, properties);
+    const outbox = new Outbox(client, packet);
+    const subscriber = new ClientSubscriber(client, outbox);
+    const publisher = new ClientPublisher(client, properties.requestProblemInformation);
     const forget = keep(async (changed, reason = "the permissions of the token have changed") => {
       client.access = changed ?? NONE;
       if (changed !== undefined && await subscriber.isPermitted()) return;
       this.#fail(new MqttError(Reason.notAuthorized, reason));
     });
-    this.#service = { session, subscriber, publisher: new ClientPublisher(client), forget };
-    const begin = await subscriber.resume();
+    this.#service = { session, subscriber, publisher, outbox, forget, isDurable: wantedSeconds > 0 };
+    const start = await subscriber.resume();
     this.#isOpen = true;
-    this.#will = will;
-    this.#keepAliveMs = keepAliveSeconds * 1000;
-    await this.#packets.write(encodeConnack(version, {
-      reason: Reason.success,
-      isSessionPresent: isPresent,
+    // A closure would keep this connection in memory for as long as the will waits.
+    this.#will = willOf(packet, client, this.#host.logIn.bind(undefined, password));
+    this.#keepAliveMs = keepalive * 1000;
+    await this.#packets.send({
+      cmd: "connack",
+      sessionPresent: isPresent,
+      reasonCode: Reason.success,
+      returnCode: Reason.success,
       properties: {
         assignedClientIdentifier,
         sessionExpiryInterval: lifetimeMs / 1000,
         receiveMaximum: MAX_RECEIVED,
         maximumPacketSize: this.#host.maxPacketBytes,
-        subscriptionIdentifierAvailable: 0,
-        sharedSubscriptionAvailable: 0,
+        topicAliasMaximum: MAX_ALIAS,
       },
-    }));
-    begin();
+    });
+    outbox.resend().catch(this.#fail);
+    start();
     return this.#service;
   }
 
-  /** Handles a packet. Returns whether there may be another. */
-  async #handle(packet: ClientPacket, { session, publisher, subscriber }: Service): Promise<boolean> {
-    switch (packet.type) {
+  /** Returns how long the server keeps a session after its connection, in milliseconds. */
+  #lifetimeMs(wantedSeconds: number): number {
+    return Math.min(wantedSeconds * 1000, MAX_SESSION_MS);
+  }
+
+  /** Handles a packet. */
+  #handle(packet: Mqtt.Packet, service: Service): Promise<void> | void {
+    switch (packet.cmd) {
       case "publish":
-        await publisher.receive(packet);
-        return true;
+        return service.publisher.receive(packet);
       case "pubrel":
-        await publisher.release(packet.id);
-        return true;
+        return service.publisher.release(packet.messageId ?? 0);
       case "puback":
-        subscriber.acknowledge(packet.id);
-        return true;
+      case "pubrec":
+      case "pubcomp":
+        return service.outbox.acknowledge(packet);
       case "subscribe":
-        if (packet.properties.subscriptionIdentifier !== undefined) {
-          throw new MqttError(
-            Reason.subscriptionIdentifiersNotSupported,
-            "this server has no subscription identifiers",
-          );
-        }
-        await subscriber.subscribe(packet.id, packet.filters);
-        return true;
+        return service.subscriber.subscribe(packet);
       case "unsubscribe":
-        await subscriber.unsubscribe(packet.id, packet.filters);
-        return true;
+        return service.subscriber.unsubscribe(packet);
       case "pingreq":
-        await this.#packets.write(encodePingresp());
-        return true;
+        return this.#packets.send({ cmd: "pingresp" });
       case "disconnect":
-        if (packet.reason !== Reason.disconnectWithWill) this.#will = undefined;
-        if (packet.properties.sessionExpiryInterval === 0) session.lifetimeMs = 0;
-        return false;
+        return this.#disconnect(packet, service);
       default:
-        throw new MqttError(Reason.protocolError, `a client may not send a ${packet.type.toUpperCase()} now`);
+        throw new MqttError(Reason.protocolError, `a client may not send a ${packet.cmd.toUpperCase()} now`);
     }
   }
-}
 
-/** How long the client wants its session to outlast the connection, in milliseconds. */
-function lifetimeOf({ version, cleanStart, properties }: ConnectPacket): number {
-  if (version === 4) return cleanStart ? 0 : MAX_SESSION_MS;
-  return Math.min((properties.sessionExpiryInterval ?? 0) * 1000, MAX_SESSION_MS);
+  #disconnect({ reasonCode = Reason.success, properties }: Mqtt.IDisconnectPacket, service: Service): void {
+    const seconds = properties?.sessionExpiryInterval;
+    if (seconds !== undefined) {
+      if (seconds > 0 && !service.isDurable) {
+        throw new MqttError(Reason.protocolError, "a DISCONNECT cannot keep a session whose CONNECT has no expiry");
+      }
+      service.session.lifetimeMs = this.#lifetimeMs(seconds);
+    }
+    if (reasonCode === Reason.success) this.#will = undefined;
+    this.close();
+  }
 }

@@ -1,5 +1,5 @@
 /**
- * Publishes the messages of a client, and acknowledges each once the bus has it.
+ * Publishes the messages of a client, and acknowledges each once the bus has it. Also publishes its will.
  *
  * @module
  */
@@ -7,12 +7,14 @@ import type { Access } from "../auth/access.ts";
 import { withPublisher } from "../auth/publisher_header.ts";
 import type { Published } from "../bus/bus.ts";
 import { checkTopic } from "../bus/event/topic.ts";
+import { messageOf } from "../internal/errors.ts";
 import { EVENT_BYTES } from "../bus/subscription/subscription.ts";
-import type { ConnectedClient } from "./connected_client.ts";
-import { headersOf } from "./protocol/message.ts";
-import { encodeAcknowledgement, type Message, PacketType, type PublishPacket } from "./protocol/packet.ts";
+import type { ClientHost, ConnectedClient } from "./connected_client.ts";
+import type { Mqtt } from "./protocol/codec.ts";
+import { flagHeaders, type Message, propertyHeaders } from "./protocol/message.ts";
 import { MqttError, Reason, toMqttError } from "./protocol/reason.ts";
-import { topicOfName } from "./protocol/topic.ts";
+import { checkLength, topicOfName } from "./protocol/topic.ts";
+import type { Session, Will } from "./sessions.ts";
 
 /**
  * Maximum bytes of a client's messages that the bus has not answered. Beyond that, the server does not read from the
@@ -23,6 +25,9 @@ const MAX_PUBLISHING_BYTES = 256 * 1024;
 /** Maximum number of messages with quality of service 2 that a client has not released. */
 export const MAX_RECEIVED = 1000;
 
+/** Maximum topic alias of a client. */
+export const MAX_ALIAS = 16;
+
 /**
  * Returns the topic of a message that a client may publish.
  *
@@ -31,10 +36,7 @@ export const MAX_RECEIVED = 1000;
  * @throws {MqttError} If it may not publish the message.
  * @throws {TopicError} If a bus cannot have the topic.
  */
-export function checkedTopic({ topic: name, properties }: Message, access: Access | undefined): string {
-  if (properties.topicAlias !== undefined) {
-    throw new MqttError(Reason.topicAliasInvalid, "this server has no topic aliases");
-  }
+export function checkedTopic({ topic: name }: Message, access: Access | undefined): string {
   const topic = topicOfName(name);
   checkTopic(topic);
   if (access?.mayPublish(topic) === false) {
@@ -43,83 +45,146 @@ export function checkedTopic({ topic: name, properties }: Message, access: Acces
   return topic;
 }
 
+/** The parts of a client that publishing needs. They do not refer to its connection. */
+interface Author {
+  readonly host: Pick<ClientHost, "bus" | "capabilities" | "report">;
+  readonly id: string;
+  readonly session: Session;
+}
+
+/**
+ * Publishes a message.
+ *
+ * @throws {MqttError} If the client may not publish it.
+ * @throws {TopicError} If a bus cannot have the topic.
+ * @throws {BusError} If the bus does not take it.
+ */
+async function publish(
+  message: Message,
+  { host, id, session }: Author,
+  access: Access | undefined,
+): Promise<Published> {
+  const { bus, capabilities } = host;
+  const flags = capabilities.hasHeaders ? flagHeaders(message, session.hasUsedNoLocal ? id : undefined) : {};
+  const headers = withPublisher({ ...propertyHeaders(message), ...flags }, access, bus);
+  // A copy, since the payload would keep its whole packet in memory.
+  const payload = typeof message.payload === "string" ? message.payload : new Uint8Array(message.payload);
+  return await bus.publish(checkedTopic(message, access), payload, { headers });
+}
+
+/**
+ * Prepares the will of a client. It may wait for a day, so it does not keep the connection in memory.
+ *
+ * @param packet the CONNECT
+ * @param client the client
+ * @param accessNow returns the permissions of the client when the will is due, or throws if it has none any more
+ * @returns `undefined` if the client has no will
+ */
+export function willOf(
+  { will, length = 0 }: Mqtt.IConnectPacket,
+  { host: { bus, capabilities, report }, id, session }: Author,
+  accessNow: () => Promise<{ readonly access: Access | undefined }>,
+): Will | undefined {
+  return will && {
+    delayMs: (will.properties?.willDelayInterval ?? 0) * 1000,
+    bytes: length + sizeOf(will),
+    async publish() {
+      try {
+        const { access } = await accessNow();
+        await publish(will, { host: { bus, capabilities, report }, id, session }, access);
+      } catch (error) {
+        report(`cannot publish the will of ${JSON.stringify(id)}: ${messageOf(error)}`);
+      }
+    },
+  };
+}
+
 /** Publishes for one client. */
 export class ClientPublisher {
   readonly #client: ConnectedClient;
+  readonly #wantsReasons: boolean;
+  /** The topic names by their aliases. */
+  readonly #aliases = new Map<number, string>();
   /** Resolves when the messages so far have been answered. */
   #answered = Promise.resolve();
   #publishingBytes = 0;
 
-  /** @param client the client */
-  constructor(client: ConnectedClient) {
+  /**
+   * @param client the client
+   * @param wantsReasons whether the answer to a refused message may have a text
+   */
+  constructor(client: ConnectedClient, wantsReasons = true) {
     this.#client = client;
+    this.#wantsReasons = wantsReasons;
   }
 
   /**
    * Publishes a message. Answers the messages in their order. Waits for the bus only if too many bytes are unanswered.
    */
-  async receive(packet: PublishPacket): Promise<void> {
-    const { session, fail } = this.#client;
+  async receive(packet: Mqtt.IPublishPacket): Promise<void> {
+    const { session, access, fail } = this.#client;
+    const { messageId: id = 0, qos } = packet;
+    const topic = this.#topicOf(packet);
     // The client may have sent the message over an earlier connection, and the bus may still refuse it.
-    const earlier = packet.qos === 2 ? session.received.get(packet.id) : undefined;
-    if (packet.qos === 2 && earlier === undefined && session.received.size >= MAX_RECEIVED) {
+    const earlier = qos === 2 ? session.received.get(id) : undefined;
+    if (qos === 2 && earlier === undefined && session.received.size >= MAX_RECEIVED) {
       throw new MqttError(Reason.receiveMaximumExceeded, `the client has not released ${MAX_RECEIVED} messages`);
     }
-    const publishing = earlier ?? this.publish(packet);
-    if (packet.qos === 2) session.received.set(packet.id, publishing);
+    const publishing = earlier ?? publish({ ...packet, topic }, this.#client, access);
+    if (qos === 2) session.received.set(id, publishing);
     // `#answer` handles a failure later. Until then, the unhandled rejection would end the process.
     publishing.catch(() => {});
     const bytes = sizeOf(packet);
     this.#publishingBytes += bytes;
     this.#answered = this.#answered.then(async () => {
-      await this.#answer(packet, publishing).catch(fail);
+      await this.#answer(id, qos, publishing).catch(fail);
       this.#publishingBytes -= bytes;
     });
     if (this.#publishingBytes > MAX_PUBLISHING_BYTES) await this.#answered;
   }
 
   /** Handles a PUBREL: the client will not send this message with quality of service 2 again. */
-  async release(id: number): Promise<void> {
+  async release(messageId: number): Promise<void> {
     const { session, packets } = this.#client;
-    const reason = session.received.delete(id) ? Reason.success : Reason.packetIdentifierNotFound;
-    await packets.write(encodeAcknowledgement(packets.version, PacketType.pubcomp, id, reason));
+    const reasonCode = session.received.delete(messageId) ? Reason.success : Reason.packetIdentifierNotFound;
+    await packets.send({ cmd: "pubcomp", messageId, reasonCode });
   }
 
-  /**
-   * Publishes a message.
-   *
-   * @throws {MqttError} If the client may not publish it.
-   * @throws {TopicError} If a bus cannot have the topic.
-   * @throws {BusError} If the bus does not take it.
-   */
-  async publish(message: Message): Promise<Published> {
-    const { host, access } = this.#client;
-    const headers = withPublisher(headersOf(message.properties), access, host.bus);
-    return await host.bus.publish(checkedTopic(message, access), message.payload, { headers });
+  /** Returns the topic name of a message. A message with a name and an alias defines the alias. */
+  #topicOf({ topic, properties }: Mqtt.IPublishPacket): string {
+    const alias = properties?.topicAlias;
+    if (alias === undefined) return topic;
+    if (alias === 0 || alias > MAX_ALIAS) {
+      throw new MqttError(Reason.topicAliasInvalid, `the topic alias ${alias} is not between 1 and ${MAX_ALIAS}`);
+    }
+    checkLength(topic, Reason.topicNameInvalid);
+    if (topic !== "") this.#aliases.set(alias, topic);
+    const name = this.#aliases.get(alias);
+    if (name === undefined) throw new MqttError(Reason.protocolError, `the topic alias ${alias} has no topic`);
+    return name;
   }
 
-  async #answer({ id, qos }: PublishPacket, publishing: Promise<Published>): Promise<void> {
+  async #answer(messageId: number, qos: Mqtt.QoS, publishing: Promise<Published>): Promise<void> {
     const { session, packets } = this.#client;
-    const { version } = packets;
-    const type = qos === 1 ? PacketType.puback : PacketType.pubrec;
+    const cmd = qos === 1 ? "puback" : "pubrec";
     try {
       await publishing;
     } catch (error) {
-      session.received.delete(id);
+      session.received.delete(messageId);
       const refusal = toMqttError(error);
       // Throwing closes the connection. Version 3.1.1 cannot report a refusal. If the bus has failed, the client must
       // reconnect and send the message again.
-      if (version === 4 || qos === 0 || refusal === undefined || refusal.reason === Reason.serverUnavailable) {
-        throw error;
-      }
-      return await packets.write(encodeAcknowledgement(version, type, id, refusal.reason, refusal.message));
+      const hasAnswer = packets.dialect.protocolVersion === 5 && qos > 0;
+      if (!hasAnswer || refusal === undefined || refusal.reason === Reason.serverUnavailable) throw error;
+      const properties = this.#wantsReasons ? { reasonString: refusal.message } : undefined;
+      return await packets.send({ cmd, messageId, reasonCode: refusal.reason, properties });
     }
-    if (qos > 0) await packets.write(encodeAcknowledgement(version, type, id));
+    if (qos > 0) await packets.send({ cmd, messageId, reasonCode: Reason.success });
   }
 }
 
 /** Returns the approximate memory of a message, in bytes. Each user property takes as much as a small event. */
-function sizeOf({ payload, properties: { userProperties = [] } }: Message): number {
-  const texts = userProperties.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
-  return payload.length + texts + (1 + userProperties.length) * EVENT_BYTES;
+function sizeOf({ payload, properties }: Message): number {
+  const texts = Object.entries(properties?.userProperties ?? {}).flat(2);
+  return texts.reduce((sum, text) => sum + text.length + EVENT_BYTES / 2, payload.length + EVENT_BYTES);
 }

@@ -18,6 +18,7 @@ import { WsConnections } from "../serving/transports/ws.ts";
 import { capabilitiesOf } from "./capabilities.ts";
 import { MqttClient, type ProtocolHosts, webSocketApp } from "./client.ts";
 import type { Login } from "./connection.ts";
+import { SharedFeeds } from "./feed.ts";
 import { MqttError, Reason } from "./protocol/reason.ts";
 import { Sessions } from "./sessions.ts";
 
@@ -106,7 +107,7 @@ export interface ServedMqtt extends AsyncDisposable {
 const INCOMPLETE_BYTES = 256 * 1024 * 1024;
 const INCOMPLETE_PACKETS = 4;
 
-/** Maximum bytes of all large messages that clients have yet to read. */
+/** Maximum bytes of all large messages that clients have yet to read, and of the events that sessions hold. */
 const UNREAD_BYTES = 1024 * 1024 * 1024;
 
 /** Maximum number of sessions and subscriptions of clients that are away. */
@@ -124,7 +125,7 @@ const CHECK_MS = 1000;
 
 /**
  * Serves a bus over MQTT 3.1.1 and 5, as `ollie mqtt` does. The topic `home.kitchen` is `home/kitchen` there. After a
- * client has subscribed, it first receives the last event of each topic, as retained messages.
+ * client has subscribed, it first receives the last retained event of each topic.
  *
  * @param bus the bus to serve; it stays the caller's
  * @param options where to listen, which clients to let in, and limits
@@ -163,6 +164,7 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     bus,
     capabilities,
     sessions,
+    sharedFeeds: new SharedFeeds(),
     memory,
     strangersMemory,
     unread: new MemoryBudget(UNREAD_BYTES),
@@ -199,13 +201,13 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
   const checks = setInterval(() => {
     const now = performance.now();
     for (const client of clients) client.check(now);
-    sessions.removeExpired();
+    sessions.expire(Date.now());
   }, CHECK_MS);
   const shutDown = async () => {
     clearInterval(checks);
     listener.close();
     await Promise.all(Array.from(clients, (client) => client.shutDown()));
-    await Promise.all([accepting, http.shutdown()]);
+    await Promise.all([accepting, http.shutdown(), sessions.expire(Infinity)]);
   };
   const close = () => closed ??= shutDown();
   return {
@@ -220,13 +222,13 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
 /** Finds the permissions of a client by its password, as a hub finds them by the token in a request. */
 async function logIn(clients: ClientAccess, password: string | undefined): Promise<Login> {
   try {
-    // A header with a space at its end, and many inside, takes Deno seconds.
-    const headers = password === undefined ? undefined : { authorization: `Bearer ${password.trimEnd()}` };
+    // A password may have characters that no token has, and that a header cannot have.
+    const token = password?.trim() ?? "";
+    const headers = /^[!-\xff]+$/.test(token) ? { authorization: `Bearer ${token}` } : undefined;
     const request = new Request("http://localhost/", { headers });
     return { access: await clients.of(request), keep: (listener) => clients.keep(request, listener) };
   } catch (error) {
-    // A password may have characters that a header cannot have. That causes a TypeError.
-    if (!(error instanceof HttpError || error instanceof TypeError)) throw error;
+    if (!(error instanceof HttpError)) throw error;
     throw new MqttError(
       Reason.badUserNameOrPassword,
       password === undefined

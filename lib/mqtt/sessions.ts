@@ -1,11 +1,16 @@
 /**
  * The sessions of a server: what it knows of each client. A session can outlast its connection, so that the client
- * resumes.
+ * resumes. The will of the client can wait for that.
  *
  * @module
  */
 import type { Published } from "../bus/bus.ts";
-import type { ClientSubscription } from "./client_subscription.ts";
+import type { BusEvent } from "../bus/event/event.ts";
+import type { StartPosition } from "../bus/position/position.ts";
+import { queuedBytes } from "../bus/subscription/subscription.ts";
+import type { MemoryBudget, MemoryOwner } from "../internal/memory.ts";
+import type { Feed, FeedOptions } from "./feed.ts";
+import type { Mqtt } from "./protocol/codec.ts";
 
 /** The connection of a session, as {@linkcode Sessions} uses it. */
 export interface SessionOwner {
@@ -13,26 +18,127 @@ export interface SessionOwner {
   takeOver(): Promise<void>;
 }
 
-/** What a server knows of a client. */
-export interface Session {
+/** Options of a subscription, by their names in the standard. */
+export interface SubscriptionOptions {
+  /** Maximum quality of service. */
+  readonly qos: Mqtt.QoS;
+  /** Whether the client does not want its own messages. */
+  readonly noLocal: boolean;
+  /** Whether live messages keep the retain flag of their publisher. */
+  readonly retainAsPublished: boolean;
+  /** A number of the client, which each message carries. */
+  readonly subscriptionIdentifier: number | undefined;
+}
+
+/** A topic filter that a client has subscribed to. */
+export interface SessionSubscription {
+  /** Reads its events. */
+  readonly feed: Feed;
+  /** Leaves the feed for good. */
+  readonly release: () => void;
+  /** The options of the last SUBSCRIBE. */
+  options: SubscriptionOptions;
+  /** Whether the client is yet to receive the retained messages. */
+  owesRetained: boolean;
+}
+
+/** The flags of an event for one subscription, and where the bus has the event. */
+export interface Delivery {
+  readonly qos: Mqtt.QoS;
+  readonly retain: boolean;
+  readonly subscriptionIdentifier: number | undefined;
+  readonly eventId: string;
+  /** A subscription with these filters, from this position, begins with the event. */
+  readonly filters: readonly string[];
+  readonly from: StartPosition;
+  /** Receives the gap if the event has been removed. */
+  readonly onMissed: FeedOptions["onMissed"];
+  /** The event itself, if the bus cannot return it again. */
+  readonly held?: HeldEvent;
+}
+
+/** An event that the server keeps until a client has acknowledged it, or the memory is needed. */
+export class HeldEvent implements MemoryOwner {
+  /** The event, until it is dropped. */
+  event: BusEvent | undefined;
+  readonly #memory: MemoryBudget;
+
+  /**
+   * @param event the event
+   * @param memory the memory to take its bytes from
+   */
+  constructor(event: BusEvent, memory: MemoryBudget) {
+    this.#memory = memory;
+    if (memory.take(this, queuedBytes(event))) this.event = event;
+  }
+
+  drop(): void {
+    this.#memory.give(this);
+    this.event = undefined;
+  }
+}
+
+/** The state of a client, which can outlast its connection. */
+export class Session {
   /** The subscriptions by topic filter. */
-  readonly subscriptions: Map<string, ClientSubscription>;
+  readonly subscriptions = new Map<string, SessionSubscription>();
   /**
    * The received messages with quality of service 2, by their identifiers, with the answer of the bus. The client may
    * send them again until it releases them.
    */
-  readonly received: Map<number, Promise<Published>>;
+  readonly received = new Map<number, Promise<Published>>();
+  /**
+   * The messages that the client has yet to acknowledge, by their identifiers, the oldest first. One of quality 2 is
+   * `"released"` from its PUBREC to its PUBCOMP.
+   */
+  readonly inFlight = new Map<number, Delivery | "released">();
+  /** The identifier of the last message to the client. */
+  lastId = 0;
+  /** Whether the events of the client must name it, so that its subscriptions can leave them out. */
+  hasUsedNoLocal = false;
   /** How long the session outlasts its connection, in milliseconds. */
-  lifetimeMs: number;
+  lifetimeMs = 0;
+
+  /** Removes a subscription. */
+  unsubscribe(filter: string): void {
+    this.subscriptions.get(filter)?.release();
+    this.subscriptions.delete(filter);
+  }
+
+  /** Records that a message in flight is not sent again. With `"released"`, its identifier stays in use. */
+  settle(id: number, state?: "released"): void {
+    const delivery = this.inFlight.get(id);
+    if (typeof delivery === "object") delivery.held?.drop();
+    if (state === undefined) this.inFlight.delete(id);
+    else this.inFlight.set(id, state);
+  }
+
+  /** Removes all subscriptions and messages in flight. */
+  end(): void {
+    for (const id of this.inFlight.keys()) this.settle(id);
+    for (const filter of this.subscriptions.keys()) this.unsubscribe(filter);
+  }
+}
+
+/** The message that the server publishes for a client whose connection has broken. */
+export interface Will {
+  /** How long the server waits for the client to return, in milliseconds. */
+  readonly delayMs: number;
+  /** Its approximate memory, in bytes. */
+  readonly bytes: number;
+  /** Publishes it. Never rejects. */
+  readonly publish: () => Promise<void>;
 }
 
 /** The session of a client that is away. */
 interface KeptSession {
   readonly session: Session;
-  /** When to remove it, in milliseconds since 1970. */
-  readonly expires: number;
+  /** When the connection has closed, in milliseconds since 1970. */
+  readonly since: number;
+  /** The will, until it is published. */
+  will: Will | undefined;
   /**
-   * What it counts as in the limit: 1, and the number of its subscriptions and received messages at that moment. The
+   * Its share of the limit: 1, and its subscriptions, messages and kilobytes of will at that moment. The
    * session may shrink later, when the bus refuses a message.
    */
   readonly size: number;
@@ -47,8 +153,8 @@ export class Sessions {
   readonly #maxKept: number;
 
   /**
-   * @param maxKept maximum number of sessions of clients that are away, with their subscriptions and received messages;
-   * the oldest sessions are removed first
+   * @param maxKept maximum number of sessions of clients that are away, with their subscriptions and messages; the
+   * oldest sessions are removed first
    */
   constructor(maxKept: number) {
     this.#maxKept = maxKept;
@@ -70,37 +176,59 @@ export class Sessions {
     // Check again after each wait, since another connection may have taken the session first.
     for (let other; (other = this.#owners.get(name)) !== undefined;) await other.takeOver();
     this.#owners.set(name, owner);
-    const kept = this.#kept.get(name);
-    this.#remove(name);
-    const isPresent = kept !== undefined && !isClean && kept.expires > Date.now();
-    const session: Session = isPresent ? kept.session : { subscriptions: new Map(), received: new Map(), lifetimeMs };
+    await this.#expire(name, isClean ? Infinity : Date.now());
+    const kept = this.#take(name);
+    const session = kept?.session ?? new Session();
     session.lifetimeMs = lifetimeMs;
-    return { session, isPresent };
+    return { session, isPresent: kept !== undefined };
   }
 
-  /** Records that the connection of a session has closed. */
-  release(name: string, session: Session): void {
-    this.#owners.delete(name);
-    if (session.lifetimeMs === 0) return;
-    const size = 1 + session.received.size + session.subscriptions.size;
-    this.#kept.set(name, { session, expires: Date.now() + session.lifetimeMs, size });
+  /**
+   * Records that the connection of a session has closed.
+   *
+   * @param name of the client
+   * @param session its session
+   * @param will is published after its delay, or when the session ends, unless the client has resumed the session
+   */
+  async release(name: string, session: Session, will?: Will): Promise<void> {
+    const { subscriptions, received, inFlight } = session;
+    const size = 1 + subscriptions.size + received.size + inFlight.size + Math.floor((will?.bytes ?? 0) / 1024);
+    this.#kept.set(name, { session, since: Date.now(), will, size });
     this.#keptSize += size;
+    // The will comes before the messages of the next connection.
+    await this.#expire(name, Date.now());
+    this.#owners.delete(name);
     for (const oldest of this.#kept.keys()) {
       if (this.#keptSize <= this.#maxKept) return;
-      this.#remove(oldest);
+      this.#expire(oldest, Infinity);
     }
   }
 
-  /** Removes the sessions that have expired. */
-  removeExpired(): void {
-    const now = Date.now();
-    for (const [name, { expires }] of this.#kept) if (expires <= now) this.#remove(name);
+  /**
+   * Publishes the wills that are due, and removes the sessions that have expired.
+   *
+   * @param now milliseconds since 1970; `Infinity` ends all sessions of clients that are away
+   */
+  async expire(now: number): Promise<void> {
+    const wills = this.#kept.keys().map((name) => this.#expire(name, now));
+    await Promise.all(wills.filter((publishing) => publishing !== undefined));
   }
 
-  #remove(name: string): void {
+  #expire(name: string, now: number): Promise<void> | undefined {
     const kept = this.#kept.get(name);
-    if (kept === undefined) return;
+    if (kept === undefined) return undefined;
+    const { session, since, will } = kept;
+    const awayMs = Math.max(now - since, 0);
+    if (awayMs >= session.lifetimeMs) this.#take(name)?.session.end();
+    if (will === undefined || awayMs < Math.min(will.delayMs, session.lifetimeMs)) return undefined;
+    kept.will = undefined;
+    return will.publish();
+  }
+
+  #take(name: string): KeptSession | undefined {
+    const kept = this.#kept.get(name);
     this.#kept.delete(name);
-    this.#keptSize -= kept.size;
+    this.#keptSize -= kept?.size ?? 0;
+    return kept;
   }
 }

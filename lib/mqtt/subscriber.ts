@@ -1,252 +1,227 @@
 /**
- * The subscriptions of a client, and the events that it receives.
+ * Adds, resumes and removes the subscriptions of a connected client, as far as its permissions allow.
  *
  * @module
  */
-import type { BusEvent } from "../bus/event/event.ts";
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { Queue } from "../internal/async/queue.ts";
-import { ClientSubscription, type Delivery, type InTurn } from "./client_subscription.ts";
-import type { ConnectedClient } from "./connected_client.ts";
-import { messageOfEvent } from "./protocol/message.ts";
-import { encodePublish, encodeReasons, PacketType, type SubscribeFilter } from "./protocol/packet.ts";
-import type { Properties } from "./protocol/properties.ts";
+import { ClientSubscription } from "./client_subscription.ts";
+import type { ClientHost, ConnectedClient } from "./connected_client.ts";
+import { Feed, type FeedOptions } from "./feed.ts";
+import type { Outbox } from "./outbox.ts";
+import type { Mqtt } from "./protocol/codec.ts";
 import { MqttError, Reason, toMqttError } from "./protocol/reason.ts";
 import { type BusFilters, busFiltersOf } from "./protocol/topic.ts";
-
-/** Maximum number of messages that a client has yet to acknowledge. */
-const MAX_IN_FLIGHT = 100;
+import type { SessionSubscription, SubscriptionOptions } from "./sessions.ts";
 
 /** Maximum number of subscriptions of a client for which the server searches the bus at the same time. */
 const MAX_SEARCHES = 8;
 
-const DELIVERED: Delivery = { acknowledged: Promise.resolve() };
+/** The values of the option Retain Handling that ask for retained messages. */
+const RetainHandling = { always: 0, ifNew: 1 } as const;
 
 /** Subscribes for one client. */
 export class ClientSubscriber {
   readonly #client: ConnectedClient;
-  readonly #inFlight: InFlight;
-  readonly #maxPacketBytes: number;
-  /** Each promise resolves when some earlier subscriptions have the last events of their topics. */
-  readonly #searches = Array.from({ length: MAX_SEARCHES }, () => Promise.resolve());
-  #lastSearch = 0;
+  readonly #outbox: Outbox;
+  /** The subscriptions of the session that this connection has begun, by topic filter. */
+  readonly #begun = new Map<string, ClientSubscription>();
+  /** The subscriptions that wait for their turn to search for retained messages. */
+  readonly #toSearch = new Set<ClientSubscription>();
+  #searches = 0;
   /** Whether the connection has closed. Then another one may use the session, so this object must not change it. */
   #hasEnded = false;
 
   /**
    * @param client the client
-   * @param properties of its CONNECT, which have its limits
+   * @param outbox sends its messages
    */
-  constructor(client: ConnectedClient, { receiveMaximum = Infinity, maximumPacketSize = Infinity }: Properties) {
+  constructor(client: ConnectedClient, outbox: Outbox) {
     this.#client = client;
-    this.#inFlight = new InFlight(Math.min(receiveMaximum, MAX_IN_FLIGHT));
-    this.#maxPacketBytes = maximumPacketSize;
+    this.#outbox = outbox;
   }
 
   /**
    * Resumes the subscriptions of the session. Returns a function that begins to send events. Call it after the CONNACK.
    */
   async resume(): Promise<() => void> {
-    const { subscriptions } = this.#client.session;
+    const { session } = this.#client;
     // An earlier connection may have had a token with the same name and more permissions.
-    for (const [filter, subscription] of subscriptions) {
+    for (const [filter, { feed }] of session.subscriptions) {
       if (isTurnOver()) await yieldToEventLoop();
       if (this.#hasEnded) return () => {};
-      if (!this.#mayRead(subscription)) subscriptions.delete(filter);
+      if (!this.#mayRead(feed.options.filters)) session.unsubscribe(filter);
     }
-    return await this.#beginAll(new Set(subscriptions.values()));
+    return await this.#beginAll(new Map(session.subscriptions));
   }
 
-  /** Adds subscriptions. Answers once each of them receives every new event. */
-  async subscribe(id: number, filters: readonly SubscribeFilter[]): Promise<void> {
-    const { packets, session, host } = this.#client;
-    const added = new Set<ClientSubscription>();
-    const known = new Set<ClientSubscription>();
-    const reasons: number[] = [];
-    for (const asked of filters) {
-      if (isTurnOver()) await yieldToEventLoop();
+  /**
+   * Adds subscriptions, or changes their options. Answers once each of them receives every new event.
+   *
+   * @throws {MqttError} If the packet breaks a rule of the protocol.
+   */
+  async subscribe({ messageId, subscriptions, properties }: Mqtt.ISubscribePacket): Promise<void> {
+    const { packets, host, id } = this.#client;
+    const identifier = properties?.subscriptionIdentifier;
+    if (identifier === 0) throw new MqttError(Reason.protocolError, "a subscription has the identifier 0");
+    const accepted = new Map<string, SessionSubscription>();
+    const granted: number[] = [];
+    for (const asked of subscriptions) {
+      // The first filter does not wait, so that a later PUBLISH of another client does not overtake it.
+      if (granted.length > 0 && isTurnOver()) await yieldToEventLoop();
       if (this.#hasEnded) return;
       try {
-        const old = session.subscriptions.get(asked.filter);
-        const subscription = old ?? this.#add(asked);
-        subscription.qos = Math.min(asked.qos, 1);
-        if (asked.retainHandling === 0 || (asked.retainHandling === 1 && old === undefined)) subscription.oweLatest();
-        if (old === undefined) added.add(subscription);
-        else if (!added.has(old)) known.add(old);
-        reasons.push(subscription.qos);
+        accepted.set(asked.topic, this.#accept(asked, identifier));
+        granted.push(asked.qos);
       } catch (error) {
         const refusal = toMqttError(error);
-        if (refusal === undefined) throw error;
-        host.report(`refuses a subscription of ${JSON.stringify(this.#client.id)}: ${refusal.message}`);
-        reasons.push(refusal.reason);
+        if (refusal === undefined || refusal.reason === Reason.protocolError) throw error;
+        host.report(`refuses a subscription of ${JSON.stringify(id)}: ${refusal.message}`);
+        granted.push(packets.dialect.protocolVersion === 5 ? refusal.reason : Reason.unspecifiedError);
       }
     }
-    const begin = await this.#beginAll(added);
-    await packets.write(encodeReasons(packets.version, PacketType.suback, id, reasons));
-    begin();
-    for (const subscription of known) this.#run(subscription.sendLatest(this.#deliver, this.#inTurn));
+    const start = await this.#beginAll(accepted);
+    await packets.send({ cmd: "suback", messageId, granted });
+    start();
   }
 
   /** Removes subscriptions, and answers. */
-  async unsubscribe(id: number, filters: readonly string[]): Promise<void> {
-    const { packets, session: { subscriptions } } = this.#client;
-    const reasons = await inTurns(filters, async (filter) => {
-      const subscription = this.#hasEnded ? undefined : subscriptions.get(filter);
+  async unsubscribe({ messageId, unsubscriptions }: Mqtt.IUnsubscribePacket): Promise<void> {
+    const { packets, session } = this.#client;
+    const granted = await inTurns(unsubscriptions, async (filter) => {
+      const subscription = this.#hasEnded ? undefined : this.#begun.get(filter);
       if (subscription === undefined) return Reason.noSubscriptionExisted;
-      subscriptions.delete(filter);
+      this.#begun.delete(filter);
+      this.#toSearch.delete(subscription);
+      session.unsubscribe(filter);
       await subscription.end();
       return Reason.success;
     });
-    await packets.write(encodeReasons(packets.version, PacketType.unsuback, id, reasons));
+    await packets.send({ cmd: "unsuback", messageId, granted });
   }
 
   /** Returns whether the present permissions of the client allow all its subscriptions. */
   async isPermitted(): Promise<boolean> {
-    for (const subscription of this.#client.session.subscriptions.values()) {
+    for (const { feed } of this.#client.session.subscriptions.values()) {
       if (isTurnOver()) await yieldToEventLoop();
-      if (!this.#mayRead(subscription)) return false;
+      if (!this.#mayRead(feed.options.filters)) return false;
     }
     return true;
-  }
-
-  #mayRead({ filters }: ClientSubscription): boolean {
-    return filters.filters.every((filter) => this.#maySubscribe(filter));
-  }
-
-  /** Records that the client has acknowledged a message. */
-  acknowledge(id: number): void {
-    this.#inFlight.acknowledge(id);
   }
 
   /** Stops reading the bus. Resolves once another connection can resume the session. */
   async end(): Promise<void> {
     this.#hasEnded = true;
-    await inTurns(this.#client.session.subscriptions.values(), (subscription) => subscription.end());
+    this.#toSearch.clear();
+    await inTurns(this.#begun.values(), (subscription) => subscription.end());
   }
 
-  #add({ filter, noLocal }: SubscribeFilter): ClientSubscription {
-    const { id, session, host: { bus, capabilities, maxSubscriptions, warn } } = this.#client;
+  /** Records a subscription in the session. */
+  #accept(asked: Mqtt.ISubscription, subscriptionIdentifier: number | undefined): SessionSubscription {
+    const { session, host: { capabilities } } = this.#client;
+    const { topic: filter, qos, nl: noLocal = false, rap: retainAsPublished = false, rh = 0 } = asked;
+    const old = session.subscriptions.get(filter);
+    const filters = old?.feed.options.filters ?? this.#permitted(filter);
+    const isShared = filters.share !== undefined;
+    if (noLocal && isShared) throw new MqttError(Reason.protocolError, "a shared subscription has the option No Local");
+    if (noLocal && !capabilities.hasHeaders) {
+      throw new MqttError(
+        Reason.implementationSpecificError,
+        "cannot leave out a client's own messages: this bus carries no headers; serve a directory or a stream",
+      );
+    }
+    const options = { qos, noLocal, retainAsPublished, subscriptionIdentifier };
+    const subscription = old ?? this.#add(filter, filters, options);
+    subscription.options = options;
+    session.hasUsedNoLocal ||= noLocal;
+    const wantsRetained = rh === RetainHandling.always || (rh === RetainHandling.ifNew && old === undefined);
+    subscription.owesRetained ||= wantsRetained && capabilities.hasRetained && !isShared;
+    return subscription;
+  }
+
+  #add(filter: string, filters: BusFilters, options: SubscriptionOptions): SessionSubscription {
+    const { id, session, host: { bus, capabilities, maxSubscriptions, sharedFeeds, warn } } = this.#client;
     if (session.subscriptions.size >= maxSubscriptions) {
       throw new MqttError(Reason.quotaExceeded, `a client may have ${maxSubscriptions} subscriptions`);
     }
-    if (noLocal) {
-      throw new MqttError(Reason.implementationSpecificError, "this server cannot leave out a client's own messages");
-    }
-    const subscription = new ClientSubscription({
-      bus,
-      capabilities,
-      filters: this.#permitted(filter),
-      qos: 0,
-      isDurable: session.lifetimeMs > 0,
-      onMissed: ({ name, message }) => warn(name, `${JSON.stringify(id)} has missed events: ${message}`),
-    });
+    const keeps = capabilities.canResume ? "position" : "subscription";
+    const source = filters.share === undefined
+      ? ownFeed({ bus, filters, keeps: session.lifetimeMs > 0 ? keeps : "nothing", onMissed: warning(warn, id) })
+      : sharedFeeds.use(filter, { bus, filters, keeps, onMissed: warning(warn, filter) });
+    const subscription = { ...source, options, owesRetained: false };
     session.subscriptions.set(filter, subscription);
     return subscription;
   }
 
   /** Converts a filter. `a/#` also matches `a`, which is left out if the client may only read the topics below it. */
   #permitted(filter: string): BusFilters {
-    const { filters, isOneLevel } = busFiltersOf(filter);
-    const permitted = filters.filter((filter) => this.#maySubscribe(filter));
-    if (permitted.at(-1) === filters.at(-1)) return { filters: permitted, isOneLevel };
+    const all = busFiltersOf(filter);
+    const permitted = [all, { ...all, filters: all.filters.slice(-1) }].find((filters) => this.#mayRead(filters));
+    if (permitted !== undefined) return permitted;
     throw new MqttError(Reason.notAuthorized, `the client may not subscribe to ${JSON.stringify(filter)}`);
   }
 
-  #maySubscribe(filter: string): boolean {
-    return this.#client.access?.maySubscribe(filter) ?? true;
+  /** A client of a shared subscription takes messages from the others, as a worker does in its group. */
+  #mayRead({ filters, share }: BusFilters): boolean {
+    const { access } = this.#client;
+    if (access === undefined) return true;
+    return filters.every((filter) => access.maySubscribe(filter)) && (share === undefined || access.mayWork(share));
   }
 
-  /** Subscribes to the bus. Returns a function that begins to send events. */
-  async #beginAll(subscriptions: ReadonlySet<ClientSubscription>): Promise<() => void> {
-    this.#client.host.filters.add(subscriptions.size);
-    const all = await inTurns(subscriptions, async (subscription) => {
+  /** Subscribes to the bus for the new ones among some subscriptions. Returns a function that begins to send events. */
+  async #beginAll(states: ReadonlyMap<string, SessionSubscription>): Promise<() => void> {
+    const since = Date.now();
+    const added = [...states].filter(([filter]) => !this.#begun.has(filter));
+    this.#client.host.filters.add(added.length);
+    await inTurns(added, async ([filter, state]) => {
       // After `end`, nothing would cancel it.
-      if (this.#hasEnded) return () => {};
-      const live = await subscription.begin();
-      return () => this.#run(subscription.run(live, this.#deliver, this.#inTurn));
+      if (this.#hasEnded) return;
+      const subscription = new ClientSubscription(state, this.#client, this.#outbox);
+      this.#begun.set(filter, subscription);
+      await state.feed.join(subscription);
     });
-    return () => all.forEach((run) => run());
+    return () => {
+      for (const filter of states.keys()) {
+        const subscription = this.#begun.get(filter);
+        if (subscription === undefined || this.#hasEnded) return;
+        subscription.start(since);
+        if (subscription.state.owesRetained) this.#toSearch.add(subscription);
+        if (this.#searches < MAX_SEARCHES) this.#search().catch(this.#client.fail);
+      }
+    };
   }
 
-  /** Closes the connection if a subscription breaks. The client then connects again and resumes. */
-  #run(running: Promise<void>): void {
-    running.catch(this.#client.fail);
-  }
-
-  /** Searches the bus for a few subscriptions at a time. A client may have a thousand. */
-  readonly #inTurn: InTurn = (send) => {
-    const at = this.#lastSearch = (this.#lastSearch + 1) % MAX_SEARCHES;
-    return this.#searches[at] = this.#searches[at].then(() => this.#hasEnded ? undefined : send());
-  };
-
-  /** Sends an event. Skips it if the client may not have it or cannot read it. */
-  readonly #deliver = async (event: BusEvent, qos: number, retain: boolean): Promise<Delivery> => {
-    const { packets, access } = this.#client;
-    const message = messageOfEvent(event, qos, retain);
-    if (message === undefined || access?.mayReceive(event.topic) === false) return DELIVERED;
-    const sent = qos === 0 ? undefined : await this.#inFlight.add();
-    while (packets.full !== undefined) await packets.full;
-    const packet = encodePublish(packets.version, message, sent?.id ?? 0);
-    if (packet.length > this.#maxPacketBytes) {
-      if (sent !== undefined) this.#inFlight.acknowledge(sent.id);
-      return DELIVERED;
+  /** Sends the retained messages of one subscription after another. */
+  async #search(): Promise<void> {
+    this.#searches++;
+    for (const subscription of this.#toSearch) {
+      this.#toSearch.delete(subscription);
+      if (isTurnOver()) await yieldToEventLoop();
+      await subscription.sendRetained();
     }
-    await packets.write(packet);
-    return sent ?? DELIVERED;
-  };
+    this.#searches--;
+  }
+}
+
+/** Returns a feed for one session, and a function that the session calls when it leaves. */
+function ownFeed(options: FeedOptions): Pick<SessionSubscription, "feed" | "release"> {
+  const feed = new Feed(options);
+  return { feed, release: () => feed.cancel() };
+}
+
+/** Returns a function that logs missed events. A session keeps it, so it must not refer to a connection. */
+function warning(warn: ClientHost["warn"], subscriber: string): FeedOptions["onMissed"] {
+  return ({ name, message }) => warn(name, `${JSON.stringify(subscriber)} has missed events: ${message}`);
 }
 
 /** Calls a function for each item, and waits for all results. Other clients have their turn between the calls. */
 async function inTurns<Item, Result>(items: Iterable<Item>, call: (item: Item) => Promise<Result>): Promise<Result[]> {
   const results: Promise<Result>[] = [];
   for (const item of items) {
-    if (isTurnOver()) await yieldToEventLoop();
+    if (results.length > 0 && isTurnOver()) await yieldToEventLoop();
     const result = call(item);
     // The last line throws its error. Until then, the unhandled rejection would end the process.
     result.catch(() => {});
     results.push(result);
   }
   return await Promise.all(results);
-}
-
-/** Maximum identifier of a packet. */
-const MAX_ID = 65_535;
-
-/** A message that is being sent. */
-export interface SentMessage {
-  /** Identifier of its packet. */
-  readonly id: number;
-  /** Resolves when the client has acknowledged it. */
-  readonly acknowledged: Promise<void>;
-}
-
-/**
- * The messages that a client has yet to acknowledge. Their number is limited, so a client that does not acknowledge
- * gets no more.
- */
-class InFlight {
-  readonly #max: number;
-  readonly #sent = new Map<number, () => void>();
-  readonly #waiting = new Queue<() => void>();
-  #last = 0;
-
-  /** @param max maximum number of messages in flight, at most 65,534 */
-  constructor(max: number) {
-    this.#max = max;
-  }
-
-  /** Waits until another message may be sent, and returns its identifier. */
-  async add(): Promise<SentMessage> {
-    while (this.#sent.size >= this.#max) await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    do this.#last = this.#last % MAX_ID + 1; while (this.#sent.has(this.#last));
-    const { promise: acknowledged, resolve } = Promise.withResolvers<void>();
-    this.#sent.set(this.#last, resolve);
-    return { id: this.#last, acknowledged };
-  }
-
-  /** Records that the client has acknowledged a message. Does nothing if there is no such message. */
-  acknowledge(id: number): void {
-    this.#sent.get(id)?.();
-    if (this.#sent.delete(id)) this.#waiting.shift()?.();
-  }
 }

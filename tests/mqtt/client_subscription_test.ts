@@ -1,93 +1,84 @@
-/** One topic filter of an MQTT client reads the events of a directory. */
+/** A subscription sends retained messages, and then live ones. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import type { BusEvent } from "../../lib/bus/event/event.ts";
-import { ClientSubscription } from "../../lib/mqtt/client_subscription.ts";
-import { busFiltersOf } from "../../lib/mqtt/protocol/topic.ts";
-import { within } from "../support/deadline.ts";
+import { serveMqtt } from "../../lib/mqtt/mod.ts";
+import { type Bus, MemoryBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
-import { steppedClock } from "../support/turns.ts";
+import { steppedClock, TurnCounter } from "../support/turns.ts";
+import { DURABLE, PacketClient } from "./packet_client.ts";
+import { serveDirectory } from "./served_directory.ts";
 
-/** Subscribes to a filter, for a client whose session outlasts its connection. */
-function subscribeTo(bus: DirectoryBus, filter: string): ClientSubscription {
-  const subscription = new ClientSubscription({
-    bus,
-    capabilities: { hasLatest: true, canResume: true },
-    filters: busFiltersOf(filter),
-    qos: 1,
-    isDurable: true,
-    onMissed: assert.ifError,
+const RETAINED = { headers: { retain: "true" } };
+
+/** Calls a function whenever a search for retained events is about to begin. */
+function beforeSearch(bus: Bus, call: () => void): void {
+  const subscribe = bus.subscribe.bind(bus);
+  bus.subscribe = (filter, options) => {
+    if (options?.from === "retained") call();
+    return subscribe(filter, options);
+  };
+}
+
+for (const [published, expected] of [[["1"], ["1"]], [["1", "2"], ["2", "1", "2"]]]) {
+  Deno.test(`a client ends with the last of ${published.length} values that are retained while it subscribes`, async () => {
+    await using bus = new MemoryBus();
+    await using served = await serveMqtt(bus, { port: 0 });
+    beforeSearch(bus, () => published.forEach((text) => bus.publish("a", text, RETAINED)));
+    using client = await PacketClient.connect(served.url);
+    await client.subscribe("a");
+    await client.publish("a", "end");
+    assert.deepEqual(await client.texts(expected.length + 1), [...expected, "end"]);
   });
-  subscription.oweLatest();
-  return subscription;
 }
 
-/** What one connection of the client does. */
-interface Connection {
-  /** Publishes events after the subscription has begun, and before the search for the last event of each topic. */
-  readonly before?: () => Promise<unknown>;
-  /** Publishes events after that search. */
-  readonly after?: () => Promise<unknown>;
-  /** Is called for each event that the client is sent. */
-  readonly onSent?: (event: BusEvent) => void;
-}
-
-/** Sends events up to one with a certain payload, to a client that acknowledges nothing. Returns the payloads. */
-async function sentUntil(last: string, subscription: ClientSubscription, connection: Connection): Promise<string[]> {
-  const sent: string[] = [];
-  const { promise: ended, resolve: end } = Promise.withResolvers<void>();
-  const live = await subscription.begin();
-  await connection.before?.();
-  const running = subscription.run(live, (event) => {
-    sent.push(event.text());
-    connection.onSent?.(event);
-    if (event.text() === last) end();
-    return Promise.resolve({ acknowledged: new Promise(() => {}) });
-  }, async (search) => {
-    await search();
-    await connection.after?.();
+Deno.test("a client that leaves during its retained messages receives all of them when it returns", async () => {
+  await using served = await serveDirectory();
+  for (const topic of ["a", "b"]) await served.bus.publish(topic, topic, RETAINED);
+  const properties = { ...DURABLE.properties, receiveMaximum: 1 };
+  using first = await PacketClient.connect(served.url, { ...DURABLE, properties });
+  await first.subscribe("#");
+  const { messageId } = await first.next("publish");
+  using second = await PacketClient.connect(served.url, DURABLE);
+  assert.partialDeepStrictEqual({ ...await second.next("publish") }, {
+    topic: "a",
+    messageId,
+    dup: true,
+    retain: true,
   });
-  await within(ended, "the last event");
-  await subscription.end();
-  await running;
-  return sent;
-}
-
-Deno.test("a client that has not acknowledged the last event of a topic receives it again", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const subscription = subscribeTo(bus, "#");
-  const before = () => bus.publish("a", "1");
-  const after = () => bus.publish("a", "2");
-  assert.deepEqual(await sentUntil("2", subscription, { before, after }), ["1", "2"]);
-  const again = await sentUntil("3", subscription, { after: () => bus.publish("a", "3") });
-  assert.deepEqual(again, ["2", "1", "3"]);
+  assert.deepEqual(await second.texts(2), ["a", "b"]);
 });
 
 Deno.test("a client that resumes does not wait for events that its filter skips", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  const after = async () => {
-    // Each save of the cursor takes 0.2 s.
-    for (let i = 0; i < 2000; i++) await bus.publish("a.b", "x");
-    await bus.publish("a", "end");
-  };
-  assert.deepEqual(await sentUntil("end", subscribeTo(bus, "+"), { after }), ["end"]);
+  await using served = await serveDirectory();
+  using first = await PacketClient.connect(served.url, DURABLE);
+  await first.subscribe("+");
+  await first.disconnect();
+  for (let i = 0; i < 2000; i++) await served.bus.publish("a.b", "x");
+  await served.bus.publish("a", "end");
+  using second = await PacketClient.connect(served.url, DURABLE);
+  assert.deepEqual(await second.texts(1), ["end"]);
 });
 
-Deno.test("other work has its turn while a filter passes by many last events", async () => {
+Deno.test("other work has its turn while a filter passes by many retained events", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  await bus.publish("a", "begin");
-  for (let i = 0; i < 2000; i++) await bus.publish(`a.${i}`, "x");
-  await bus.publish("b", "end");
-  using _clock = steppedClock(0.1);
-  let hadTurn = false;
-  const turns: boolean[] = [];
-  const onSent = () => {
-    turns.push(hadTurn);
-    setTimeout(() => hadTurn = true);
+  for (let i = 0; i < 200; i++) await bus.publish(`a.${i}`, "x", RETAINED);
+  await bus.publish("b", "end", RETAINED);
+  await using served = await serveMqtt(bus, { port: 0 });
+  const reads = new TurnCounter();
+  const subscribe = bus.subscribe.bind(bus);
+  bus.subscribe = (filter, options) => {
+    const subscription = subscribe(filter, options);
+    const next = subscription.next.bind(subscription);
+    subscription.next = () => {
+      reads.count();
+      return next();
+    };
+    return subscription;
   };
-  await sentUntil("end", subscribeTo(bus, "+"), { onSent });
-  assert.deepEqual(turns, [false, true]);
+  using client = await PacketClient.connect(served.url);
+  using _clock = steppedClock(0.1);
+  await client.subscribe("+");
+  assert.deepEqual(await client.texts(1), ["end"]);
+  assert(Math.max(...reads.turns) < 100, `${reads.turns} events in each turn`);
 });

@@ -19,7 +19,7 @@ for (const protocolVersion of [4, 5] as const) {
     await using events = served.bus.subscribe("home.>");
     await events.ready;
     const granted = await client.client.subscribeAsync({ "home/#": { qos: 2 }, "color": { qos: 0 } });
-    assert.deepEqual(granted.map(({ qos }) => qos), [1, 0]);
+    assert.deepEqual(granted.map(({ qos }) => qos), [2, 0]);
 
     for (const qos of [0, 1, 2] as const) await client.client.publishAsync("home/kitchen", `${qos}`, { qos });
     assert.deepEqual(await textsOf(events, 3), ["0", "1", "2"]);
@@ -52,10 +52,10 @@ Deno.test("a client over WebSocket speaks to the same port, unless it is a page 
   assert.match(await response.text(), /this is an MQTT server/);
 });
 
-Deno.test("a new subscriber first receives the last event of each topic as a retained message", async () => {
+Deno.test("a new subscriber first receives the last retained event of each topic", async () => {
   await using served = await serveDirectory();
   for (const [topic, text] of [["light.a", "old"], ["light.a", "on"], ["light.b", "off"], ["light.c", ""]]) {
-    await served.bus.publish(topic, text);
+    await served.bus.publish(topic, text, { headers: { retain: "true" } });
   }
   await using client = await TestClient.connect(served.url, { protocolVersion: 5 });
   await client.client.subscribeAsync("light/+", { qos: 1 });
@@ -142,9 +142,9 @@ Deno.test("properties of version 5 are headers of the event, and answer a reques
   const properties = {
     contentType: "text/plain",
     responseTopic: "reply/1",
-    userProperties: { Room: "kitchen" },
+    userProperties: { room: "kitchen" },
   };
-  await client.client.publishAsync("ask", "how warm?", { properties });
+  await client.client.publishAsync("ask", "how warm?", { qos: 1, properties });
   const [event] = await take(requests, 1);
   assert.deepEqual(event.headers, { "content-type": "text/plain", "reply-to": "reply.1", "room": "kitchen" });
   await reply(served.bus, event, "21");
@@ -155,16 +155,21 @@ Deno.test("properties of version 5 are headers of the event, and answer a reques
   assert.deepEqual([...(await client.next()).properties?.correlationData ?? []], [0, 255]);
 });
 
+Deno.test("a server without tokens accepts any password", async () => {
+  await using served = await serveDirectory();
+  await using _ = await TestClient.connect(served.url, { protocolVersion: 5, username: "any", password: "пароль\n€" });
+});
+
 Deno.test("the password of a client is its token, which says what it may do", async () => {
   const tokens = await Tokens.parse("s3cret sensor pub=home.> sub=home.>\n0ther admin\n");
   await using served = await serveDirectory({ tokens });
   const connect = (password?: string) =>
     TestClient.connect(served.url, { protocolVersion: 5, username: "any", password });
   await assert.rejects(connect(), { code: 0x86 });
-  await assert.rejects(connect("guess"), { code: 0x86 });
+  for (const guess of ["guess", "s3cret€"]) await assert.rejects(connect(guess), { code: 0x86 });
 
   await using sensor = await connect("s3cret");
-  await sensor.client.publishAsync("home/a", "1", { qos: 1 });
+  await sensor.client.publishAsync("home/a", "1", { qos: 1, retain: true });
   await assert.rejects(sensor.client.publishAsync("away/a", "1", { qos: 1 }), { code: 0x87 });
   await assert.rejects(sensor.client.subscribeAsync("#"), /Not authorized/);
   await sensor.client.subscribeAsync("home/#");

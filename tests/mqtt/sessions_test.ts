@@ -6,7 +6,7 @@ const OWNER = { takeOver: () => Promise.reject(new Error("the session is free"))
 /** Opens a session, and returns whether it was there. */
 async function isKept(sessions: Sessions, name: string, lifetimeMs = 60_000): Promise<boolean> {
   const { session, isPresent } = await sessions.open(name, OWNER, { isClean: false, lifetimeMs });
-  sessions.release(name, session);
+  await sessions.release(name, session);
   return isPresent;
 }
 
@@ -33,10 +33,36 @@ Deno.test("if a kept session shrinks, the limit counts only what is left of it",
     const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 1000 });
     for (let id = 1; id <= 3; id++) session.received.set(id, Promise.reject(new Error("refused")));
     for (const publishing of session.received.values()) publishing.catch(() => {});
-    sessions.release("a", session);
+    await sessions.release("a", session);
     // The answers of the bus come after the client has gone.
     session.received.clear();
   }
   await isKept(sessions, "b");
   assert.equal(await isKept(sessions, "b"), true);
+});
+
+for (const [delayMs, lifetimeMs] of [[60_000, 600_000], [600_000, 60_000]]) {
+  Deno.test(`a will with a delay of ${delayMs} ms in a session of ${lifetimeMs} ms is due after the shorter`, async () => {
+    const sessions = new Sessions(10);
+    let published = 0;
+    const will = { delayMs, bytes: 0, publish: () => Promise.resolve(void published++) };
+    const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs });
+    const before = Date.now();
+    await sessions.release("a", session, will);
+    await sessions.expire(before + 59_999);
+    assert.equal(published, 0);
+    await sessions.expire(Date.now() + 60_000);
+    assert.equal(published, 1);
+    await sessions.expire(Infinity);
+    assert.equal(published, 1);
+  });
+}
+
+Deno.test("a will that is too large to wait is published at once", async () => {
+  const sessions = new Sessions(10);
+  let published = 0;
+  const will = { delayMs: 60_000, bytes: 64_000, publish: () => Promise.resolve(void published++) };
+  const { session } = await sessions.open("a", OWNER, { isClean: true, lifetimeMs: 60_000 });
+  await sessions.release("a", session, will);
+  assert.equal(published, 1);
 });

@@ -15,6 +15,7 @@ const NAMES: readonly (readonly [name: string, topic: string])[] = [
   ["%", "%25"],
   ["*/>/id:*", "%2A.%3E.id:%2A"],
   ["__control", "%5F_control"],
+  ["$SYS/a", "$SYS.a"],
   ["größe/ü", "größe.ü"],
 ];
 
@@ -28,7 +29,7 @@ Deno.test("a topic name of MQTT converts to a topic and back", () => {
 Deno.test("each topic name has a topic of its own", () => {
   const level = fc.oneof(fc.string({ unit: fc.constantFrom(..."a%25.E:*> _\t") }), fc.string({ unit: "grapheme" }));
   const name = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join("/"))
-    .filter((name) => name !== "" && !name.startsWith("$") && !/[+#\0]/.test(name));
+    .filter((name) => name !== "" && !/[+#\0]/.test(name));
   fc.assert(fc.property(name, (name) => {
     const topic = topicOfName(name);
     if (topic.length < 60) checkTopic(topic);
@@ -37,7 +38,7 @@ Deno.test("each topic name has a topic of its own", () => {
 });
 
 Deno.test("some topics of the bus cannot be written as a topic name of MQTT", () => {
-  for (const topic of ["a/b", "a+", "a.#", "$SYS.x", "100%20%", "a%2e", "a%FF"]) {
+  for (const topic of ["a/b", "a+", "a.#", "100%20%", "a%2e", "a%FF"]) {
     const name = nameOfTopic(topic);
     assert(name === undefined || topicOfName(name) === topic, topic);
   }
@@ -49,6 +50,8 @@ Deno.test("a topic filter of MQTT matches the topics that the standard says", ()
   const topics = ["a", "a/b", "a/b/c", "b", "/b", "a/"];
   const matched: Readonly<Record<string, readonly string[]>> = {
     "#": topics,
+    "$a/#": ["$a", "$a/b"],
+    "$share/group/a/+": ["a/b", "a/"],
     "a/#": ["a", "a/b", "a/b/c", "a/"],
     "+": ["a", "b"],
     "+/+": ["a/b", "/b", "a/"],
@@ -58,16 +61,30 @@ Deno.test("a topic filter of MQTT matches the topics that the standard says", ()
     "a/b": ["a/b"],
   };
   for (const [filter, expected] of Object.entries(matched)) {
-    const { filters, isOneLevel } = busFiltersOf(filter);
+    const { filters, matches: matchesInMqtt } = busFiltersOf(filter);
     const matches = compileFilters(filters);
-    const found = topics.filter((name) => matches(topicOfName(name)) && (!isOneLevel || !name.includes("/")));
+    const found = [...topics, "$a", "$a/b"].filter((name) =>
+      matches(topicOfName(name)) && matchesInMqtt(topicOfName(name))
+    );
     assert.deepEqual(found, expected, filter);
   }
 });
 
-Deno.test("invalid topic names and filters are refused, as are those that begin with $", () => {
-  for (const name of ["", "a/+", "#", "$SYS/x", "a".repeat(1001)]) assert.throws(() => topicOfName(name), MqttError);
-  for (const filter of ["", "a#", "#/a", "a/b+", "$SYS/#", "$share/group/a", "a".repeat(1001)]) {
+Deno.test("invalid topic names and filters are refused", () => {
+  for (const name of ["", "a/+", "#", "a".repeat(1001)]) assert.throws(() => topicOfName(name), MqttError);
+  for (
+    const filter of [
+      "",
+      "a#",
+      "#/a",
+      "a/b+",
+      "$share/group",
+      "$share/group/",
+      "$share/+/a",
+      "$share//a",
+      "a".repeat(1001),
+    ]
+  ) {
     assert.throws(() => busFiltersOf(filter), MqttError);
   }
 });

@@ -7,7 +7,8 @@
 import project from "../../deno.json" with { type: "json" };
 import { ROOT } from "./program.ts";
 
-const FORMAT = ["--bundle", "--format=esm", "--target=es2022", "--charset=utf8"];
+/** With `globalThis.Deno` defined, esbuild leaves out the code that only Deno runs. */
+const FORMAT = ["--bundle", "--format=esm", "--target=es2022", "--charset=utf8", "--define:globalThis.Deno=undefined"];
 
 /** The module with the lines of each file that a hub serves, by its name. */
 const SERVED = "lib/hub/dashboard/served.json";

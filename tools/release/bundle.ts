@@ -32,8 +32,8 @@ const PUB = join(root, "lib/cli/commands/pub/mod.ts");
 /** The package with the native library of Iroh, 20 MB. The executable loads that from a file beside itself. */
 const NATIVE = "npm:@number0/iroh";
 
-/** The native helpers of `ws`, which Ollie turns off. */
-const OPTIONAL = ["bufferutil", "utf-8-validate"];
+/** Optional packages that Ollie does not use: two helpers of `ws`, two of the Redis client, and one of `debug`. */
+const OPTIONAL = ["bufferutil", "utf-8-validate", "@node-rs/xxhash", "@opentelemetry/api", "supports-color"];
 
 /**
  * Writes the bundle.

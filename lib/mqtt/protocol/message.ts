@@ -1,67 +1,169 @@
 /**
- * Messages of MQTT as events, and events as messages. Version 5 has properties for the headers of an event.
+ * Messages of MQTT as events, and events as messages. The flags and properties of a message are headers of its event.
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import type { BusEvent, EventHeaders } from "../../bus/event/event.ts";
+import { isHeaders, PUBLISHED_BY } from "../../bus/event/headers.ts";
 import { REPLY_TO } from "../../bus/request.ts";
-import type { Message } from "./packet.ts";
-import type { Properties } from "./properties.ts";
+import { RETAIN_HEADER } from "../../bus/retained.ts";
+import type { Mqtt } from "./codec.ts";
 import { nameOfTopic, topicOfName } from "./topic.ts";
 
-/** The header with the correlation data of a request, in base64. The answer must repeat it. */
-const CORRELATION_DATA = "correlation-data";
+/** A message of a client: a PUBLISH, or its will. */
+export type Message = Pick<Mqtt.IPublishPacket, "topic" | "payload" | "properties"> & {
+  readonly qos?: Mqtt.QoS;
+  readonly retain?: boolean;
+};
 
-/** The header that is the property Content Type in MQTT. */
-const CONTENT_TYPE = "content-type";
+/** The headers that stand for the fields of a message. MQTT clients do not receive them as user properties. */
+const Header = {
+  retain: RETAIN_HEADER,
+  /** `0` or `2`. An event without it has the quality of service 1, as have all that did not come from MQTT. */
+  qos: "mqtt-qos",
+  /** The identifier of the publishing client, percent-encoded, if that client does not want its own messages. */
+  client: "mqtt-client",
+  /** When the message expires: ISO 8601. */
+  expires: "mqtt-expires",
+  /** `utf-8`, if the publisher says that the payload is text. */
+  payloadFormat: "mqtt-payload-format",
+  /** The user properties as JSON, if headers cannot stand for all of them exactly. */
+  userProperties: "mqtt-user-properties",
+  contentType: "content-type",
+  responseTopic: REPLY_TO,
+  /** Base64. The answer to a request must repeat it. */
+  correlationData: "correlation-data",
+} as const;
+
+const FIELD_HEADERS: ReadonlySet<string> = new Set(Object.values(Header));
+
+/** Maximum value of the Message Expiry Interval, in seconds. */
+const MAX_EXPIRY = 2 ** 32 - 1;
 
 /**
- * Returns the headers of the event that a message becomes.
+ * Returns the headers for the properties of a message.
  *
- * @param properties of the message
+ * @param message any message
  * @throws {MqttError} If the response topic is not a topic name.
  */
-export function headersOf(properties: Properties): EventHeaders | undefined {
-  const { contentType, responseTopic, correlationData, userProperties = [] } = properties;
-  const headers = {
-    ...Object.fromEntries(userProperties),
-    ...contentType === undefined ? {} : { [CONTENT_TYPE]: contentType },
-    ...responseTopic === undefined ? {} : { [REPLY_TO]: topicOfName(responseTopic) },
-    ...correlationData === undefined ? {} : { [CORRELATION_DATA]: correlationData.toBase64() },
+export function propertyHeaders({ properties = {} }: Message): EventHeaders {
+  const { contentType, responseTopic, correlationData, messageExpiryInterval: expiry } = properties;
+  return {
+    ...userHeaders(properties.userProperties ?? {}),
+    ...header(Header.contentType, contentType),
+    ...header(Header.responseTopic, responseTopic === undefined ? undefined : topicOfName(responseTopic)),
+    ...header(Header.correlationData, correlationData?.toString("base64")),
+    ...header(Header.payloadFormat, properties.payloadFormatIndicator ? "utf-8" : undefined),
+    ...header(Header.expires, expiry === undefined ? undefined : new Date(Date.now() + expiry * 1000).toISOString()),
   };
-  return Object.keys(headers).length === 0 ? undefined : headers;
 }
 
 /**
- * Returns the message that an event becomes.
- *
- * @param event any event
- * @param qos the quality of service
- * @param retain whether the event is stored, and the last of its topic
- * @returns `undefined` if the topic of the event has no name in MQTT
+ * Converts user properties. A header has one value and a name in lower case, but MQTT subscribers must receive the
+ * properties unchanged.
  */
-export function messageOfEvent(event: BusEvent, qos: number, retain: boolean): Message | undefined {
-  const topic = nameOfTopic(event.topic);
-  return topic === undefined
-    ? undefined
-    : { topic, payload: event.payload, qos, retain, properties: propertiesOf(event.headers) };
+function userHeaders(properties: Mqtt.UserProperties): EventHeaders {
+  const all = Object.entries(properties).filter(([name]) => name.toLowerCase() !== PUBLISHED_BY);
+  const headers = Object.fromEntries(
+    all.map(([name, values]) => [name.toLowerCase(), [values].flat().join(", ")] as const)
+      .filter(([name, value]) => name !== Header.retain && !name.startsWith("mqtt-") && isHeaders({ [name]: value })),
+  );
+  const isExact = all.every(([name, value]) => headers[name] === value && !FIELD_HEADERS.has(name));
+  return isExact ? headers : { ...headers, [Header.userProperties]: JSON.stringify(Object.fromEntries(all)) };
 }
 
-function propertiesOf(headers: EventHeaders | undefined): Properties {
-  if (headers === undefined) return {};
-  const { [CONTENT_TYPE]: contentType, [REPLY_TO]: replyTo, [CORRELATION_DATA]: correlation, ...others } = headers;
+/** Returns the user properties of an event: those of its MQTT publisher, and its other headers. */
+function userPropertiesOf(headers: EventHeaders): Mqtt.UserProperties | undefined {
+  const exact = entriesIn(headers[Header.userProperties]).filter(([name]) => name.toLowerCase() !== PUBLISHED_BY);
+  const names = new Set(exact.map(([name]) => name.toLowerCase()));
+  const all = [...exact, ...Object.entries(headers).filter(([name]) => !FIELD_HEADERS.has(name) && !names.has(name))];
+  // For an empty object, the library encodes no packet at all.
+  return all.length === 0 ? undefined : Object.fromEntries(all);
+}
+
+/** Parses user properties. Leaves out what MQTT cannot carry, since any publisher can write the header. */
+function entriesIn(json = "{}"): [name: string, values: string[]][] {
+  const isText = (value: unknown): value is string => typeof value === "string" && !value.includes("\0");
+  try {
+    return Object.entries(JSON.parse(json)).flatMap(([name, value]) => {
+      const values = [value].flat().filter(isText);
+      return isText(name) && values.length > 0 ? [[name, values]] : [];
+    });
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Returns the headers for the flags of a message.
+ *
+ * @param message any message
+ * @param clientId the identifier of its publisher, if {@linkcode isPublishedBy} must recognize the event
+ */
+export function flagHeaders({ qos = 0, retain }: Message, clientId: string | undefined): EventHeaders {
   return {
-    contentType,
+    ...header(Header.retain, retain ? "true" : undefined),
+    ...header(Header.qos, qos === 1 ? undefined : `${qos}`),
+    ...header(Header.client, clientId === undefined ? undefined : encodeURIComponent(clientId)),
+  };
+}
+
+function header(name: string, value: string | undefined): EventHeaders {
+  return value === undefined ? {} : { [name]: value };
+}
+
+/** Whether a client has published an event while it had a subscription with the option No Local. */
+export function isPublishedBy({ headers }: BusEvent, clientId: string): boolean {
+  const publisher = headers?.[Header.client];
+  return publisher !== undefined && publisher === encodeURIComponent(clientId);
+}
+
+/** Returns the quality of service of an event for a subscription: that of its publisher, up to a maximum. */
+export function qosOf({ headers }: BusEvent, max: Mqtt.QoS): Mqtt.QoS {
+  const published = headers?.[Header.qos];
+  if (max === 0 || published === "0") return 0;
+  return published === "2" ? max : 1;
+}
+
+/** Returns the seconds until an event expires: 0 if it has expired, and `undefined` if it never does. */
+export function secondsLeft({ headers }: BusEvent): number | undefined {
+  const expires = Date.parse(headers?.[Header.expires] ?? "");
+  if (Number.isNaN(expires)) return undefined;
+  return Math.min(Math.max(Math.ceil((expires - Date.now()) / 1000), 0), MAX_EXPIRY);
+}
+
+/**
+ * Returns the message that an event becomes, without its flags.
+ *
+ * @param event any event
+ * @returns `undefined` if the topic of the event has no name in MQTT
+ */
+export function messageOfEvent(event: BusEvent): Message | undefined {
+  const topic = nameOfTopic(event.topic);
+  if (topic === undefined) return undefined;
+  const { buffer, byteOffset, length } = event.payload;
+  return { topic, payload: Buffer.from(buffer, byteOffset, length), properties: propertiesOf(event) };
+}
+
+function propertiesOf(event: BusEvent): Message["properties"] {
+  const { headers } = event;
+  if (headers === undefined) return undefined;
+  const { [Header.responseTopic]: replyTo, [Header.correlationData]: correlation } = headers;
+  return {
+    payloadFormatIndicator: headers[Header.payloadFormat] === "utf-8" ? true : undefined,
+    messageExpiryInterval: secondsLeft(event),
+    contentType: headers[Header.contentType],
     responseTopic: replyTo === undefined ? undefined : nameOfTopic(replyTo),
     correlationData: correlation === undefined ? undefined : bytesOf(correlation),
-    userProperties: Object.entries(others),
+    userProperties: userPropertiesOf(headers),
   };
 }
 
 /** Decodes correlation data. Returns `undefined` if another program has written a header that is not base64. */
-function bytesOf(text: string): Uint8Array | undefined {
+function bytesOf(text: string): Buffer | undefined {
   try {
-    return Uint8Array.fromBase64(text);
+    return Buffer.from(Uint8Array.fromBase64(text));
   } catch {
     return undefined;
   }

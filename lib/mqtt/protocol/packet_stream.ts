@@ -8,8 +8,7 @@ import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts
 import { concatenated } from "../../internal/bytes.ts";
 import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
 import { type ByteStream, closeStream, Input } from "../../internal/network/input.ts";
-import { parseVariableInteger } from "./fields.ts";
-import { type ClientPacket, type ConnectPacket, PacketType, parsePacket, type Version } from "./packet.ts";
+import { CONNECT, type Dialect, encodePacket, type Mqtt, parsePacket, sizeOfPacket } from "./codec.ts";
 import { MqttError, Reason } from "./reason.ts";
 
 /** Options of a {@linkcode PacketStream}. */
@@ -30,19 +29,22 @@ const FREE_BYTES = 4096;
 /** Maximum bytes of a CONNECT. Each of its six long fields has 64 KB at most. */
 const MAX_CONNECT_BYTES = 6 * 64 * 1024;
 
-/** If more bytes are queued, events wait. */
-const MANY_BYTES = 256 * 1024;
+/** If more bytes or packets are queued, events wait. A small packet keeps a larger buffer of the library in memory. */
+const MANY_BYTES = 64 * 1024;
+const MANY_PACKETS = 32;
 
 /** The packets on a connection. */
 export class PacketStream {
-  /** The version that the client speaks, once its CONNECT says it. */
-  version: Version = 4;
+  /** The variant of MQTT that the client speaks, once its CONNECT says it. */
+  dialect: Dialect = { protocolVersion: 4, bridgeMode: false };
   /** The memory for incomplete packets. It changes between two packets, once the client has logged in. */
   memory: MemoryBudget;
   readonly #stream: ByteStream;
   readonly #input: Input;
   readonly #options: PacketStreamOptions;
   readonly #owner: MemoryOwner = { drop: () => this.close() };
+  /** Maximum bytes of a packet that the client accepts. */
+  #maxSentBytes = Infinity;
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #writing: Promise<void> | undefined;
@@ -71,13 +73,16 @@ export class PacketStream {
    * @returns `undefined` if the client has disconnected
    * @throws {MqttError} If the packet is not a CONNECT, or breaks a rule or a limit.
    */
-  async readConnect(): Promise<ConnectPacket | undefined> {
+  async readConnect(): Promise<Mqtt.IConnectPacket | undefined> {
     while (this.#input.size === 0) if (!await this.#input.fill()) return undefined;
-    if (this.#input.bytes[0] >> 4 !== PacketType.connect) {
+    if (this.#input.bytes[0] >> 4 !== CONNECT) {
       throw new MqttError(Reason.protocolError, "the first packet is not a CONNECT");
     }
-    // The first byte has the type.
-    return await this.read(Math.min(this.#options.maxPacketBytes, MAX_CONNECT_BYTES)) as ConnectPacket | undefined;
+    const packet = await this.read(Math.min(this.#options.maxPacketBytes, MAX_CONNECT_BYTES));
+    if (packet?.cmd !== "connect") return undefined;
+    this.dialect = { protocolVersion: packet.protocolVersion === 5 ? 5 : 4, bridgeMode: "bridgeMode" in packet };
+    this.#maxSentBytes = packet.properties?.maximumPacketSize || Infinity;
+    return packet;
   }
 
   /**
@@ -87,32 +92,26 @@ export class PacketStream {
    * @returns `undefined` if the client has disconnected
    * @throws {MqttError} If the packet breaks a rule or a limit.
    */
-  async read(maxBytes: number = this.#options.maxPacketBytes): Promise<ClientPacket | undefined> {
+  async read(maxBytes: number = this.#options.maxPacketBytes): Promise<Mqtt.Packet | undefined> {
     const { maxSubscriptions } = this.#options;
     let received = 0;
     try {
       for (;;) {
         const { bytes } = this.#input;
-        const length = parseVariableInteger(bytes.subarray(1, 5));
-        if (length !== undefined) {
-          const head = 1 + length.size;
-          if (length.value > maxBytes) {
+        const size = sizeOfPacket(bytes);
+        if (size !== undefined) {
+          const { head, body } = size;
+          if (body > maxBytes) {
             throw new MqttError(
               Reason.packetTooLarge,
-              `a packet has ${length.value} bytes, and this server accepts ${maxBytes}`,
+              `a packet has ${body} bytes, and this server accepts ${maxBytes}`,
             );
           }
-          if (bytes.length >= head + length.value) {
+          if (bytes.length >= head + body) {
             // Thousands of clients can complete a packet at the same time.
             if (isTurnOver()) await yieldToEventLoop();
-            const packet = parsePacket(
-              bytes[0],
-              bytes.subarray(head, head + length.value),
-              this.version,
-              maxSubscriptions,
-            );
-            this.#input.consume(head + length.value);
-            return packet;
+            this.#input.consume(head + body);
+            return parsePacket(bytes.subarray(0, head + body), this.dialect, maxSubscriptions);
           }
           // Count what has come. If the announced length counted, clients could disconnect others without sending it.
           if (bytes.length > FREE_BYTES) this.#reserve(bytes.length - received);
@@ -141,7 +140,19 @@ export class PacketStream {
    */
   get full(): Promise<void> | undefined {
     // After a failed write, nothing is being written any more.
-    return this.#queuedBytes > MANY_BYTES ? this.#writing : undefined;
+    return this.#queuedBytes > MANY_BYTES || this.#queue.length > MANY_PACKETS ? this.#writing : undefined;
+  }
+
+  /** Encodes a packet. Returns `undefined` if it is larger than the client accepts. */
+  encode(packet: Mqtt.Packet): Uint8Array | undefined {
+    const bytes = encodePacket(packet, this.dialect);
+    return bytes.length > this.#maxSentBytes ? undefined : bytes;
+  }
+
+  /** Encodes and writes an answer. Leaves out its properties, such as a reason, if the client accepts too few bytes. */
+  send(packet: Mqtt.Packet): Promise<void> {
+    const bare = () => "properties" in packet ? { ...packet, properties: undefined } : packet;
+    return this.write(this.encode(packet) ?? encodePacket(bare(), this.dialect));
   }
 
   /**

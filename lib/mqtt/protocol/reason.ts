@@ -11,7 +11,6 @@ import { FilterError } from "../../filter/filter.ts";
 /** Reason codes, by their names in the standard. */
 export const Reason = {
   success: 0x00,
-  disconnectWithWill: 0x04,
   noSubscriptionExisted: 0x11,
   unspecifiedError: 0x80,
   malformedPacket: 0x81,
@@ -33,9 +32,6 @@ export const Reason = {
   topicAliasInvalid: 0x94,
   packetTooLarge: 0x95,
   quotaExceeded: 0x97,
-  payloadFormatInvalid: 0x99,
-  sharedSubscriptionsNotSupported: 0x9e,
-  subscriptionIdentifiersNotSupported: 0xa1,
 } as const;
 
 /** Maximum length of a message, which may quote a topic. A text of MQTT has 65,535 bytes at most. */

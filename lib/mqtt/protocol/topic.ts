@@ -38,19 +38,12 @@ const MAX_CHARACTERS = 1000;
  *
  * @param name such as `home/kitchen`
  * @returns the topic, which may be too long for a bus
- * @throws {MqttError} If the name is empty, much too long, has a wildcard, or begins with `$`. Such names are the
- * server's own.
+ * @throws {MqttError} If the name is empty, much too long, or has a wildcard.
  */
 export function topicOfName(name: string): string {
   checkLength(name, Reason.topicNameInvalid);
   if (PLAIN_NAME.test(name)) return name.replaceAll("/", ".");
-  const reason = name === ""
-    ? "is empty"
-    : name.startsWith("$")
-    ? "begins with $, which is for the server"
-    : /[+#]/.test(name)
-    ? "has a wildcard"
-    : undefined;
+  const reason = name === "" ? "is empty" : /[+#]/.test(name) ? "has a wildcard" : undefined;
   if (reason !== undefined) {
     throw new MqttError(Reason.topicNameInvalid, `the topic name ${JSON.stringify(name)} ${reason}; use another one`);
   }
@@ -79,28 +72,27 @@ export function nameOfTopic(topic: string): string | undefined {
 export interface BusFilters {
   /** Filters that match the same topics: `a/#` also matches `a`. */
   readonly filters: readonly string[];
-  /** Whether only topics of one segment match. The filter `*` of a bus matches all topics, and `+` does not. */
-  readonly isOneLevel: boolean;
+  /** Whether a topic that matches these filters also matches in MQTT, whose wildcards match less. */
+  readonly matches: (topic: string) => boolean;
+  /** The name of the shared subscription, if the filter begins with `$share/NAME/`. */
+  readonly share: string | undefined;
 }
 
 /**
  * Converts a topic filter of MQTT.
  *
- * @param filter such as `home/+/temperature` or `home/#`
- * @throws {MqttError} If it is not a filter, or this server does not support it.
+ * @param text such as `home/+/temperature`, `home/#` or `$share/workers/jobs/#`
+ * @throws {MqttError} If it is not a filter.
  * @throws {FilterError} If it is too long for a bus.
  */
-export function busFiltersOf(filter: string): BusFilters {
-  checkLength(filter, Reason.topicFilterInvalid);
+export function busFiltersOf(text: string): BusFilters {
+  checkLength(text, Reason.topicFilterInvalid);
+  const [prefix = "", share] = /^\$share\/([^/+#]+)\//.exec(text) ?? [];
+  const filter = text.slice(prefix.length);
   const levels = filter.split("/");
-  if (filter.startsWith("$share/")) {
-    throw new MqttError(Reason.sharedSubscriptionsNotSupported, "this server has no shared subscriptions");
-  }
-  const isWrong = filter === "" || filter.startsWith("$") ||
+  const isWrong = filter === "" || filter.startsWith("$share/") ||
     levels.some((level, at) => /[+#]/.test(level) && level !== "+" && (level !== "#" || at < levels.length - 1));
-  if (isWrong) {
-    throw new MqttError(Reason.topicFilterInvalid, `${JSON.stringify(filter)} is not a topic filter of this server`);
-  }
+  if (isWrong) throw new MqttError(Reason.topicFilterInvalid, `${JSON.stringify(text)} is not a topic filter`);
   const isOpen = levels.at(-1) === "#";
   const segments = (isOpen ? levels.slice(0, -1) : levels).map((level, at) =>
     level === "+" ? "*" : segmentOf(level, at)
@@ -108,10 +100,17 @@ export function busFiltersOf(filter: string): BusFilters {
   const parent = segments.join(".");
   const filters = !isOpen ? [parent] : parent === "" ? [">"] : [parent, `${parent}.>`];
   filters.forEach(checkFilter);
-  return { filters, isOneLevel: filter === "+" };
+  return { filters, matches: matcherOf(filter), share };
 }
 
-function checkLength(text: string, reason: number): void {
+/** No wildcard matches a `$` at the start of a topic. And `+` matches one level, but the filter `*` of a bus all. */
+function matcherOf(filter: string): BusFilters["matches"] {
+  if (filter === "+") return (topic) => !topic.startsWith("$") && !topic.includes(".");
+  return (topic) => !topic.startsWith("$") || filter.startsWith("$");
+}
+
+/** Refuses a topic name or a topic filter that is much too long, with one of {@linkcode Reason}. */
+export function checkLength(text: string, reason: number): void {
   if (text.length <= MAX_CHARACTERS) return;
   throw new MqttError(
     reason,

@@ -9,6 +9,7 @@ import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
 import { MemoryBudget } from "../../../lib/internal/memory.ts";
 import { Input } from "../../../lib/internal/network/input.ts";
 import { type ConnectionHost, MqttConnection } from "../../../lib/mqtt/connection.ts";
+import { SharedFeeds } from "../../../lib/mqtt/feed.ts";
 import { serveMqtt, Tokens } from "../../../lib/mqtt/mod.ts";
 import { PacketStream } from "../../../lib/mqtt/protocol/packet_stream.ts";
 import { Sessions } from "../../../lib/mqtt/sessions.ts";
@@ -74,8 +75,9 @@ Deno.test("a new client replaces the one that has waited longest without a CONNE
 function hostOf(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
   return {
     bus,
-    capabilities: { hasLatest: false, canResume: false },
+    capabilities: { hasRetained: false, hasHeaders: true, canResume: false },
     sessions: new Sessions(10),
+    sharedFeeds: new SharedFeeds(),
     memory: new MemoryBudget(10_000),
     strangersMemory: new MemoryBudget(10_000),
     unread: new MemoryBudget(1_000_000),
@@ -305,7 +307,7 @@ Deno.test("one byte is enough for the server to refuse a first packet that is no
   await assert.rejects(connect.readConnect(), /^Error: a packet has 524288 bytes, and this server accepts 393216$/);
 });
 
-/** A directory that counts how many searches for the last events of topics go on at once. */
+/** A directory that counts how many searches for retained events go on at once. */
 class CountingBus extends DirectoryBus {
   most = 0;
   #now = 0;
@@ -314,7 +316,7 @@ class CountingBus extends DirectoryBus {
     ...[filter, options]: Parameters<DirectoryBus["subscribe"]>
   ): ReturnType<DirectoryBus["subscribe"]> {
     const subscription = super.subscribe(filter, options);
-    if (options?.from !== "latest") return subscription;
+    if (options?.from !== "retained") return subscription;
     this.most = Math.max(this.most, ++this.#now);
     const next = subscription.next.bind(subscription);
     subscription.next = async () => {
@@ -330,7 +332,7 @@ Deno.test("the server searches the bus for only a few subscriptions of a client 
   using directory = temporaryDirectory();
   await using bus = new CountingBus(directory.path);
   const topics = Array.from({ length: 100 }, (_, i) => `t/${i}`);
-  for (const topic of topics) await bus.publish(topic.replace("/", "."), "x");
+  for (const topic of topics) await bus.publish(topic.replace("/", "."), "x", { headers: { retain: "true" } });
   await using served = await serveMqtt(bus, { port: 0 });
   await using client = await TestClient.connect(served.url);
   await client.client.subscribeAsync(topics);

@@ -1,0 +1,188 @@
+/**
+ * Sends messages to a client, as far as it has room, and follows each until the client has acknowledged it.
+ *
+ * The session keeps no payloads, only where the bus has each event. If the client reconnects, the outbox reads these
+ * events again, and sends them with their first packet identifiers. So a message of quality 2 arrives exactly once.
+ * Only on a bus that stores no events does the session keep the events themselves.
+ *
+ * @module
+ */
+import { BusError } from "../bus/errors.ts";
+import type { BusEvent } from "../bus/event/event.ts";
+import type { ConnectedClient } from "./connected_client.ts";
+import type { Mqtt } from "./protocol/codec.ts";
+import { messageOfEvent } from "./protocol/message.ts";
+import { Reason } from "./protocol/reason.ts";
+import { type Delivery, HeldEvent } from "./sessions.ts";
+
+/** Maximum number of messages that a client has yet to acknowledge. */
+const MAX_IN_FLIGHT = 100;
+
+/** Maximum number of topics for which a client gets an alias. They are the first ones of its connection. */
+const MAX_ALIASES = 16;
+
+/** Maximum identifier of a packet. */
+const MAX_ID = 65_535;
+
+/** Code that waits until it can send a message. */
+export interface Sender {
+  /** Is called once when there is room. A message that it sends at once has that room. */
+  retry(): void;
+}
+
+/** The messages from the server to one connection. */
+export class Outbox {
+  readonly #client: ConnectedClient;
+  readonly #maxInFlight: number;
+  readonly #maxAliases: number;
+  /** The aliases that the client knows, by their topic names. */
+  readonly #aliases = new Map<string, number>();
+  /** The identifiers of the messages in flight that this connection has yet to send again. */
+  readonly #unsent: Set<number>;
+  /** The senders without room, in the order of their turns. */
+  readonly #waiting = new Set<Sender>();
+  /** Continues {@linkcode resend}. */
+  #resume: (() => void) | undefined;
+  /** The write after which the outbox looks for room again. */
+  #awaited: Promise<void> | undefined;
+  readonly #ended = new AbortController();
+
+  /**
+   * @param client the client
+   * @param connect its first packet, which has its limits
+   */
+  constructor(client: ConnectedClient, { properties }: Mqtt.IConnectPacket) {
+    this.#client = client;
+    this.#maxInFlight = Math.min(properties?.receiveMaximum ?? Infinity, MAX_IN_FLIGHT);
+    this.#maxAliases = Math.min(properties?.topicAliasMaximum ?? 0, MAX_ALIASES);
+    this.#unsent = new Set(client.session.inFlight.keys());
+  }
+
+  /** Returns whether {@linkcode send} may be called now. If not, the sender gets a later turn. */
+  hasRoom(sender: Sender): boolean {
+    if (this.#unsent.size === 0 && !this.#isFull()) return true;
+    this.#waiting.add(sender);
+    return false;
+  }
+
+  /** Cancels the turn of a sender. */
+  forget(sender: Sender): void {
+    this.#waiting.delete(sender);
+  }
+
+  /** Sends an event. Drops it if its topic has no name in MQTT, or it is larger than the client accepts. */
+  send(event: BusEvent, delivery: Delivery): void {
+    const { session, host: { capabilities, unread } } = this.#client;
+    if (delivery.qos === 0) return void this.#publish(event, delivery);
+    do session.lastId = session.lastId % MAX_ID + 1; while (session.inFlight.has(session.lastId));
+    if (!this.#publish(event, delivery, session.lastId)) return;
+    const mustHold = session.lifetimeMs > 0 && !capabilities.canResume;
+    session.inFlight.set(session.lastId, mustHold ? { ...delivery, held: new HeldEvent(event, unread) } : delivery);
+  }
+
+  /**
+   * Sends again what an earlier connection has left in flight. New messages wait for that.
+   *
+   * @throws {BusError} If the bus cannot be read.
+   */
+  async resend(): Promise<void> {
+    const { session } = this.#client;
+    const { signal } = this.#ended;
+    for (const id of this.#unsent) {
+      const delivery = session.inFlight.get(id);
+      const event = typeof delivery === "object" ? await this.#find(delivery) : undefined;
+      while (event !== undefined && !signal.aborted && this.#isFull()) {
+        await new Promise<void>((resolve) => this.#resume = resolve);
+      }
+      if (signal.aborted) return;
+      // The client may have acknowledged the message meanwhile.
+      if (!this.#unsent.delete(id) || delivery === undefined) continue;
+      if (delivery !== "released" && event !== undefined && this.#publish(event, delivery, id, true)) continue;
+      // If the event is gone, a client that has received it with quality 2 still waits for its release.
+      if (delivery === "released" || delivery.qos === 2) await this.#release(id);
+      else session.settle(id);
+    }
+    this.#wake();
+  }
+
+  /** Handles the answer of the client to a PUBLISH or a PUBREL. */
+  async acknowledge(packet: Mqtt.IPubackPacket | Mqtt.IPubrecPacket | Mqtt.IPubcompPacket): Promise<void> {
+    const { cmd, messageId: id = 0, reasonCode = Reason.success } = packet;
+    const isReceived = cmd === "pubrec" && reasonCode < Reason.unspecifiedError;
+    this.#unsent.delete(id);
+    if (isReceived) await this.#release(id);
+    else this.#client.session.settle(id);
+    this.#wake();
+  }
+
+  /** Stops. Another connection may then use the session. */
+  end(): void {
+    this.#ended.abort();
+    this.#resume?.();
+  }
+
+  /** Returns the event of a message in flight, or `undefined` if it is gone, or the client may no longer have it. */
+  async #find(delivery: Delivery): Promise<BusEvent | undefined> {
+    const event = await this.#read(delivery);
+    return event !== undefined && this.#client.access?.mayRead(event.topic) !== false ? event : undefined;
+  }
+
+  async #read({ eventId, filters, from, onMissed, held }: Delivery): Promise<BusEvent | undefined> {
+    if (held !== undefined) {
+      if (held.event === undefined) onMissed(new BusError(`the event ${eventId} was dropped to free memory`));
+      return held.event;
+    }
+    const { signal } = this.#ended;
+    await using events = this.#client.host.bus.subscribe(filters, {
+      from,
+      until: "now",
+      signal,
+      onGap: onMissed,
+      onUnreadable: onMissed,
+    });
+    const { value: event } = await events.next();
+    return event?.id === eventId ? event : undefined;
+  }
+
+  /** Writes a PUBLISH. Returns whether the client can receive it. */
+  #publish(event: BusEvent, delivery: Delivery, messageId?: number, dup = false): boolean {
+    const { packets, fail } = this.#client;
+    const message = messageOfEvent(event);
+    if (message === undefined) return false;
+    const { qos, retain, subscriptionIdentifier } = delivery;
+    const known = this.#aliases.get(message.topic);
+    const topicAlias = known ?? (this.#aliases.size < this.#maxAliases ? this.#aliases.size + 1 : undefined);
+    const topic = known === undefined ? message.topic : "";
+    const properties = { ...message.properties, subscriptionIdentifier, topicAlias };
+    const bytes = packets.encode({ ...message, cmd: "publish", topic, qos, retain, dup, messageId, properties });
+    if (bytes === undefined) return false;
+    if (topicAlias !== undefined) this.#aliases.set(message.topic, topicAlias);
+    packets.write(bytes).catch(fail);
+    return true;
+  }
+
+  #release(messageId: number): Promise<void> {
+    const { packets, session } = this.#client;
+    const isKnown = session.inFlight.has(messageId);
+    if (isKnown) session.settle(messageId, "released");
+    const reasonCode = isKnown ? Reason.success : Reason.packetIdentifierNotFound;
+    return packets.send({ cmd: "pubrel", messageId, reasonCode });
+  }
+
+  /** Whether a message has to wait. An acknowledgement or the end of a write then calls `#wake`. */
+  #isFull(): boolean {
+    const { packets: { full }, session, fail } = this.#client;
+    if (full !== undefined && full !== this.#awaited) (this.#awaited = full).then(() => this.#wake()).catch(fail);
+    const inFlight = session.inFlight.size - this.#unsent.size;
+    return full !== undefined || inFlight >= this.#maxInFlight || this.#ended.signal.aborted;
+  }
+
+  #wake(): void {
+    this.#resume?.();
+    for (const sender of this.#waiting) {
+      if (this.#unsent.size > 0 || this.#isFull()) return;
+      this.#waiting.delete(sender);
+      sender.retry();
+    }
+  }
+}
