@@ -4,79 +4,98 @@
  * @see https://docs.ntfy.sh/subscribe/api/#json-message-format
  * @module
  */
-import type { BusEvent, EventHeaders, EventParts } from "../bus/event/event.ts";
+import type { EventParts } from "../bus/event/event.ts";
 import { millisecondsOf } from "../bus/event/time.ts";
+import { strictTextOf } from "../internal/bytes.ts";
+import { percentDecoded } from "../internal/network/address.ts";
+import { type Action, parseActions } from "./actions.ts";
+import { Refusal } from "./refusal.ts";
 
 /** Maximum bytes of a text that ntfy clients display. */
-const MAX_TEXT_BYTES = 4096;
+export const MAX_TEXT_BYTES = 4096;
 
 /** The content type of Markdown. ntfy clients know no other besides plain text. */
 export const MARKDOWN = "text/markdown";
 
-const utf8 = new TextDecoder();
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+/** The header that names a notification. A later message with the same name replaces it on the client. */
+export const SEQUENCE_HEADER = "sequence-id";
 
-/**
- * Formats an event as a message.
- *
- * @param event its parts; the topic is that of the message
- * @returns a JSON object
- */
-export function formatMessage({ id, time, topic, payload, headers = {} }: BusEvent | EventParts): string {
-  return JSON.stringify({
-    id,
-    time: secondsOf(time),
+/** The header of an event that removes a notification. Its value is a {@linkcode Removal}. */
+export const REMOVAL_HEADER = "ntfy-event";
+
+/** The kinds of messages that remove a notification: one marks it as read, the other deletes it. */
+export type Removal = "message_clear" | "message_delete";
+
+/** A message, with the members that its JSON has. */
+export interface Message {
+  readonly id: string;
+  readonly sequence_id?: string;
+  /** Seconds since 1970. */
+  readonly time: number;
+  readonly event: "message" | "open" | "keepalive" | Removal;
+  readonly topic: string;
+  readonly message?: string;
+  readonly encoding?: "base64";
+  readonly title?: string;
+  readonly priority?: number;
+  readonly tags?: readonly string[];
+  readonly click?: string;
+  readonly icon?: string;
+  readonly actions?: readonly (Action & { readonly id: string })[];
+  readonly attachment?: { readonly name: string; readonly url: string };
+  readonly content_type?: string;
+}
+
+/** Converts an event. Any publisher can set its headers, so a malformed one is left out. */
+export function messageOf({ id, time, topic, payload, headers = {} }: EventParts): Message {
+  const head = { id, sequence_id: headers[SEQUENCE_HEADER], time: Math.floor(millisecondsOf(time) / 1000) };
+  const { title, priority, tags, click, icon, actions, attach, filename, [REMOVAL_HEADER]: removal } = headers;
+  if (removal === "message_clear" || removal === "message_delete") return { ...head, event: removal, topic };
+  return {
+    ...head,
     event: "message",
     topic,
     ...contentOf(payload),
-    ...detailsOf(headers),
-  });
-}
-
-/**
- * Formats a message of the server itself.
- *
- * @param event such as `open`
- * @param topic as the client has asked for it
- * @returns a JSON object
- */
-export function formatControl(event: string, topic: string): string {
-  return JSON.stringify({ id: crypto.randomUUID(), time: Math.floor(Date.now() / 1000), event, topic });
-}
-
-/**
- * Returns the payload as text. Cuts a long one.
- *
- * @param payload of an event
- */
-export function textOf(payload: Uint8Array): string {
-  if (payload.length <= MAX_TEXT_BYTES) return utf8.decode(payload);
-  // With `stream`, the decoder leaves out a character that the limit has cut.
-  return `${new TextDecoder().decode(payload.subarray(0, MAX_TEXT_BYTES), { stream: true })}…`;
-}
-
-function contentOf(payload: Uint8Array): { readonly message: string; readonly encoding?: string } {
-  try {
-    if (payload.length <= MAX_TEXT_BYTES) strictUtf8.decode(payload);
-  } catch {
-    return { message: payload.toBase64(), encoding: "base64" };
-  }
-  return { message: textOf(payload) };
-}
-
-function detailsOf(headers: EventHeaders): Record<string, unknown> {
-  const { title, priority, tags, click, icon, attach, "content-type": type } = headers;
-  return {
     title,
     priority: /^[1-5]$/.test(priority ?? "") ? Number(priority) : undefined,
     tags: tags?.split(","),
     click,
     icon,
-    attachment: attach === undefined ? undefined : { name: attach.replace(/^.*\//, ""), url: attach },
-    content_type: type === MARKDOWN ? type : undefined,
+    actions: actions === undefined ? undefined : actionsOf(actions),
+    attachment: attach === undefined ? undefined : { name: filename ?? fileNameOf(attach), url: attach },
+    content_type: headers["content-type"] === MARKDOWN ? MARKDOWN : undefined,
   };
 }
 
-function secondsOf(time: string): number {
-  return Math.floor(millisecondsOf(time) / 1000);
+/**
+ * Makes a message of the server itself. Its id has the form of ntfy's, since some clients resume after it.
+ *
+ * @param event its kind
+ * @param topic as the client has asked for it
+ */
+export function controlMessage(event: "open" | "keepalive", topic: string): Message {
+  return { id: `c${crypto.randomUUID().slice(-11)}`, time: Math.floor(Date.now() / 1000), event, topic };
+}
+
+/** Returns the name of the file at a URL. */
+export function fileNameOf(url: string): string {
+  return percentDecoded(URL.parse(url)?.pathname.split("/").findLast((part) => part !== "") ?? "attachment");
+}
+
+function contentOf(payload: Uint8Array): Pick<Message, "message" | "encoding"> {
+  if (payload.length > MAX_TEXT_BYTES) {
+    // With `stream`, the decoder leaves out a character that the limit has cut.
+    return { message: `${new TextDecoder().decode(payload.subarray(0, MAX_TEXT_BYTES), { stream: true })}…` };
+  }
+  const message = strictTextOf(payload);
+  return message === undefined ? { message: payload.toBase64(), encoding: "base64" } : { message };
+}
+
+function actionsOf(header: string): Message["actions"] {
+  try {
+    return parseActions(header).map((action, at) => ({ id: `action${at + 1}`, ...action }));
+  } catch (error) {
+    if (error instanceof Refusal) return undefined;
+    throw error;
+  }
 }

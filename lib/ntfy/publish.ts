@@ -1,94 +1,207 @@
 /**
  * Reads the message that an ntfy client publishes: with `POST /TOPIC`, with `GET /TOPIC/publish`, or as JSON with
- * `POST /`.
+ * `POST /`. Also reads the requests that remove a notification.
  *
  * @see https://docs.ntfy.sh/publish/
  * @module
  */
-import type { PublishOptions } from "../bus/bus.ts";
-import { parseDue } from "../bus/event/parse_time.ts";
 import type { EventHeaders } from "../bus/event/event.ts";
-import { MAX_HEADER_CHARACTERS } from "../bus/event/headers.ts";
-import { timeAt } from "../bus/event/time.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../bus/event/headers.ts";
+import { strictTextOf } from "../internal/bytes.ts";
 import { HttpError } from "../internal/network/http_error.ts";
-import { eventHeadersOf } from "../serving/http_event.ts";
 import { parsePlainJson } from "../internal/text/json.ts";
-import { MARKDOWN } from "./message.ts";
-import { type ParameterName, Parameters } from "./parameters.ts";
+import { eventHeadersOf, withPlus } from "../serving/http_event.ts";
+import { parseActions } from "./actions.ts";
+import { fileNameOf, MARKDOWN, MAX_TEXT_BYTES, type Removal, REMOVAL_HEADER, SEQUENCE_HEADER } from "./message.ts";
+import { booleanOf, type ParameterName, Parameters, type ParameterValues, parsePriority } from "./parameters.ts";
+import { Refusal } from "./refusal.ts";
+import { parseDelay } from "./time.ts";
 
-/** A message that is to be published. */
-export interface NtfyMessage {
-  /** Where to publish it. */
+/** An event that is to be published. */
+export interface NtfyEvent {
   readonly topic: string;
-  /** The text. */
-  readonly payload: Uint8Array | string;
-  /** Headers, and when to publish it. */
-  readonly options: PublishOptions;
+  readonly payload: Uint8Array;
+  readonly headers: EventHeaders | undefined;
+  /** When to publish it, if not now. */
+  readonly due?: string;
 }
 
-/** The priorities by their names. Each can be a number, too. */
-const PRIORITIES: Readonly<Record<string, string>> = {
-  min: "1",
-  low: "2",
-  default: "3",
-  high: "4",
-  max: "5",
-  urgent: "5",
-};
+/** The parameters that a message in JSON can have as members. */
+const JSON_MEMBERS = [
+  "title",
+  "priority",
+  "tags",
+  "delay",
+  "click",
+  "icon",
+  "attach",
+  "filename",
+  "markdown",
+  "actions",
+  "sequence_id",
+  "email",
+  "call",
+  "cache",
+] as const satisfies readonly ParameterName[];
 
-/**
- * Parameters of ntfy that this server does not support. It refuses them: if it ignored them, the client would not
- * notice.
- */
-const UNSUPPORTED = ["actions", "filename", "email", "call", "template"] as const satisfies readonly ParameterName[];
+/** Maximum number of members of a message in JSON. To read a hundred thousand would take 0.2 s. */
+const MAX_MEMBERS = 1000;
+
+/** A name that a client has chosen, or the id of an event. Those ids begin with a digit and have other characters. */
+const SEQUENCE_ID = /^(?:[\w-]{1,64}|\d\S{0,299})$/;
 
 /** The text of a message that the client has sent without a text. */
 const NO_TEXT = "triggered";
 
-/** Returns the value of a parameter, if there is one. */
-type Get = (name: ParameterName) => string | undefined;
+const utf8 = new TextEncoder();
 
-/**
- * Reads a message whose topic is in the path.
- *
- * @param request its headers and its URL
- * @param topic in the path
- * @param body of the request
- * @throws {HttpError} If it asks for something that this server does not have.
- */
-export function readMessage(request: Request, topic: string, body: Uint8Array): NtfyMessage {
-  const parameters = new Parameters(request);
-  const isMarkdown = parameters.isOn("markdown") || request.headers.get("content-type") === MARKDOWN;
-  // In a parameter, clients write a line break as \n.
-  const text = parameters.get("message")?.replaceAll("\\n", "\n");
-  if (text !== undefined && body.length > 0) {
-    throw new HttpError(400, "the message is both in the body and in a parameter; use one of them");
-  }
-  const payload = text ?? (body.length > 0 ? body : NO_TEXT);
-  return messageOf(request, topic, payload, (name) => parameters.get(name), isMarkdown);
+/** Whether a request is a push message for an app. Its body is encrypted, and must reach the app unchanged. */
+export function isUnifiedPush(parameters: Parameters): boolean {
+  return parameters.isOn("unifiedpush") || parameters.get("content_encoding") === "aes128gcm";
 }
 
 /**
- * Reads a message that is JSON.
+ * Reads a message.
  *
- * @param request its headers
+ * @param request its headers and its URL
+ * @param topic of the message
+ * @param body its text
+ * @param given parameters from the path or the JSON
+ * @throws {HttpError} If it is malformed, or asks for something that this server does not have.
+ */
+export function readMessage(request: Request, topic: string, body: Uint8Array, given?: ParameterValues): NtfyEvent {
+  const parameters = new Parameters(request, given);
+  refuseUnsupported(parameters);
+  const get = (name: ParameterName) => {
+    const value = parameters.get(name);
+    if (value !== undefined && value.length > MAX_HEADER_CHARACTERS) throw tooLong(name);
+    return value;
+  };
+  const read = <Value>(name: ParameterName, parse: (text: string) => Value) => {
+    const text = get(name);
+    return text === undefined ? undefined : parse(text);
+  };
+  const isMarkdown = parameters.isOn("markdown") || get("content_type")?.toLowerCase() === MARKDOWN;
+  const { traceparent, tracestate } = eventHeadersOf(request.headers);
+  const headers = headersOf({
+    title: get("title"),
+    priority: read("priority", parsePriority)?.toString(),
+    tags: read("tags", () => parameters.list("tags").join(",")),
+    click: get("click"),
+    icon: read("icon", (url) => checkedUrl("icon", url)),
+    attach: read("attach", (url) => checkedUrl("attach", url)),
+    filename: get("filename"),
+    actions: read("actions", formatActions),
+    [SEQUENCE_HEADER]: read("sequence_id", checkedSequenceId),
+    "content-type": isMarkdown ? MARKDOWN : undefined,
+    traceparent,
+    tracestate,
+  });
+  return { topic, payload: payloadOf(parameters, body), headers, due: read("delay", parseDelay) };
+}
+
+/**
+ * Reads a message that is JSON. The parameters of the request count where the JSON has none.
+ *
+ * @param request its headers and its URL
  * @param body of the request
  * @throws {HttpError} If it is not such JSON, or asks for something that this server does not have.
  */
-export function readJsonMessage(request: Request, body: Uint8Array): NtfyMessage {
-  const members = parseObject(new TextDecoder().decode(body));
-  const get = (name: string) => {
-    const value = members[name];
-    if (value === undefined || value === null || value === "") return undefined;
+export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
+  const members = parseMembers(new TextDecoder().decode(body));
+  const given: ParameterValues = {};
+  for (const name of JSON_MEMBERS) {
+    const value = members.get(name) ?? "";
     // No event can have so many tags, and to join a million would take 0.3 s.
     if (Array.isArray(value) && value.length > MAX_HEADER_CHARACTERS) throw tooLong(name);
-    const text = Array.isArray(value) ? value.map(textOf).join(",") : textOf(value);
-    if (name !== "message" && text.length > MAX_HEADER_CHARACTERS) throw tooLong(name);
-    return text || undefined;
-  };
-  const topic = get("topic");
-  if (topic === undefined) throw new HttpError(400, "the topic is missing; add it to the JSON");
-  return messageOf(request, topic, get("message") ?? NO_TEXT, get, members.markdown === true);
+    // Clients with fixed types send 0 and false for the members that they do not set.
+    if (value === 0 || (value === false && name !== "cache")) continue;
+    given[name] = name === "tags" && Array.isArray(value) ? value.map(stringOf).join(",") : stringOf(value);
+  }
+  const topic = stringOf(members.get("topic") ?? "");
+  if (topic === "") throw new Refusal("topic", "the topic is missing; add it to the JSON");
+  return readMessage(request, topic, utf8.encode(stringOf(members.get("message") ?? "") || NO_TEXT), given);
+}
+
+/**
+ * Makes the event that removes a notification.
+ *
+ * @param removal how the clients remove it
+ * @param topic of the notification
+ * @param sequenceId its name, or the id of its message
+ * @throws {HttpError} If that is malformed.
+ */
+export function removalEvent(removal: Removal, topic: string, sequenceId: string): NtfyEvent {
+  const headers = headersOf({ [REMOVAL_HEADER]: removal, [SEQUENCE_HEADER]: checkedSequenceId(sequenceId) });
+  return { topic, payload: new Uint8Array(), headers };
+}
+
+/** Refuses the features of ntfy that this server lacks. If it ignored them, the client would not notice. */
+function refuseUnsupported(parameters: Parameters): void {
+  const has = (name: ParameterName) => parameters.get(name) !== undefined;
+  const lacks = (feature: string, remedy: string) => `cannot publish: this server has no ${feature}; ${remedy}`;
+  if (has("email")) throw new Refusal("email", lacks("e-mail notifications", "leave out Email"));
+  if (has("call")) throw new Refusal("call", lacks("phone calls", "leave out Call"));
+  if (has("filename") && !has("attach")) throw uploadRefusal("Filename without Attach");
+  if (has("poll_id")) throw new HttpError(400, lacks("poll requests for iOS", "leave out Poll-ID"));
+  if (booleanOf(parameters.get("template") ?? "no") !== false) {
+    throw new HttpError(400, lacks("templates", "send the finished text, without Template"));
+  }
+  if (has("cache") && !parameters.isOn("cache")) {
+    throw new HttpError(400, lacks("uncached messages", "leave out Cache, or serve mem:, which stores nothing"));
+  }
+}
+
+function uploadRefusal(cause: string): Refusal {
+  return new Refusal("upload", `cannot publish ${cause}: this server has no uploads; send the file's URL in Attach`);
+}
+
+function payloadOf(parameters: Parameters, body: Uint8Array): Uint8Array {
+  if (isUnifiedPush(parameters)) {
+    if (body.length <= MAX_TEXT_BYTES) return body.length > 0 ? body : utf8.encode(NO_TEXT);
+    throw new HttpError(413, `cannot publish ${body.length} bytes by UnifiedPush: send ${MAX_TEXT_BYTES} at most`);
+  }
+  const attach = parameters.get("attach");
+  // In a parameter, clients write a line break as \n.
+  const text = body.length > 0 ? strictTextOf(body)?.trim() : parameters.get("message")?.replaceAll("\\n", "\n") ?? "";
+  if (text === undefined) {
+    if (attach === undefined) throw uploadRefusal("a body that is not UTF-8");
+    throw new Refusal("text", "cannot publish: the body is not UTF-8; send text with Attach");
+  }
+  if (text !== "" || attach === undefined) return utf8.encode(text || NO_TEXT);
+  return utf8.encode(`You received a file: ${parameters.get("filename") ?? fileNameOf(attach)}`);
+}
+
+function headersOf(values: Readonly<Record<string, string | undefined>>): EventHeaders | undefined {
+  const headers: Record<string, string> = {};
+  for (const [name, value] of Object.entries(values)) {
+    if (!value) continue;
+    if (name.length + value.length > MAX_HEADER_CHARACTERS) throw tooLong(name);
+    if (!isHeaders({ [name]: value })) {
+      throw new HttpError(400, `cannot publish: the ${name} has a line break or another control character; remove it`);
+    }
+    headers[name] = value;
+  }
+  return Object.keys(headers).length === 0 ? undefined : headers;
+}
+
+function formatActions(text: string): string | undefined {
+  const actions = parseActions(text);
+  return actions.length === 0 ? undefined : JSON.stringify(actions);
+}
+
+function checkedUrl(name: "icon" | "attach", url: string): string {
+  if (/^https?:\/\//.test(url)) return url;
+  throw new Refusal(name, `cannot publish: ${name} is not a URL; begin it with http:// or https://`);
+}
+
+function checkedSequenceId(text: string): string {
+  const id = withPlus(text);
+  if (SEQUENCE_ID.test(id)) return id;
+  throw new Refusal(
+    "sequence",
+    `${JSON.stringify(text)} is not a sequence id; use the id of a message, or up to 64 letters, digits, - and _`,
+  );
 }
 
 function tooLong(name: string): HttpError {
@@ -96,64 +209,23 @@ function tooLong(name: string): HttpError {
 }
 
 /** Converts a value to text. The `toString` of an object from a client may be anything. */
-function textOf(value: unknown): string {
+function stringOf(value: unknown): string {
   return typeof value === "object" ? JSON.stringify(value) : String(value);
 }
 
-function parseObject(text: string): Readonly<Record<string, unknown>> {
+/** Returns the members of a JSON object by their names in lower case, since ntfy ignores the case. */
+function parseMembers(text: string): ReadonlyMap<string, unknown> {
+  let value: unknown;
   try {
-    const value = parsePlainJson(text);
-    // A copy of a hundred thousand members would take 0.2 s. The names of JSON members are always strings.
-    if (typeof value === "object" && value !== null) return value as Readonly<Record<string, unknown>>;
+    value = parsePlainJson(text);
   } catch {
     // The text is not JSON. Refuse it below, like JSON that is not an object.
   }
-  throw new HttpError(400, "the body is not a JSON object; to publish text, send it to /TOPIC");
-}
-
-function messageOf(
-  request: Request,
-  topic: string,
-  payload: Uint8Array | string,
-  get: Get,
-  isMarkdown: boolean,
-): NtfyMessage {
-  const unsupported = UNSUPPORTED.find((name) => get(name) !== undefined);
-  if (unsupported !== undefined) {
-    throw new HttpError(400, `this server has no ${unsupported}; publish the message without it`);
+  if (typeof value !== "object" || value === null || Array.isArray(value)) {
+    throw new Refusal("json", "the body is not a JSON object; to publish text, send it to /TOPIC");
   }
-  if (get("cache") === "no") throw new HttpError(400, 'this server keeps each message; leave out "Cache: no"');
-  const { traceparent, tracestate } = eventHeadersOf(request.headers);
-  const headers = {
-    title: get("title"),
-    priority: priorityOf(get("priority")),
-    tags: get("tags")?.split(",").map((tag) => tag.trim()).join(","),
-    click: get("click"),
-    icon: get("icon"),
-    attach: get("attach"),
-    "content-type": isMarkdown ? MARKDOWN : undefined,
-    traceparent,
-    tracestate,
-  };
-  return { topic, payload, options: { headers: definedOf(headers), due: dueOf(get("delay")) } };
-}
-
-function definedOf(headers: Readonly<Record<string, string | undefined>>): EventHeaders | undefined {
-  const defined = Object.entries(headers).flatMap(([name, value]) => value === undefined ? [] : [[name, value]]);
-  return defined.length === 0 ? undefined : Object.fromEntries(defined);
-}
-
-function priorityOf(text: string | undefined): string | undefined {
-  if (text === undefined) return undefined;
-  const priority = PRIORITIES[text.toLowerCase()] ?? text;
-  if (/^[1-5]$/.test(priority)) return priority;
-  throw new HttpError(400, `a priority is 1 to 5, min, low, default, high or max; not ${JSON.stringify(text)}`);
-}
-
-/** Reads when to publish: a length of time, seconds since 1970, or a time. */
-function dueOf(text: string | undefined): string | undefined {
-  if (text === undefined) return undefined;
-  const due = /^\d{9,11}$/.test(text) ? timeAt(Number(text) * 1000) : parseDue(text);
-  if (due !== undefined) return due;
-  throw new HttpError(400, `a delay is a length of time such as 30m, or a time; not ${JSON.stringify(text)}`);
+  if (Object.keys(value).length > MAX_MEMBERS) {
+    throw new HttpError(413, `the JSON has more than ${MAX_MEMBERS} members; send only those of a message`);
+  }
+  return new Map(Object.entries(value).map(([name, member]) => [name.toLowerCase(), member]));
 }

@@ -7,20 +7,24 @@ import type { Access, TokenVerifier } from "../auth/access.ts";
 import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../auth/client_access.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { withPublisher } from "../auth/publisher_header.ts";
-import type { Bus } from "../bus/bus.ts";
-import { checkTopic } from "../bus/event/topic.ts";
-import { filterList } from "../filter/filter.ts";
-import { HttpError } from "../internal/network/http_error.ts";
-import { type App, createApp, sizedResponse } from "../serving/http_app.ts";
+import type { Bus, Published } from "../bus/bus.ts";
+import { compileFilters, filterList } from "../filter/filter.ts";
+import { Semaphore } from "../internal/async/semaphore.ts";
 import { MemoryBudget } from "../internal/memory.ts";
-import { ActiveResponses, type Reader } from "../serving/active_responses.ts";
-import { EventStream } from "../serving/event_stream.ts";
-import { readBody } from "../serving/http_event.ts";
-import { formatMessage } from "./message.ts";
-import { type NtfyMessage, readJsonMessage, readMessage } from "./publish.ts";
-import { formatNamed, readSubscription } from "./stream.ts";
 import { oncePerMinute } from "../internal/network/accept.ts";
-import type { Handler } from "../serving/transports/transport.ts";
+import { HttpError } from "../internal/network/http_error.ts";
+import { ActiveResponses } from "../serving/active_responses.ts";
+import { EventStream } from "../serving/event_stream.ts";
+import { type App, createApp, sizedResponse } from "../serving/http_app.ts";
+import { readBody } from "../serving/http_event.ts";
+import { checkHandshake, type Handler, type Peer, wantsWebSocket } from "../serving/transports/transport.ts";
+import type { WsSocket } from "../serving/transports/ws_socket.ts";
+import { messageOf, REMOVAL_HEADER, SEQUENCE_HEADER } from "./message.ts";
+import { Parameters } from "./parameters.ts";
+import { isUnifiedPush, type NtfyEvent, readJsonMessage, readMessage, removalEvent } from "./publish.ts";
+import { checkNtfyTopic, codeOf, Refusal } from "./refusal.ts";
+import { checkReadsScheduled, findReplaced, scheduledEvents } from "./scheduled.ts";
+import { formatNamed, isFormat, readSubscription, sendLines } from "./stream.ts";
 
 /** Options of a {@linkcode NtfyServer}. */
 export interface NtfyServerOptions {
@@ -47,18 +51,25 @@ const INCOMPLETE_MESSAGES = 4;
 /** The last parts of the paths that publish by `GET`, such as `/TOPIC/send`. */
 const PUBLISHES = ["publish", "send", "trigger"];
 
-const utf8 = new TextEncoder();
+/** The requests that remove a notification. */
+const REMOVALS = [
+  ["PUT", "/:topic/:sequence/clear", "message_clear"],
+  ["PUT", "/:topic/:sequence/read", "message_clear"],
+  ["DELETE", "/:topic/:sequence", "message_delete"],
+] as const;
 
 /** Responds to the requests of ntfy's clients. */
 export class NtfyServer {
   /** Responds to a request. */
-  readonly handle: Handler<unknown>;
+  readonly handle: Handler<WsSocket>;
   /** Reports events that a client has missed. */
   readonly #warn: (kind: string, message: string) => void;
   readonly #options: NtfyServerOptions;
   readonly #responses: ActiveResponses;
   readonly #memory: MemoryBudget;
   readonly #access: ClientAccess;
+  /** Two messages that replace the same scheduled one at once would both stay. */
+  readonly #replacing = new Semaphore(1);
 
   /** @param options the bus, and which clients may use it */
   constructor(options: NtfyServerOptions) {
@@ -70,11 +81,12 @@ export class NtfyServer {
       Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * options.maxMessageBytes),
     );
     this.#warn = oncePerMinute(options.log);
-    const app = createApp({
+    const app = createApp<WsSocket>({
       ...options,
-      format({ status, message, headers }) {
+      format(error) {
+        const { status, message, headers } = error;
         options.onReport(`refused a request: ${message}`);
-        return json({ code: status * 100 + 1, http: status, error: message }, status, headers);
+        return json({ code: codeOf(error), http: status, error: message }, status, headers);
       },
     });
     this.#addRoutes(app);
@@ -91,103 +103,181 @@ export class NtfyServer {
     this.#responses.endAll();
   }
 
-  #addRoutes(app: App<unknown>): void {
-    app.options("*", () => new Response(null, { status: 204 }));
+  #addRoutes(app: App<WsSocket>): void {
+    app.options("*", () => new Response());
     app.all("/v1/health", () => json({ healthy: true }));
+    app.all("/v1/:rest{.+}", ({ req }) => {
+      throw new HttpError(404, `there is no ${req.path} here: this server has no accounts, statistics or web push`);
+    });
+    app.all("/_matrix/push/*", () => {
+      throw new HttpError(404, "this server has no Matrix gateway; use another one that forwards to UnifiedPush");
+    });
     app.on(["POST", "PUT"], "/", ({ req: { raw } }) => this.#receive(raw, (body) => readJsonMessage(raw, body)));
     app.on(["POST", "PUT"], "/:topic", ({ req }) => {
       return this.#receive(req.raw, (body) => readMessage(req.raw, req.param("topic"), body));
     });
-    app.get("/:topic/:action", async ({ req }, next) => {
+    app.on(["POST", "PUT"], "/:topic/:sequence", ({ req }) => {
+      const { topic, sequence } = req.param();
+      return this.#receive(req.raw, (body) => readMessage(req.raw, topic, body, { sequence_id: sequence }));
+    });
+    for (const [method, path, removal] of REMOVALS) {
+      app.on(method, path, ({ req }) => {
+        return this.#receive(req.raw, () => removalEvent(removal, req.param("topic"), req.param("sequence")));
+      });
+    }
+    app.get("/:topic", ({ req }) => {
+      if (new Parameters(req.raw).isOn("unifiedpush")) return json({ unifiedpush: { version: 1 } });
+      throw new HttpError(404, `this server has no web app; to subscribe, use GET ${req.path}/json`);
+    });
+    app.get("/:topic/:action", async ({ req, env }, next) => {
       const { topic, action } = req.param();
       const { raw: request } = req;
       // Hono passes a `HEAD` as a `GET`, and it must publish nothing.
       if (request.method !== "GET") return await next();
-      const login = withBearer(request);
+      if (PUBLISHES.includes(action)) return await this.#receiveByGet(request, topic);
+      if (action !== "auth" && !isFormat(action)) return await next();
+      const login = this.#loginOf(request);
       const access = await this.#access.of(login);
+      const filters = filterList(topic.split(","));
+      for (const filter of filters) checkMaySubscribe(access, filter);
       if (action === "auth") return json({ success: true });
-      if (!PUBLISHES.includes(action)) {
-        return await this.#subscribe(request, topic, action, { request: login, access }) ?? await next();
-      }
-      if (this.#options.tokens === undefined || login === request) {
-        throw new HttpError(
-          403,
-          "cannot publish by GET without a token: any web page could make a browser send such a request; use POST",
-        );
-      }
-      return await this.#receive(request, (body) => readMessage(request, topic, body));
+      if (action === "ws") checkWebSocket(request);
+      const { body, contentType } = await this.#subscribe(request, login, filters, topic, action);
+      if (action === "ws") return upgrade(env, body);
+      return new Response(body, {
+        headers: { "content-type": contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
+      });
     });
     app.all("*", ({ req }) => {
-      const paths = "POST /TOPIC, and GET /TOPIC/json, /TOPIC/sse and /TOPIC/raw";
+      const paths = "POST /TOPIC, and GET /TOPIC/json, /TOPIC/sse, /TOPIC/raw and /TOPIC/ws";
       throw new HttpError(404, `there is no ${req.method} ${req.path} here: there are ${paths}`);
     });
   }
 
-  /** Checks the token of a request, and then publishes its message. */
-  async #receive(request: Request, read: (body: Uint8Array) => NtfyMessage): Promise<Response> {
-    const login = withBearer(request);
-    await this.#access.of(login);
-    const body = await readBody(request, { maxBytes: this.#options.maxMessageBytes, memory: this.#memory });
-    return await this.#publish(read(body), login);
+  /**
+   * Returns a request with the token as `Authorization: Bearer`, where {@linkcode ClientAccess} finds it. A server
+   * without tokens ignores the password, which may be for a proxy.
+   */
+  #loginOf(request: Request): Request {
+    const token = this.#options.tokens === undefined ? undefined : passwordOf(request);
+    // A header cannot have such a token.
+    if (token !== undefined && !/^[\x21-\x7e]+$/.test(token)) throw new HttpError(401, "the token is not valid");
+    return token === undefined ? request : new Request(request.url, { headers: { authorization: `Bearer ${token}` } });
   }
 
-  async #publish({ topic, payload, options }: NtfyMessage, login: Request): Promise<Response> {
-    checkTopic(topic);
+  async #receiveByGet(request: Request, topic: string): Promise<Response> {
+    const hasToken = this.#loginOf(request) !== request;
+    if (hasToken) return await this.#receive(request, (body) => readMessage(request, topic, body));
+    await this.#access.of(request);
+    throw new HttpError(
+      403,
+      "cannot publish by GET without a token: any web page could make a browser send such a request; use POST",
+    );
+  }
+
+  /** Checks the token of a request, and then publishes its event. */
+  async #receive(request: Request, read: (body: Uint8Array) => NtfyEvent): Promise<Response> {
+    const login = this.#loginOf(request);
+    await this.#access.of(login);
+    const limits = { maxBytes: this.#options.maxMessageBytes, memory: this.#memory };
+    const event = read(await readBody(isUnifiedPush(new Parameters(request)) ? asSent(request) : request, limits));
+    checkNtfyTopic(event.topic);
     // The permissions may have changed while the body arrived.
     const access = await this.#access.of(login);
-    checkMayPublish(access, topic);
+    checkMayPublish(access, event.topic);
+    const headers = withPublisher(event.headers, access, this.#options.bus);
+    const { id, time } = await this.#publish({ ...event, headers }, access);
+    return json(messageOf({ ...event, headers, id, time: event.due ?? time }));
+  }
+
+  /** Publishes an event, and cancels the scheduled messages that it replaces. */
+  async #publish({ topic, payload, headers, due }: NtfyEvent, access: Access | undefined): Promise<Published> {
     const { bus } = this.#options;
-    const headers = withPublisher(options.headers, access, bus);
-    const published = await bus.publish(topic, payload, { ...options, headers });
-    const bytes = typeof payload === "string" ? utf8.encode(payload) : payload;
-    const { due } = options;
-    const message = formatMessage({ ...published, time: due ?? published.time, topic, payload: bytes, headers });
-    return text(`${message}\n`);
+    const publish = () => bus.publish(topic, payload, { headers, due });
+    const sequenceId = headers?.[SEQUENCE_HEADER];
+    if (sequenceId === undefined || headers?.[REMOVAL_HEADER] === "message_clear") return await publish();
+    if (due !== undefined) checkReadsScheduled(bus, "replace scheduled messages by their sequence id");
+    return await this.#replacing.run(async () => {
+      const replaced = await findReplaced(bus, topic, sequenceId, access);
+      // If the bus refuses the new message, the old one must stay.
+      const published = await publish();
+      for (const id of replaced) await bus.later?.cancel(id);
+      return published;
+    });
   }
 
   async #subscribe(
     request: Request,
+    login: Request,
+    filters: readonly string[],
     topics: string,
-    format: string,
-    client: Pick<Reader, "request" | "access">,
-  ): Promise<Response | undefined> {
-    const { access } = client;
-    const { from, isPoll } = readSubscription(request);
-    const streamFormat = formatNamed(format, topics, isPoll, this.#warn);
-    if (streamFormat === undefined) return undefined;
-    const filters = filterList(topics.split(","));
+    formatName: string,
+  ): Promise<{ readonly body: ReadableStream<Uint8Array>; readonly contentType: string }> {
+    const { bus } = this.#options;
+    const { from, isPoll, hasScheduled, accepts } = await readSubscription(request, bus, filters);
+    // The permissions may have changed while the bus checked an id.
+    const access = await this.#access.of(login);
     for (const filter of filters) checkMaySubscribe(access, filter);
+    const format = formatNamed(formatName, topics, isPoll, this.#warn);
     const mayRead = (changed: Access) => filters.every((filter) => changed.maySubscribe(filter));
+    const mayReceive = (topic: string) => access?.mayReceive(topic) ?? true;
     const kind = isPoll ? "poll" : "stream";
-    const stream: EventStream = this.#responses.add({ ...client, kind, filters, mayRead }, () =>
-      new EventStream({
-        bus: this.#options.bus,
-        filters,
-        from,
-        until: isPoll ? "now" : undefined,
-        limit: Infinity,
-        waitMs: undefined,
-        format: streamFormat,
-        mayReceive: (topic) => access?.mayReceive(topic) ?? true,
-        isPrivate: access !== undefined,
-        warning: undefined,
-        counters: this.#responses.counters[kind],
-        onEnd: () => this.#responses.delete(stream),
-      }));
+    const stream: EventStream = this.#responses.add(
+      { request: login, access, kind, filters, mayRead },
+      () =>
+        new EventStream({
+          bus,
+          filters,
+          from,
+          until: isPoll ? "now" : undefined,
+          limit: Infinity,
+          waitMs: undefined,
+          format,
+          mayReceive,
+          accepts,
+          isPrivate: access !== undefined,
+          warning: undefined,
+          counters: this.#responses.counters[kind],
+          onEnd: () => this.#responses.delete(stream),
+        }),
+    );
     // A client may publish as soon as it has the headers.
     await stream.ready;
-    return new Response(stream.body, {
-      headers: { "content-type": streamFormat.contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
-    });
+    const { contentType } = format;
+    if (!hasScheduled) return { body: stream.body, contentType };
+    const matches = compileFilters(filters);
+    const since = typeof from === "object" && "since" in from ? from.since : "";
+    const clients = this.#access;
+    async function* storedAndScheduled(): AsyncGenerator<Uint8Array> {
+      yield* stream.body;
+      for await (const event of scheduledEvents(bus, (topic) => matches(topic) && mayReceive(topic))) {
+        // The stream has ended, so nothing else follows the permissions of the client.
+        checkMaySubscribe(await clients.of(login), event.topic);
+        if (event.time >= since && accepts?.(event) !== false) yield format.event(event);
+      }
+    }
+    return { body: ReadableStream.from(storedAndScheduled()), contentType };
   }
 }
 
-/** Returns a request with the token as `Authorization: Bearer`, where {@linkcode ClientAccess} finds it. */
-function withBearer(request: Request): Request {
-  const token = passwordOf(request);
-  // A header cannot have such a token.
-  if (token !== undefined && !/^[\x21-\x7e]*$/.test(token)) throw new HttpError(401, "the token is not valid");
-  return token === undefined ? request : new Request(request.url, { headers: { authorization: `Bearer ${token}` } });
+function checkWebSocket(request: Request): void {
+  if (wantsWebSocket(request.headers.get("upgrade"))) return checkHandshake(request);
+  throw new Refusal("websocket", "this path is for WebSockets; let a proxy pass on Upgrade, or use /TOPIC/json");
+}
+
+/** Turns the connection into a WebSocket that has the messages of a stream. */
+function upgrade(peer: Peer<WsSocket>, body: ReadableStream<Uint8Array>): Response {
+  const response = peer.upgrade(undefined, (socket) => void sendLines(body, socket));
+  // The client has gone.
+  if (!body.locked) body.cancel();
+  return response;
+}
+
+/** Returns a request whose body {@linkcode readBody} does not decode. */
+function asSent(request: Request): Request {
+  const headers = new Headers(request.headers);
+  headers.delete("content-encoding");
+  return new Request(request, { headers });
 }
 
 /**
@@ -196,26 +286,22 @@ function withBearer(request: Request): Request {
  */
 function passwordOf(request: Request): string | undefined {
   const inUrl = new URL(request.url).searchParams.get("auth");
-  const header = inUrl === null ? request.headers.get("authorization") : decoded(inUrl);
+  const header = inUrl ? decoded(inUrl) : request.headers.get("authorization");
   const [, scheme, credentials] = /^(Basic|Bearer) +(\S+) *$/i.exec(header ?? "") ?? [];
   if (credentials === undefined) return undefined;
-  return scheme.toLowerCase() === "bearer" ? credentials : decoded(credentials)?.replace(/^[^:]*:/, "");
+  return scheme.toLowerCase() === "bearer" ? credentials : decoded(credentials).replace(/^[^:]*:/, "");
 }
 
-function decoded(text: string): string | undefined {
+function decoded(text: string): string {
   try {
     return atob(text.replaceAll("-", "+").replaceAll("_", "/"));
   } catch {
-    return undefined;
+    throw new HttpError(401, "cannot read the credentials: they are not base64; encode them");
   }
 }
 
 function json(value: unknown, status = 200, headers: Readonly<Record<string, string>> = {}): Response {
-  return text(`${JSON.stringify(value)}\n`, status, headers);
-}
-
-function text(body: string, status = 200, headers: Readonly<Record<string, string>> = {}): Response {
-  return sizedResponse(body, {
+  return sizedResponse(`${JSON.stringify(value)}\n`, {
     status,
     headers: { "content-type": "application/json", ...headers },
   });

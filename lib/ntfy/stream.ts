@@ -1,98 +1,209 @@
 /**
- * Reads the subscriptions of ntfy's clients, and formats their streams: `GET /TOPIC/json`, `/sse` and `/raw`.
+ * Reads the subscriptions of ntfy's clients, and formats their streams: `GET /TOPIC/json`, `/sse`, `/raw` and `/ws`.
  *
  * @see https://docs.ntfy.sh/subscribe/api/
  * @module
  */
-import { parseSince } from "../bus/subscription/period.ts";
+import type { Bus } from "../bus/bus.ts";
+import { BusError } from "../bus/errors.ts";
+import type { EventParts } from "../bus/event/event.ts";
+import { millisecondsOf, timeAt } from "../bus/event/time.ts";
 import type { StartPosition } from "../bus/position/position.ts";
-import { timeAt } from "../bus/event/time.ts";
+import { REJECT } from "../bus/subscription/subscription.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import type { StreamFormat } from "../serving/event_stream.ts";
 import { withPlus } from "../serving/http_event.ts";
-import { formatControl, formatMessage, textOf } from "./message.ts";
-import { type ParameterName, Parameters } from "./parameters.ts";
+import type { WsSocket } from "../serving/transports/ws_socket.ts";
+import { controlMessage, type Message, messageOf } from "./message.ts";
+import { Parameters, parsePriority } from "./parameters.ts";
+import { Refusal } from "./refusal.ts";
+import { checkReadsScheduled } from "./scheduled.ts";
+import { parsePast } from "./time.ts";
 
-/** What a client asks for. */
-export interface NtfyRequest {
+/** The subscription that a client asks for. */
+export interface NtfySubscription {
   /** Where the stream begins. */
   readonly from: StartPosition;
   /** Whether it ends after the stored messages. */
   readonly isPoll: boolean;
+  /** Whether the scheduled messages follow those. */
+  readonly hasScheduled: boolean;
+  /** Whether the client wants an event; `undefined` if it wants all. */
+  readonly accepts: ((event: EventParts) => boolean) | undefined;
 }
 
-/** The parameters that select messages in ntfy. This server does not support them. */
-const UNSUPPORTED = ["id", "message", "title", "priority", "tags"] as const satisfies readonly ParameterName[];
+/** The priority of a message that has none. */
+const DEFAULT_PRIORITY = 3;
+
+/** An id of ntfy's own server. A client may have kept one from there. */
+const NTFY_ID = /^[\w-]{12}$/;
 
 /**
- * Reads what a client subscribes to.
+ * Reads the subscription of a client.
  *
  * @param request a `GET`
- * @throws {HttpError} If it asks for something that this server does not have.
+ * @param bus decides which ids there are
+ * @param filters the topics in the path
+ * @throws {HttpError} If it is malformed, or asks for something that this server does not have.
  */
-export function readSubscription(request: Request): NtfyRequest {
+export async function readSubscription(
+  request: Request,
+  bus: Bus,
+  filters: readonly string[],
+): Promise<NtfySubscription> {
   const parameters = new Parameters(request);
-  const unsupported = UNSUPPORTED.find((name) => parameters.get(name) !== undefined);
-  if (unsupported !== undefined) {
-    throw new HttpError(400, `this server does not pick messages by ${unsupported}; subscribe without it`);
-  }
   const isPoll = parameters.isOn("poll");
-  return { isPoll, from: startPositionOf(withPlus(parameters.get("since") ?? (isPoll ? "all" : "none"))) };
+  const since = parameters.get("since") ?? (isPoll ? "all" : "none");
+  const hasScheduled = parameters.isOn("scheduled") && since !== "none" && since !== "latest";
+  if (hasScheduled && !isPoll) throw new HttpError(400, "cannot list scheduled messages in a stream; add poll=1");
+  if (hasScheduled) checkReadsScheduled(bus, "list scheduled messages");
+  const accepts = filterOf(parameters);
+  return { from: await startOf(withPlus(since), bus, filters), isPoll, hasScheduled, accepts };
 }
 
-function startPositionOf(since: string): StartPosition {
-  if (since === "all") return "start";
+function filterOf(parameters: Parameters): NtfySubscription["accepts"] {
+  const id = parameters.get("id");
+  const [text, title] = [parameters.get("message"), parameters.get("title")];
+  const priorities = new Set(parameters.list("priority").map(parsePriority));
+  const tags = new Set(parameters.list("tags"));
+  const conditions: ((message: Message) => boolean)[] = [];
+  if (id !== undefined) conditions.push((message) => message.id === withPlus(id));
+  if (text !== undefined) conditions.push((message) => message.message === text);
+  if (title !== undefined) conditions.push((message) => message.title === title);
+  if (priorities.size > 0) conditions.push((message) => priorities.has(message.priority ?? DEFAULT_PRIORITY));
+  if (tags.size > 0) conditions.push((message) => new Set(message.tags).isSupersetOf(tags));
+  if (conditions.length === 0) return undefined;
+  return (event) => {
+    const message = messageOf(event);
+    return conditions.every((holds) => holds(message));
+  };
+}
+
+async function startOf(since: string, bus: Bus, filters: readonly string[]): Promise<StartPosition> {
   if (since === "none") return "now";
+  // Apps ask for stored messages in any case, and ntfy without a cache sends none.
+  const storesEvents = await refusalOf({ since: timeAt(Date.now()) }, bus, filters) === undefined;
+  if (!storesEvents) return "now";
+  if (since === "all") return "start";
   if (since === "latest") return "latest";
-  // Read only long numbers as times, since short ones are ids on some buses.
-  if (/^\d{9,11}$/.test(since)) return { since: timeAt(Number(since) * 1000) };
-  const period = /^\d+$/.test(since) ? undefined : parseSince(since);
-  return period ?? { after: since };
+  const time = parsePast(since);
+  if (time !== undefined) return millisecondsOf(time) === 0 ? "start" : { since: time };
+  const refusal = await refusalOf({ after: since }, bus, filters);
+  if (refusal === undefined) return { after: since };
+  // ntfy sends all messages if it does not know an id.
+  if (NTFY_ID.test(since)) return "start";
+  throw new Refusal("since", `since= takes all, latest, a time such as 10m, or an id: ${refusal.message}`);
 }
 
-/** Formats a message. It receives the message as JSON and its text, and each format uses one of them. */
-type Write = (event: string, json: string, text: string) => string;
+/**
+ * Asks a bus whether a subscription can begin at a position. A stream that has begun cannot report an error to its
+ * client.
+ *
+ * @returns the reason if it cannot
+ * @throws {BusError} If no subscription can begin, for example because the bus is away.
+ */
+async function refusalOf(from: StartPosition, bus: Bus, filters: readonly string[]): Promise<BusError | undefined> {
+  const attempt = async (from: StartPosition) => {
+    const probe = new AbortController();
+    try {
+      await bus.subscribe(filters, { from, resumable: true, signal: probe.signal, ...REJECT }).ready;
+      return undefined;
+    } catch (error) {
+      if (error instanceof BusError) return error;
+      throw error;
+    } finally {
+      probe.abort();
+    }
+  };
+  if (await attempt(from) === undefined) return undefined;
+  const failure = await attempt("now");
+  if (failure !== undefined) throw failure;
+  // The bus may have been away only for the first attempt.
+  return await attempt(from);
+}
+
+const NDJSON = "application/x-ndjson; charset=utf-8";
+const jsonLine = (message: Message) => `${JSON.stringify(message)}\n`;
+
+type Write = (message: Message) => string;
 
 const FORMATS: Readonly<Record<string, { readonly contentType: string; readonly write: Write }>> = {
-  json: { contentType: "application/x-ndjson; charset=utf-8", write: (_event, json) => `${json}\n` },
+  json: { contentType: NDJSON, write: jsonLine },
+  // A WebSocket has pings.
+  ws: { contentType: NDJSON, write: (message) => message.event === "keepalive" ? "" : jsonLine(message) },
   sse: {
     contentType: "text/event-stream; charset=utf-8",
-    write: (event, json) => `${event === "message" ? "" : `event: ${event}\n`}data: ${json}\n\n`,
+    write(message) {
+      const isControl = message.event === "open" || message.event === "keepalive";
+      return `${isControl ? `event: ${message.event}\n` : ""}data: ${jsonLine(message)}\n`;
+    },
   },
-  // Messages of the server itself have no text, so they become empty lines.
-  raw: { contentType: "text/plain; charset=utf-8", write: (_event, _json, text) => `${text.replaceAll("\n", " ")}\n` },
+  // Messages without a text become empty lines.
+  raw: { contentType: "text/plain; charset=utf-8", write: ({ message = "" }) => `${message.replaceAll("\n", " ")}\n` },
 };
+
+/** The format of a stream. Its messages have no positions. */
+export interface NtfyFormat extends StreamFormat {
+  event(event: EventParts): Uint8Array;
+}
+
+/** Whether the last part of a path names a format. */
+export function isFormat(name: string): boolean {
+  return Object.hasOwn(FORMATS, name);
+}
 
 const utf8 = new TextEncoder();
 
 /**
  * Returns a format of streams.
  *
- * @param name the last part of the path
+ * @param name for which {@linkcode isFormat} holds
  * @param topics as the client has asked for them
  * @param isPoll whether the stream ends after the stored messages, and has no `open` before them
  * @param warn receives the kind and the text of each gap and error, since ntfy clients know neither
- * @returns `undefined` if there is no such format
  */
 export function formatNamed(
   name: string,
   topics: string,
   isPoll: boolean,
   warn: (kind: string, message: string) => void,
-): StreamFormat | undefined {
-  if (!Object.hasOwn(FORMATS, name)) return undefined;
+): NtfyFormat {
   const { contentType, write } = FORMATS[name];
-  const control = (event: string) => utf8.encode(write(event, formatControl(event, topics), ""));
   const missed = (kind: string, reason: string) => {
     warn(kind, `a client has missed events: ${reason}`);
     return new Uint8Array();
   };
   return {
     contentType,
-    begin: () => isPoll ? new Uint8Array() : control("open"),
-    heartbeat: () => control("keepalive"),
-    event: (event) => utf8.encode(write("message", formatMessage(event), textOf(event.payload))),
+    begin: () => utf8.encode(isPoll ? "" : write(controlMessage("open", topics))),
+    heartbeat: () => utf8.encode(write(controlMessage("keepalive", topics))),
+    event: (event) => utf8.encode(write(messageOf(event))),
     gap: ({ message }) => missed("gap", message),
     error: (reason) => missed("error", reason),
   };
+}
+
+/**
+ * Sends each line of a stream as a message, as fast as the client reads. Ends one when the other ends.
+ *
+ * @param body each of its pieces has whole lines
+ * @param socket an open WebSocket
+ */
+export async function sendLines(body: ReadableStream<Uint8Array>, socket: WsSocket): Promise<void> {
+  const closed = new AbortController();
+  let resume = () => {};
+  socket.stream.on("drain", () => resume());
+  socket.addEventListener("close", () => {
+    closed.abort();
+    resume();
+  });
+  const write = async (piece: Uint8Array) => {
+    const lines = new TextDecoder().decode(piece).split("\n").slice(0, -1);
+    if (lines.length > 0) socket.sendAll(lines.map((line) => ({ text: `${line}\n` })));
+    if (socket.stream.writableNeedDrain) await new Promise<void>((resolve) => resume = resolve);
+  };
+  await body.pipeTo(new WritableStream({ write }), { signal: closed.signal }).then(
+    () => socket.close(1000),
+    () => socket.close(1011),
+  );
 }

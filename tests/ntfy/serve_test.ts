@@ -2,6 +2,7 @@
  * ntfy clients publish events to a bus, and receive events from it. The requests are from the documentation of ntfy.
  */
 import assert from "node:assert/strict";
+import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import { serveNtfy, Tokens } from "../../lib/ntfy/mod.ts";
 import { BusError, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
@@ -76,23 +77,26 @@ Deno.test("a stream begins with an open message, then has what is published", as
 
 Deno.test("the server refuses wrong and unsupported requests with a reason as JSON", async () => {
   await using served = serveDirectory();
-  const refusals: readonly (readonly [status: number, path: string, init?: RequestInit])[] = [
-    [400, "/a", { method: "POST", headers: { email: "a@example.com" } }],
-    [400, "/a", { method: "POST", headers: { priority: "6" } }],
-    [400, "/a", { method: "POST", headers: { delay: "soon" } }],
-    [400, "/a", { method: "POST", headers: { delay: "9".repeat(400) } }],
-    [400, "/a/json?poll=1&priority=high"],
-    [400, "/", { method: "POST", body: "text" }],
-    [400, "/", { method: "POST", body: '{"topic":"a b","message":{"toString":1}}' }],
-    [400, "/a%20b", { method: "POST" }],
-    [403, "/a/json?poll=1", { headers: { origin: "https://evil.example" } }],
-    [404, "/a"],
-    [404, "/a/ws"],
+  const refusals: readonly (readonly [code: number, path: string, init?: RequestInit])[] = [
+    [40001, "/a", { method: "POST", headers: { email: "a@example.com" } }],
+    [40007, "/a", { method: "POST", headers: { priority: "6" } }],
+    [40004, "/a", { method: "POST", headers: { delay: "soon" } }],
+    [40004, "/a", { method: "POST", headers: { delay: "9".repeat(400) } }],
+    [40004, "/a", { method: "POST", headers: { delay: `${"9".repeat(40)}d` } }],
+    [40007, "/a/json?poll=1&priority=highest"],
+    [40008, "/a/json?since=soon"],
+    [40024, "/", { method: "POST", body: "text" }],
+    [40009, "/", { method: "POST", body: '{"topic":"a b","message":{"toString":1}}' }],
+    [40009, "/a%20b", { method: "POST" }],
+    [40301, "/a/json?poll=1", { headers: { origin: "https://evil.example" } }],
+    [40401, "/a"],
+    [40016, "/a/ws"],
   ];
-  for (const [status, path, init] of refusals) {
+  for (const [expected, path, init] of refusals) {
     const response = await fetch(`${served.url}${path}`, init);
     const { http, code, error } = await response.json();
-    assert.deepEqual([response.status, http, code], [status, status, status * 100 + 1], `${path} ${error}`);
+    const status = Math.floor(expected / 100);
+    assert.deepEqual([response.status, http, code], [status, status, expected], `${path} ${error}`);
   }
 });
 
@@ -158,7 +162,7 @@ Deno.test("a web page cannot publish by an image, which a browser requests by GE
   const tokens = await Tokens.parse("s3cret phone\n");
   for (const options of [{}, { tokens, anonymous: true }]) {
     await using served = serveDirectory(options);
-    for (const [method, status] of [["GET", 403], ["HEAD", 404], ["DELETE", 404]] as const) {
+    for (const [method, status] of [["GET", 403], ["HEAD", 404], ["PATCH", 404]] as const) {
       const response = await fetch(`${served.url}/alert/publish?message=x`, { method });
       await response.body?.cancel();
       assert.equal(response.status, status, method);
@@ -174,4 +178,118 @@ Deno.test("a server of ntfy is not started where other machines could use it wit
     () => serveNtfy(bus, { hostname: "0.0.0.0", port: 0 }),
     new BusError("cannot serve ntfy on 0.0.0.0:0: other machines can reach it; pass tokens, or anonymous: true"),
   );
+});
+
+Deno.test("the Priority that a browser or a proxy adds neither sets a priority nor selects messages", async () => {
+  await using served = serveDirectory();
+  for (const priority of ["u=3", "i", "u=1, i", "high, u=3"]) await post(`${served.url}/a`, "1", { priority });
+  const response = await fetch(`${served.url}/a/json?poll=1`, { headers: { priority: "u=4" } });
+  const message = { event: "message", topic: "a", message: "1" };
+  assert.deepEqual(messagesIn(await response.text()), [message, message, message, { ...message, priority: 4 }]);
+});
+
+Deno.test("any publisher of the bus can add buttons and delete a notification", async () => {
+  await using served = serveDirectory();
+  await served.bus.publish("a", "1", { headers: { "sequence-id": "s", "actions": "copy, Copy, 1234" } });
+  await served.bus.publish("a", "2", { headers: { actions: "malformed" } });
+  await served.bus.publish("a", "", { headers: { "sequence-id": "s", "ntfy-event": "message_delete" } });
+  const action = { id: "action1", action: "copy", label: "Copy", value: "1234", clear: false };
+  assert.deepEqual(messagesIn(await (await fetch(`${served.url}/a/json?poll=1`)).text()), [
+    { event: "message", topic: "a", message: "1", sequence_id: "s", actions: [action] },
+    { event: "message", topic: "a", message: "2" },
+    { event: "message_delete", topic: "a", sequence_id: "s" },
+  ]);
+});
+
+Deno.test("a subscriber receives a delayed message with its parts when it is due", async () => {
+  await using served = serveDirectory();
+  const lines = new Lines((await fetch(`${served.url}/a/json`)).body ?? assert.fail());
+  await post(`${served.url}/a/s`, "later", { in: "50ms", title: "T" });
+  await lines.next();
+  const message = { event: "message", topic: "a", message: "later", title: "T", sequence_id: "s" };
+  assert.deepEqual(messagesIn(await lines.next() ?? ""), [message]);
+});
+
+Deno.test("a delay until 12am ends at midnight, and one until 12pm at noon", async () => {
+  await using served = serveDirectory();
+  for (const [at, hour] of [["tomorrow, 12am", 0], ["tomorrow, 12pm", 12]] as const) {
+    const { time } = JSON.parse(await post(`${served.url}/a`, "1", { at }));
+    assert.equal(new Date(time * 1000).getHours(), hour);
+  }
+});
+
+Deno.test("a client that asks for stored messages receives live ones if the bus stores none", async () => {
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using remote = new HubBus(hub.url.replace("http", "ws"));
+  for (const source of [bus, remote]) {
+    await using served = serveNtfy(source, { port: 0 });
+    assert.equal(await (await fetch(`${served.url}/a/json?poll=1`)).text(), "");
+    const lines = new Lines((await fetch(`${served.url}/a/raw?since=all`)).body ?? assert.fail());
+    await bus.publish("a", "live");
+    assert.deepEqual([await lines.next(), await lines.next()], ["", "live"]);
+  }
+});
+
+Deno.test("one scheduled message stays when several with the same sequence id arrive at once", async () => {
+  await using bus = new MemoryBus();
+  await using inMemory = serveNtfy(bus, { port: 0 });
+  await using inDirectory = serveDirectory();
+  for (const { url } of [inMemory, inDirectory]) {
+    await Promise.all([1, 2, 3, 4].map(() => post(`${url}/a/watchdog`, "silent", { in: "1h" })));
+    assert.deepEqual(messagesIn(await (await fetch(`${url}/a/json?poll=1&scheduled=1`)).text()), [
+      { event: "message", topic: "a", message: "silent", sequence_id: "watchdog" },
+    ]);
+  }
+});
+
+Deno.test("a client that may not read a topic cancels only its own scheduled messages", async () => {
+  await using served = serveDirectory({ tokens: await Tokens.parse("one ana pub=a\ntwo bob pub=a\n") });
+  await post(`${served.url}/a/s`, "1", { in: "1h", authorization: "Bearer one" });
+  assert.match(await post(`${served.url}/a/s`, "2", { authorization: "Bearer two" }), /bob may not cancel/);
+  assert.equal((await served.bus.later?.list())?.length, 1);
+  await post(`${served.url}/a/s`, "3", { authorization: "Bearer one" });
+  assert.deepEqual(await served.bus.later?.list(), []);
+});
+
+Deno.test("on a bus that only lists its delayed events, a client can only cancel them by id", async () => {
+  await using directory = serveDirectory();
+  await using hub = await serveHub(directory.bus, { port: 0, dashboard: false });
+  await using bus = new HubBus(hub.url.replace("http", "ws"));
+  await using served = serveNtfy(bus, { port: 0 });
+  assert.match(await post(`${served.url}/a/s`, "1", { in: "1h" }), /cannot replace scheduled messages/);
+  assert.match(await (await fetch(`${served.url}/a/json?poll=1&sched=1`)).text(), /cannot list scheduled messages/);
+  assert.match(await (await fetch(`${served.url}/a/json?poll=1&since=soon`)).text(), /40008/);
+  const { id } = JSON.parse(await post(`${served.url}/a`, "1", { in: "1h" }));
+  await (await fetch(`${served.url}/a/${encodeURIComponent(id)}`, { method: "DELETE" })).text();
+  assert.deepEqual(await directory.bus.later?.list(), []);
+});
+
+Deno.test("a WebSocket receives each message of a replay that is longer than its buffer", async () => {
+  await using served = serveDirectory();
+  const texts = Array.from({ length: 200 }, (_, at) => `${at}`.padEnd(4000, "x"));
+  for (const text of texts) await served.bus.publish("a", text);
+  const socket = new WebSocket(`${served.url}/a/ws?poll=1`);
+  const received: string[] = [];
+  socket.onmessage = ({ data }) => received.push(JSON.parse(data).message);
+  await within(new Promise((resolve) => socket.onclose = resolve), "the end of the poll");
+  assert.deepEqual(received, texts);
+});
+
+Deno.test("the server closes a WebSocket whose token is revoked", async () => {
+  await using bus = new MemoryBus();
+  await using served = serveNtfy(bus, { port: 0, tokens: await Tokens.parse("s3cret phone\n") });
+  const socket = new WebSocket(`${served.url}/a/ws?auth=${btoa("Bearer s3cret")}`);
+  await within(new Promise((resolve) => socket.onmessage = resolve), "the open message");
+  const closed = new Promise((resolve) => socket.onclose = resolve);
+  await served.changeTokens(await Tokens.parse("other phone\n"));
+  await within(closed, "the end of the WebSocket");
+});
+
+Deno.test("a page of an allowed origin may publish by PUT", async () => {
+  const origin = "https://example.com";
+  await using served = serveDirectory({ allowedOrigins: [origin] });
+  const response = await fetch(`${served.url}/a`, { method: "OPTIONS", headers: { origin } });
+  await response.body?.cancel();
+  assert.match(response.headers.get("access-control-allow-methods") ?? "", /PUT/);
 });

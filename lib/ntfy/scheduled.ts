@@ -1,0 +1,92 @@
+/**
+ * ntfy's scheduled messages, which are the delayed events of the bus: lists them, and finds those that a new message
+ * replaces.
+ *
+ * @see https://docs.ntfy.sh/publish/#scheduled-delivery
+ * @module
+ */
+import type { Access } from "../auth/access.ts";
+import { nameOf } from "../auth/client_access.ts";
+import type { Bus } from "../bus/bus.ts";
+import type { DelayedEvent } from "../bus/delayed.ts";
+import { UnreadableEventError } from "../bus/errors.ts";
+import type { EventParts } from "../bus/event/event.ts";
+import { PUBLISHED_BY } from "../bus/event/headers.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { HttpError } from "../internal/network/http_error.ts";
+import { SEQUENCE_HEADER } from "./message.ts";
+
+/**
+ * Checks that a bus can return the payloads and the headers of its delayed events.
+ *
+ * @param bus of the server
+ * @param action that needs them, for the error
+ * @throws {HttpError} If it cannot.
+ */
+export function checkReadsScheduled(bus: Bus, action: string): void {
+  if (bus.later?.read !== undefined) return;
+  throw new HttpError(400, `cannot ${action}: this bus does not show their content; serve a directory or mem:`);
+}
+
+/** Returns the scheduled messages of some topics, in the order in which they are due. */
+export async function* scheduledEvents(bus: Bus, isWanted: (topic: string) => boolean): AsyncGenerator<EventParts> {
+  for (const { id } of await listed(bus, isWanted)) {
+    const event = await read(bus, id);
+    if (event !== undefined) yield event;
+  }
+}
+
+/**
+ * Finds the scheduled messages that a new message replaces.
+ *
+ * @param bus of the server
+ * @param topic of the new message
+ * @param sequenceId of the new message
+ * @param access the permissions of its client
+ * @returns their ids
+ * @throws {HttpError} If one is from another publisher, and the client may not read the topic.
+ */
+export async function findReplaced(
+  bus: Bus,
+  topic: string,
+  sequenceId: string,
+  access: Access | undefined,
+): Promise<string[]> {
+  // Without the content, only an id can match. Do not ask for more, since the bus may have no delayed events at all.
+  if (bus.later?.read === undefined && !isNotDue(sequenceId)) return [];
+  const ids: string[] = [];
+  for (const { id } of await listed(bus, (other) => other === topic)) {
+    const { headers = {} } = await read(bus, id) ?? {};
+    if ((headers[SEQUENCE_HEADER] ?? id) !== sequenceId) continue;
+    if (access?.mayRead(topic) === false && (access.name === undefined || headers[PUBLISHED_BY] !== access.name)) {
+      throw new HttpError(
+        403,
+        `${nameOf(access)} may not cancel another publisher's message on a topic it cannot read`,
+      );
+    }
+    ids.push(id);
+  }
+  return ids;
+}
+
+/** Whether a text may be the id of a delayed event that still waits. Such an id begins with its due time in UTC. */
+function isNotDue(id: string): boolean {
+  const [, second, milliseconds] = /^([\dT:-]{19}),(\d{3})/.exec(id) ?? [];
+  return Date.parse(`${second}.${milliseconds}Z`) > Date.now();
+}
+
+/** Lists delayed events without the recurring ones, which ntfy does not have. */
+async function listed(bus: Bus, isWanted: (topic: string) => boolean): Promise<DelayedEvent[]> {
+  return (await bus.later?.list() ?? []).filter(({ topic, cron }) => cron === undefined && isWanted(topic));
+}
+
+async function read(bus: Bus, id: string): Promise<EventParts | undefined> {
+  if (isTurnOver()) await yieldToEventLoop();
+  try {
+    return await bus.later?.read?.(id);
+  } catch (error) {
+    // The file of another user must not block all messages of its topic.
+    if (error instanceof UnreadableEventError) return undefined;
+    throw error;
+  }
+}
