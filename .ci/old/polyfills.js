@@ -13,3 +13,8 @@ globalThis.Worker = class extends Worker {
 
 // Its `node:http` takes no stream in place of a socket, so it cannot run the transport `ws`.
 if (Deno.args[0] === "hub") Object.defineProperty(Deno, "args", { value: [...Deno.args, "--transport", "deno"] });
+
+// Its timers are numbers, and the Redis client expects those of Node.
+Number.prototype.unref = function () {
+  Deno.unrefTimer(Number(this));
+};

@@ -7,6 +7,7 @@ import { BACKENDS, type BusOptions, findBackend, prefixesOf } from "./registry.t
 import { withoutLogin } from "../bus/address.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../bus/errors.ts";
+import { caProblem } from "../internal/network/certificates.ts";
 
 /**
  * Opens the bus at an address.
@@ -20,11 +21,12 @@ import { BusError } from "../bus/errors.ts";
  * | `iroh://SECRET@ENDPOINT` | a hub without a public address, such as `ollie hub --iroh` | Deno |
  * | `nats://HOST:PORT/PREFIX`, `tls://…` | NATS, below a prefix; `USER:PASSWORD@` may stand before the host | Deno |
  * | `redis://HOST:PORT/KEY`, `rediss://…` | a stream of Redis or Valkey; `USER:PASSWORD@` may stand before the host | Deno |
+ * | `redis+sentinel://HOST:PORT/NAME/KEY`, `redis+unix:///PATH?key=KEY` | the same, through Sentinel or a Unix socket | Deno |
  *
  * @param address the bus's address
  * @param options options that are not in the address
  * @returns the bus, which has not connected or created anything yet
- * @throws {BusError} If no backend has such addresses, or if it does not run here.
+ * @throws {BusError} If no backend has such addresses, if it does not run here, or if `ca` cannot be used.
  *
  * @example
  * ```ts
@@ -50,5 +52,7 @@ export async function openBus(address: string, options: BusOptions = {}): Promis
       }`,
     );
   }
+  const problem = options.ca === undefined ? undefined : caProblem(options.ca);
+  if (problem !== undefined) throw new BusError(`cannot use the option ca for ${withoutLogin(address)}: ${problem}`);
   return await backend.open(address, options);
 }

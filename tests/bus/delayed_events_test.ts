@@ -1,7 +1,6 @@
 /** The limits of delayed events. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
-import { NatsBus } from "../../lib/backends/nats/mod.ts";
 import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -11,13 +10,11 @@ const FAR = "2999-12-24T18:00:00.000000000Z";
 Deno.test("an event that cannot be delayed is refused", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  await using nats = new NatsBus("nats://127.0.0.1:1/app");
   await using redis = new RedisBus("redis://127.0.0.1:1");
   await using memory = new MemoryBus({ maxQueueBytes: 600 });
   await assert.rejects(bus.publish("n", "", { due: "soon" }), /cannot publish "n" later: "soon" is not a time/);
   await assert.rejects(bus.publish("n", "", { due: FAR, time: FAR }), /leave out one of due and time/);
   await assert.rejects(bus.publish("n", "", { due: FAR, deduplicationId: "1" }), /leave out the id or the due time/);
-  await assert.rejects(nats.publish("n", "", { due: FAR }), /cannot publish "n" later: .* without a stream; name a/);
   await assert.rejects(
     redis.publish("n", "", { due: FAR }),
     /cannot publish "n" later: .* has only channels, .* name a/,

@@ -53,7 +53,7 @@ export const USES: readonly Use[] = [
     flags: { read: "lib", net: "HOST:8080" },
   },
   {
-    args: "sub -H --stream EVENTS nats://HOST:4222/app",
+    args: "sub -H nats://HOST:4222/app",
     may: "the same",
     flags: { read: "lib", net: "HOST:4222" },
   },

@@ -216,10 +216,9 @@ Deno.test("a link refuses a wrong command line and suggests a right one", async 
     [["--cursor", "", a, b], "--cursor needs the name of a file"],
     [["--stream", "X", a, b], `--stream needs nats://HOST:PORT/PREFIX, not ${a} and ${b}`],
     [
-      ["--from-stream", "X", "nats://h/p", b],
-      `--from-stream needs two buses of the same kind: for nats://h/p and ${b}, use --stream`,
+      ["--from-creds", "X", "nats://h/p", b],
+      `--from-creds needs two buses of the same kind: for nats://h/p and ${b}, use --nats-creds`,
     ],
-    [["--create-stream", a, "nats://h/p"], "--create-stream needs --stream NAME"],
   ];
   await Promise.all(mistakes.map(async ([args, message]) => {
     const { code, stdout, stderr } = await ollie(["link", ...args]);

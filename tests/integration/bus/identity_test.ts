@@ -16,14 +16,14 @@ Deno.test("a NATS bus has another identity with another prefix, without a stream
   };
   const first = await identityOf("a");
   assert.equal(await identityOf("a"), first);
-  const others = [await identityOf("a", {}), await identityOf("b", {}), await identityOf("a.b")];
-  assert.equal(new Set([first, ...others]).size, 4);
+  const others = [await identityOf("b", {}), await identityOf("a.b")];
+  assert.equal(new Set([first, ...others]).size, 3);
   await using bus = new NatsBus(server.url("a"), options);
   await checkVia(bus);
   await using live = new NatsBus(server.url("c"));
   await checkVia(live);
   await server.administer(({ streams }) => streams.delete("EVENTS"));
-  assert.notEqual(await identityOf("a"), first);
+  assert.equal(new Set([first, await identityOf("a", {}), await identityOf("a")]).size, 3);
 });
 
 Deno.test("a NATS stream recognizes a repeated event by its deduplication id, and sets the time of each event", async () => {

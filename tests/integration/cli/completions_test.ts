@@ -25,10 +25,10 @@ type Offers = readonly (readonly [line: string, offered: readonly string[]])[];
 const ADDRESSES = BACKENDS.filter(({ name, isShared }) => isShared && name !== "directory").flatMap(prefixesOf).sort();
 
 /** The options that every subcommand with a BUS has. */
-const BUS = ["--channels", "--create-stream", "--keep-events", "--nats-creds", "--stream"];
+const BUS = ["--ca", "--channels", "--create-stream", "--keep-events", "--nats-creds", "--stream"];
 
-/** Options of `ollie pub` without a short name. */
-const PUB = ["--at", "--cron", "--header", "--id", "--in", "--json", "--tz"];
+/** Options of `ollie pub` that none of the lines below has used. */
+const PUB = ["--at", "--cron", "--header", "--id", "--in", "--json", "--retain", "-r", "--tz"];
 
 const OFFERS: Offers = [
   ["ollie pu", ["pub"]],
@@ -83,9 +83,19 @@ const OFFERS: Offers = [
   ["ollie pub -- al", ["alpha"]],
   ["ollie hub m", ["mem:"]],
   ["ollie clients ", ["ws://", "wss://"]],
-  ["ollie tick ", ["a space", "alpha", "beta", "nats://", "redis://", "rediss://", "tls://"]],
+  ["ollie tick ", [
+    "a space",
+    "alpha",
+    "beta",
+    "nats://",
+    "redis+sentinel://",
+    "redis+unix:///",
+    "redis://",
+    "rediss://",
+    "tls://",
+  ]],
   ["ollie 9p ", ["ls", "rdwr", "rdwrs", "read", "stat", "write"]],
-  ["ollie 9p -a unix:socket read e", ["event", "event.json"]],
+  ["ollie 9p -a unix:socket read e", ["error", "event", "event.json"]],
   ["ollie 9p read -a unix:socket p", ["pub", "pub.json"]],
   ["ollie completions ", ["bash", "fish", "zsh"]],
   ["ollie work --order ", ["none", "topic"]],

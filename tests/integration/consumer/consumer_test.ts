@@ -100,7 +100,7 @@ Deno.test("a program in Deno serves, links and prunes a bus with only the permis
   await says(deno("run", server, ...permissions, program, bus), directory.path, [
     "red",
     "session.abc123.state { up: true } true",
-    "{ events: 2, bytes: 8, orphans: 0, ahead: 0, unfinished: 0 }",
+    "{ events: 2, bytes: 8 }",
     "text/html; charset=utf-8 401",
   ]);
   assert.deepEqual(server.missing, []);

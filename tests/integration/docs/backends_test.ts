@@ -76,8 +76,8 @@ Deno.test("the examples print the same on a hub", async () => {
 Deno.test("the examples print the same on a stream of NATS", async () => {
   using directory = temporaryDirectory();
   await using server = await NatsServer.start({ jetStream: true });
-  await publish(`--create-stream --stream events ${server.url()}`);
-  assert.deepEqual(await outputs(`--stream events ${server.url()}`, directory.path), await expected());
+  await publish(`--create-stream ${server.url()}`);
+  assert.deepEqual(await outputs(`${server.url()}`, directory.path), await expected());
 });
 
 Deno.test("the examples print the same on a stream of Redis", async () => {

@@ -27,5 +27,6 @@ const { value: event } = await copied.next();
 console.log(event?.topic, event?.json(), compileFilter("session.*.state")(event?.topic ?? ""));
 await running.close();
 
-console.log(await prune(path, { keep: 1 }));
+const { events, bytes } = await prune(path, { keep: 1 });
+console.log({ events, bytes });
 console.log((await fetch(hub.url)).headers.get("content-type"), (await fetch(`${hub.url}/metrics`)).status);
