@@ -7,7 +7,7 @@
 import { BusError } from "../../bus/errors.ts";
 import type { NatsAddress } from "./address.ts";
 import { natsReason } from "./error_reason.ts";
-import { type ConnectionOptions, credsAuthenticator, type NatsConnection } from "./library.ts";
+import { type ConnectionOptions, credsAuthenticator, errors, type NatsConnection } from "./library.ts";
 import type { NatsOptions } from "./options.ts";
 import { connect, DenoTransport } from "./transport.ts";
 
@@ -112,6 +112,20 @@ export class ServerConnection {
   /** Whether the server itself runs JetStream. */
   get hasJetStream(): boolean {
     return this.nats.info?.jetstream === true;
+  }
+
+  /**
+   * Sends the first request of a bus to JetStream. NATS 2.9 sometimes drops one if several clients begin at once, so
+   * there it gets a second attempt.
+   */
+  async askJetStream<Answer>(request: () => Promise<Answer>): Promise<Answer> {
+    try {
+      return await request();
+    } catch (error) {
+      const mayDrop = this.hasJetStream && this.nats.info?.version.startsWith("2.9.");
+      if (mayDrop && error instanceof errors.TimeoutError) return await request();
+      throw error;
+    }
   }
 
   /** The name of the cluster, or of a server without one. */

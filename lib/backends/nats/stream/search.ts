@@ -44,7 +44,7 @@ export async function searchStream(connection: ServerConnection, prefix: string)
     explanation: `no stream stores ${subject}; create one with --create-stream`,
   };
   try {
-    const names = await streamsWith(connection, subject);
+    const names = await connection.askJetStream(() => streamsWith(connection, subject));
     if (names.length === 0) return missing;
     if (names.length > 1) {
       const [first, second] = names.map((name) => JSON.stringify(name));

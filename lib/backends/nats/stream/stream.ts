@@ -113,7 +113,7 @@ export class Stream {
     try {
       const manager = await jetstreamManager(connection.nats, { checkAPI: false });
       const stream = new Stream(connection, manager, choice, prefix);
-      const info = await stream.#find();
+      const info = await connection.askJetStream(() => stream.#find());
       stream.#learn(info);
       const subjects = info.config.subjects ?? [];
       if (!subjects.some((subject) => covers(subject, `${prefix}.>`))) {
