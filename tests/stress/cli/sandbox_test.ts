@@ -104,7 +104,7 @@ async function attackAll(program: readonly string[]): Promise<void> {
 
 Deno.test("each attempt succeeds where the permissions allow it", async () => {
   const { stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--no-check", "--allow-all", "--unstable-worker-options", "tests/cli/sandbox/attack.ts"],
+    args: ["run", "--no-check", "--allow-all", "--unstable-worker-options", "tests/stress/cli/attack.ts"],
     cwd: ROOT,
     env: { NO_COLOR: "1" },
   }).output();
