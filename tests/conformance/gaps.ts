@@ -1,9 +1,10 @@
 /** Which subscribers get a gap when events are removed while they are away: on each backend, directly and at a server. */
 import assert from "node:assert/strict";
 import type { Bus, SubscribeOptions } from "../../mod.ts";
+import { freePort } from "../support/ports.ts";
 import { take } from "../support/reading.ts";
 import { within } from "../support/deadline.ts";
-import { freePort, temporaryDirectory } from "../support/temporary.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
 
 /** Publishes events. The topic of each is its payload without digits. Returns their ids. */
@@ -66,7 +67,7 @@ async function resume(
     return found.splice(0).join(" ");
   };
   let bus = store.open();
-  let server = await access.serve(bus, resumes === "itself" ? freePort() : 0);
+  let server = await access.serve(bus, resumes === "itself" ? await freePort() : 0);
   let client = access.connect(bus, server.port);
   let events = await subscribe(client, from);
   const ids = await publish(store, RECEIVED);

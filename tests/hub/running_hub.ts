@@ -1,5 +1,6 @@
 /** `ollie hub` as a process that can be killed and restarted at the same address. */
 import { type Running, startListening } from "../support/ollie.ts";
+import { freePort } from "../support/ports.ts";
 import { transportArguments } from "./transport.ts";
 
 /** A running hub. */
@@ -50,7 +51,7 @@ export class RestartedHub implements AsyncDisposable {
 
   /** Starts a hub. */
   static async start(bus = "mem:"): Promise<RestartedHub> {
-    return new RestartedHub(await startHub(bus), bus);
+    return new RestartedHub(await startHub(bus, { port: await freePort() }), bus);
   }
 
   /** Its address. */

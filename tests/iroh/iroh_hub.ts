@@ -24,12 +24,6 @@ export async function startIrohHub(args: readonly string[], port = 0): Promise<I
   return { running, url, address, [Symbol.asyncDispose]: () => running[Symbol.asyncDispose]() };
 }
 
-/** Returns a UDP port that no program uses. */
-export function freeUdpPort(): number {
-  using taken = takeUdpPort();
-  return taken.port;
-}
-
 /** Uses a UDP port until the end of the block. */
 export function takeUdpPort(): Disposable & { readonly port: number } {
   const socket = Deno.listenDatagram({ transport: "udp", hostname: "127.0.0.1", port: 0 });

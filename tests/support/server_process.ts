@@ -1,19 +1,37 @@
 /** A server of another project, such as `nats-server`. Tests can kill, restart and stop it. */
 import { until } from "./deadline.ts";
-import type { TemporaryDirectory } from "./temporary.ts";
+import { temporaryDirectory } from "./temporary.ts";
 
 /** The process of a server, and a directory with its data. Disposing kills it and removes the directory. */
 export abstract class ServerProcess implements AsyncDisposable {
-  protected readonly directory: TemporaryDirectory;
-  protected child: Deno.ChildProcess;
+  protected readonly directory = temporaryDirectory();
+  /** The file into which the server must write its log. */
+  protected readonly logFile = `${this.directory.path}/log`;
+  #child: Deno.ChildProcess | undefined;
 
-  protected constructor(directory: TemporaryDirectory, child: Deno.ChildProcess) {
-    this.directory = directory;
-    this.child = child;
+  /** Its log since it was last started. */
+  get log(): string {
+    return Deno.readTextFileSync(this.logFile);
   }
 
   /** Starts it again with its data, and waits until it answers. */
   abstract restart(): Promise<void>;
+
+  /**
+   * Starts the process, and waits until it answers.
+   *
+   * @throws {Error} With the log of the server, if it exits before that.
+   */
+  protected async launch(program: string, args: readonly string[], answers: () => Promise<boolean>): Promise<void> {
+    Deno.writeTextFileSync(this.logFile, "");
+    this.#child = new Deno.Command(program, { args: [...args], stdin: "null", stdout: "null" }).spawn();
+    let status: Deno.CommandStatus | undefined;
+    this.#child.status.then((ended) => status = ended);
+    await until(program, () => {
+      if (status === undefined) return answers();
+      throw new Error(`${program} exited with ${status.code} at its start:\n${this.log}`);
+    });
+  }
 
   /** Kills it, and starts it again without its data. */
   async restartEmpty(): Promise<void> {
@@ -26,20 +44,20 @@ export abstract class ServerProcess implements AsyncDisposable {
 
   /** Kills it. */
   async kill(): Promise<void> {
-    this.child.kill("SIGKILL");
-    await this.child.status;
+    this.#child?.kill("SIGKILL");
+    await this.#child?.status;
   }
 
   /** Stops its process until {@linkcode goOn} is called. */
   async stop(): Promise<void> {
-    this.child.kill("SIGSTOP");
-    const status = `/proc/${this.child.pid}/stat`;
+    this.#child?.kill("SIGSTOP");
+    const status = `/proc/${this.#child?.pid}/stat`;
     await until("the stop", () => /\) T /.test(Deno.readTextFileSync(status)));
   }
 
   /** Continues its process. */
   goOn(): void {
-    this.child.kill("SIGCONT");
+    this.#child?.kill("SIGCONT");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

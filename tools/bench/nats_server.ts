@@ -1,6 +1,7 @@
 /** Runs `nats-server` for benchmarks, alone or as a cluster of three. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { jetstreamManager } from "@nats-io/jetstream";
+import { freePort } from "../../tests/support/ports.ts";
 import { cpuOf, memoryOf } from "./process.ts";
 import { LOAD_CORE, on } from "./server.ts";
 
@@ -51,10 +52,11 @@ export class NatsServer implements AsyncDisposable {
    *
    * @param directory the directory for their streams
    */
-  static cluster(directory: string): Promise<NatsServer[]> {
-    const ports = freePorts(SERVERS);
+  static async cluster(directory: string): Promise<NatsServer[]> {
+    // Each server needs the ports of the others before they run.
+    const ports = await Array.fromAsync({ length: SERVERS }, freePort);
     const routes = ports.map((port) => `nats://127.0.0.1:${port}`);
-    return Promise.all(ports.map((_, i) =>
+    return await Promise.all(ports.map((_, i) =>
       NatsServer.start(`${directory}/${i}`, [
         ...["--name", `server${i}`, "--cluster_name", "bench", "--cluster", routes[i]],
         ...["--routes", routes.join(",")],
@@ -117,12 +119,4 @@ export async function makeStream(
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
   }
-}
-
-/** Returns free ports. Each server needs the ports of the others before they run. */
-function freePorts(count: number): number[] {
-  const listeners = Array.from({ length: count }, () => Deno.listen({ hostname: "127.0.0.1", port: 0 }));
-  const ports = listeners.map(({ addr }) => addr.port);
-  for (const listener of listeners) listener.close();
-  return ports;
 }

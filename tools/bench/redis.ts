@@ -5,6 +5,7 @@
  */
 import { createClient } from "@redis/client";
 import { RedisBus } from "../../lib/backends/redis/mod.ts";
+import { freePort } from "../../tests/support/ports.ts";
 import {
   againstLibrary,
   AT_ONCE,
@@ -44,7 +45,7 @@ export async function redis(): Promise<Row[]> {
     return [];
   }
   using directory = temporaryDirectory();
-  await using server = startRedis(directory.path);
+  await using server = await startRedis(directory.path);
   const url = `redis://127.0.0.1:${server.port}`;
   return [
     ...await buses(url),
@@ -54,10 +55,8 @@ export async function redis(): Promise<Row[]> {
 }
 
 /** Starts a server that logs its changes to a directory. It runs until the end of the block. */
-export function startRedis(directory: string): AsyncDisposable & { readonly port: number } {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr;
-  listener.close();
+export async function startRedis(directory: string): Promise<AsyncDisposable & { readonly port: number }> {
+  const port = await freePort();
   const options = ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", directory, "--save", "", "--appendonly", "yes"];
   const [program, ...args] = on(LOAD_CORE, ["redis-server", ...options]);
   const server = new Deno.Command(program, { args, stdout: "null" }).spawn();

@@ -16,6 +16,7 @@
  * another `ollie` than the source, see `ollie.ts`.
  */
 import { parseArgs } from "node:util";
+import { freePort } from "../../tests/support/ports.ts";
 import { OldEvents } from "./lateness/old_events.ts";
 import { runInterruptibly, sleep } from "./interrupt.ts";
 import { temporaryDirectory, thousands } from "./measure.ts";
@@ -51,7 +52,7 @@ async function main(): Promise<number> {
     if (!values.quiet) console.log(`${seconds(performance.now()).padStart(8)}  ${text}`);
   };
   using directory = temporaryDirectory();
-  await using scene = new Scene(directory.path);
+  await using scene = new Scene(directory.path, await freePort());
   await new OldEvents(scene.bus).growTo(Number(values.old));
   await scene.start();
   await settle(scene);

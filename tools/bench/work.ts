@@ -37,7 +37,7 @@ export async function work(): Promise<Row[]> {
 async function againstQueues(directory: string, packages: string): Promise<Row[]> {
   const library = `${directory}/library`;
   await execute(["python3", "-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--target", library, HUEY]);
-  await using redis = startRedis(directory);
+  await using redis = await startRedis(directory);
   await using bus = await filledBus(`${directory}/bus`, JOBS);
   const rows = [];
   for (const atOnce of [1, 8]) {

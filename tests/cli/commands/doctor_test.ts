@@ -4,6 +4,7 @@ import type { Finding } from "../../../lib/cli/commands/doctor/finding.ts";
 import { parseSystemFacts, readSystemFacts } from "../../../lib/cli/commands/doctor/system_facts.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { ollie } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
 import { exists, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 import { examine } from "./examine.ts";
 
@@ -123,9 +124,7 @@ Deno.test("doctor checks a hub and a token for it", async () => {
 });
 
 Deno.test("doctor reports a server that cannot be reached", async () => {
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr;
-  listener.close();
+  const port = await freePort();
   for (const address of [`ws://127.0.0.1:${port}`, `tcp:127.0.0.1:${port}`]) {
     const { code, stdout } = await ollie(["doctor", address]);
     assert.equal(code, 1);

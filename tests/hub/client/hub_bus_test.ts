@@ -4,6 +4,7 @@ import { HubBus } from "../../../lib/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { ollie, Running } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
 import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { RestartedHub, startHub } from "../running_hub.ts";
@@ -59,11 +60,7 @@ Deno.test("a HubBus that cannot connect the first time rejects with the reason",
 });
 
 Deno.test("a publisher that could not connect tries again with the next event", async () => {
-  let port: number;
-  {
-    await using hub = new ScriptedHub();
-    port = hub.port;
-  }
+  const port = await freePort();
   await using bus = new HubBus(`ws://127.0.0.1:${port}`);
   await assert.rejects(bus.publish("n", "x"), /cannot connect/);
   await using hub = new ScriptedHub({ port });

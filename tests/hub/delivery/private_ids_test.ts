@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";
 import { within } from "../../support/deadline.ts";
+import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { EventStream } from "../event_stream.ts";
 import { HubProcess } from "../hub_process.ts";
@@ -136,8 +137,8 @@ Deno.test("a client without an event resumes at the next hub, and receives each 
   await using bus = new DirectoryBus(`${directory.path}/bus`);
   await bus.publish("x", "old");
   await bus.publish("direct:bob", "old");
-  let hub = await hubOn(directory.path);
-  const { port } = hub;
+  const port = await freePort();
+  let hub = await hubOn(directory.path, "--listen", `127.0.0.1:${port}`);
   await using client = new HubBus(`ws://:reads-x@127.0.0.1:${port}`);
   await using events = client.subscribe("x");
   await events.ready;

@@ -5,6 +5,7 @@ import { type Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { isLost, withoutPayload } from "../../../lib/bus/job.ts";
 import { until, within } from "../../support/deadline.ts";
+import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";
 import { startHub } from "../running_hub.ts";
@@ -463,7 +464,8 @@ for (const [signal, how, attempt] of [["SIGTERM", "stopped", 1], ["SIGKILL", "ki
   Deno.test(`a worker gets its job again as attempt ${attempt} after the hub was ${how}`, async () => {
     using directory = temporaryDirectory();
     await using bus = new DirectoryBus(directory.path);
-    let hub = await startHub(directory.path);
+    const port = await freePort();
+    let hub = await startHub(directory.path, { port });
     await using client = new HubBus(hub.url);
     await using jobs = client.work("g", ">", { backoffMs: [1, 1] });
     await jobs.ready;
@@ -475,7 +477,6 @@ for (const [signal, how, attempt] of [["SIGTERM", "stopped", 1], ["SIGKILL", "ki
     const next = jobs.next();
     hub.running.signal(signal);
     await within(hub.running.status, "the end of the hub");
-    const { port } = hub;
     await hub[Symbol.asyncDispose]();
     hub = await startHub(directory.path, { port });
     await using _ = hub;

@@ -5,6 +5,7 @@ import { Spoke, type SpokeEvent } from "../../../lib/hub/spoke/mod.ts";
 import { BusError, FilterError, TopicError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startHub } from "../running_hub.ts";
 import { type Peer, ScriptedHub, timeOf } from "../scripted_hub.ts";
@@ -163,7 +164,7 @@ Deno.test("a Spoke rejects invalid topics, filters and details with a reason", a
 });
 
 Deno.test("a Spoke dispatches status events when it connects, disconnects and misses events", async () => {
-  const hub = new ScriptedHub();
+  const hub = new ScriptedHub({ port: await freePort() });
   const { port, url } = hub;
   await using spoke = new Spoke(url);
   assert.equal(spoke.url, url);

@@ -1,13 +1,15 @@
 /** The login of a page. */
 import assert from "node:assert/strict";
 import { hubWithTokens } from "../../hub/hub_process.ts";
+import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { startBrowser } from "./browser.ts";
 
 Deno.test("an EventSource and an image use the login of their page, also after a restart of the hub", async () => {
   using directory = temporaryDirectory();
-  let hub = await hubWithTokens(directory.path);
-  const { url, port } = hub;
+  const listen = ["--listen", `127.0.0.1:${await freePort()}`];
+  let hub = await hubWithTokens(directory.path, ...listen);
+  const { url } = hub;
   const browser = await startBrowser();
   try {
     const page = await browser.newPage();
@@ -43,7 +45,7 @@ Deno.test("an EventSource and an image use the login of their page, also after a
     hub.running.signal("SIGTERM");
     await hub.running.status;
     await hub[Symbol.asyncDispose]();
-    hub = await hubWithTokens(directory.path, "--listen", `127.0.0.1:${port}`);
+    hub = await hubWithTokens(directory.path, ...listen);
     await publish("color", "text/plain", "green");
     await page.waitForFunction(() => document.title === "green");
   } finally {

@@ -1,12 +1,12 @@
 /** The guide docs/guides/webhooks.md, from a signed webhook to the output of its job in a real browser. */
 import assert from "node:assert/strict";
 import { runPage } from "../docs/page.ts";
-import { freePort } from "../../support/temporary.ts";
+import { freePort } from "../../support/ports.ts";
 import { startBrowser, Tabs } from "./browser.ts";
 import { says } from "./page_parts.ts";
 
 Deno.test("the guide to webhooks leads to a retried job and its output in the browser", async () => {
-  const port = freePort();
+  const port = await freePort();
   await runPage("docs/guides/webhooks.md", { 8080: port }, async (home) => {
     await using browser = await startBrowser();
     await using tabs = await Tabs.of(browser, `http://127.0.0.1:${port}`);

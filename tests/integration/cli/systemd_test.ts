@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
-import { freePort, temporaryDirectory } from "../../support/temporary.ts";
+import { freePort } from "../../support/ports.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 const UNITS = new URL("../../../docs/systemd/", import.meta.url).pathname;
 
@@ -103,7 +104,7 @@ Deno.test("ollie-hub-front@.service takes its socket from systemd, and passes We
   await using hub = await HubProcess.start();
   const { ExecStart } = settingsOf("ollie-hub-front@.service");
   const command = ExecStart.replace(":8080", `:${hub.port}`).split(" ");
-  const port = freePort();
+  const port = await freePort();
   await using front = new Running(["systemd-socket-activate", "--listen", `127.0.0.1:${port}`, ...command]);
   assert.match(await front.stderr.next() ?? "", /^Listening on 127\.0\.0\.1:/);
   const bus = `ws://127.0.0.1:${port}`;

@@ -4,6 +4,7 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
+import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** A part of the dashboard. */
@@ -22,11 +23,9 @@ class Prometheus implements AsyncDisposable {
   readonly #child: Deno.ChildProcess;
   readonly #url: string;
 
-  constructor(target: string) {
+  constructor(target: string, port: number) {
     const { path } = this.#directory;
-    using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-    const address = `127.0.0.1:${listener.addr.port}`;
-    listener.close();
+    const address = `127.0.0.1:${port}`;
     this.#url = `http://${address}`;
     const config = {
       global: { scrape_interval: "200ms", scrape_timeout: "200ms" },
@@ -81,7 +80,7 @@ Deno.test("every expression of the dashboard has a value on a real Prometheus", 
   spoke.addEventListener("color", () => {});
   await using jobs = bus.work("resize", "color");
   await jobs.ready;
-  await using prometheus = new Prometheus(new URL(hub.url).host);
+  await using prometheus = new Prometheus(new URL(hub.url).host, await freePort());
   for (const expression of expressions) {
     // Replace the variables of the dashboard, as Grafana does.
     const query = expression.replaceAll("$__rate_interval", "1m").replaceAll("$instance", ".*");

@@ -1,5 +1,6 @@
 /** Runs a real `mosquitto`, a broker for MQTT, on a free port. */
 import { until } from "../../support/deadline.ts";
+import { freePort, listens } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** A broker. Disposing kills it. */
@@ -10,21 +11,12 @@ export interface Mosquitto extends AsyncDisposable {
 
 /** Starts a broker, with further lines for its configuration, and waits until it accepts connections. */
 export async function startMosquitto(settings = ""): Promise<Mosquitto> {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr;
-  listener.close();
+  const port = await freePort();
   using directory = temporaryDirectory();
   const file = `${directory.path}/mosquitto.conf`;
   Deno.writeTextFileSync(file, `listener ${port} 127.0.0.1\nallow_anonymous true\n${settings}\n`);
   const child = new Deno.Command("mosquitto", { args: ["-c", file], stdout: "null", stderr: "null" }).spawn();
-  await until("mosquitto", async () => {
-    try {
-      (await Deno.connect({ hostname: "127.0.0.1", port })).close();
-      return true;
-    } catch {
-      return false;
-    }
-  });
+  await until("mosquitto", () => listens(port));
   return {
     port,
     async [Symbol.asyncDispose]() {

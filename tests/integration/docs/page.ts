@@ -9,7 +9,8 @@
  */
 import assert from "node:assert/strict";
 import { OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
-import { freePort, temporaryDirectory } from "../../support/temporary.ts";
+import { freePort } from "../../support/ports.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 const ROOT = new URL("../../../", import.meta.url);
 
@@ -70,20 +71,19 @@ export async function runPage(
   Deno.mkdirSync(`${home}/tmp/a/events`, { recursive: true });
   Deno.writeTextFileSync(`${home}/access.log`, "GET /\n");
   Deno.writeTextFileSync(`${home}/photo.png`, "a picture");
-  const free = new Map(Object.entries(ports));
-  const portFor = (port: string) => {
-    const number = free.get(port) ?? freePort();
-    free.set(port, number);
-    return `${number}`;
-  };
+  const examples = examplesOf(page).filter(runsHere);
+  const free = { ...ports };
+  for (const port of ["8080", ...examples.flatMap(({ code }) => code.match(PORTS) ?? [])]) {
+    free[port] ??= await freePort();
+  }
   const adapted = (code: string) =>
     code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
       // Another $HOME would be without Deno's cache.
-      .replaceAll("/tmp/", `${home}/tmp/`).replaceAll("~/", `${home}/`).replace(PORTS, portFor);
+      .replaceAll("/tmp/", `${home}/tmp/`).replaceAll("~/", `${home}/`).replace(PORTS, (port) => `${free[port]}`);
 
   await using running = new AsyncDisposableStack();
   let background: Running | undefined;
-  for (const { language, mark, code, prints } of examplesOf(page).filter(runsHere)) {
+  for (const { language, mark, code, prints } of examples) {
     let printed = "";
     if (mark === "background") {
       background = running.use(new Background(adapted(code), home));

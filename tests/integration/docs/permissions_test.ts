@@ -5,7 +5,8 @@ import { flagsOf, permissionTable, type Use, USES } from "../../../tools/docs/pe
 import { HubProcess } from "../../hub/hub_process.ts";
 import { startIrohHub } from "../../iroh/iroh_hub.ts";
 import { ollie, Running, startServer } from "../../support/ollie.ts";
-import { exists, freePort, temporaryDirectory } from "../../support/temporary.ts";
+import { freePort } from "../../support/ports.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../nats/nats_server.ts";
 import { TestRedis } from "../redis/redis_server.ts";
 
@@ -32,10 +33,10 @@ async function stage(use: string): Promise<Stage> {
     "/run": `${path}/run`,
     "/home/me": `${path}/home`,
     "lib": `${ROOT}lib`,
-    "5640": String(freePort()),
-    "8080": String(freePort()),
-    "1883": String(freePort()),
-    "2586": String(freePort()),
+    "5640": String(await freePort()),
+    "8080": String(await freePort()),
+    "1883": String(await freePort()),
+    "2586": String(await freePort()),
   };
   if (!isServer(use.split(" ")[0])) {
     const { running } = await startServer("--listen", `unix:${there["/run/ollie"]}`, "--listen", "tcp:0", bus);

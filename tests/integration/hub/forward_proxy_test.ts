@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
-import { freePort, temporaryDirectory } from "../../support/temporary.ts";
+import { freePort, listens } from "../../support/ports.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "../tls/certificate.ts";
 
 /** Linux connects to this machine at this address, but the rule for proxies takes it for another machine. */
@@ -19,7 +20,7 @@ async function startHub(scheme: "ws" | "wss") {
   await using stack = new AsyncDisposableStack();
   const { path } = stack.use(temporaryDirectory());
   const [cert, key] = await certificate(path, "hub");
-  const port = freePort();
+  const port = await freePort();
   const origin = `${scheme.replace("ws", "http")}://${HOST}:${port}`;
   const tls = scheme === "wss" ? ["--cert", cert, "--key", key] : [];
   stack.use(await HubProcess.start("--listen", `${port}`, "--allow-origin", origin, ...tls, `${path}/bus`));
@@ -27,10 +28,9 @@ async function startHub(scheme: "ws" | "wss") {
   const held = stack.move();
 
   async function startProxy(command: (port: number) => string[]): Promise<string> {
-    const port = freePort();
+    const port = await freePort();
     held.use(new Running(command(port)));
-    const connect = () => Deno.connect({ hostname: "127.0.0.1", port });
-    await until("the proxy", () => connect().then((connection) => (connection.close(), true), () => false));
+    await until("the proxy", () => listens(port));
     return `127.0.0.1:${port}`;
   }
 
@@ -117,7 +117,7 @@ Deno.test("ollie pub reports why a proxy refuses it", async () => {
   const closed = await hub.tinyproxy("BasicAuth ana hush");
   assert.match(await errorOf(closed), /: the proxy http:\S+ of HTTP_PROXY requires a login/);
   assert.match(
-    await errorOf(`ana:hush@${closed}`, `ws://${HOST}:${freePort()}`),
+    await errorOf(`ana:hush@${closed}`, `ws://${HOST}:${await freePort()}`),
     /PROXY does not connect to 0\.0\.0\.0:\d+ \(500\)/,
   );
   assert.match(
@@ -129,7 +129,7 @@ Deno.test("ollie pub reports why a proxy refuses it", async () => {
 
 Deno.test("a server in its sandbox reaches its bus through the proxy", async () => {
   await using hub = await startHub("ws");
-  const port = freePort();
+  const port = await freePort();
   await using server = new Running(
     ["env", `HTTP_PROXY=${await hub.tinyproxy()}`, ...OLLIE, "hub", "--listen", `${port}`, hub.url],
   );
@@ -138,7 +138,7 @@ Deno.test("a server in its sandbox reaches its bus through the proxy", async () 
 });
 
 Deno.test("ollie hub names the proxy through which it cannot read --jwks", async () => {
-  const port = freePort();
+  const port = await freePort();
   const keys = ["--jwks", `https://${HOST}:8443/keys?secret`, "--jwt-audience", "hub"];
   await using hub = new Running(["env", `ALL_PROXY=${DEAD}`, ...OLLIE, "hub", "--listen", `${port}`, ...keys]);
   await hub.stderr.next();

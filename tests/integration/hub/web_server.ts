@@ -1,8 +1,8 @@
 /** nginx or Caddy as a process, which serves a hub under a path with the configuration of docs/guides/proxy.md. */
 import { Running } from "../../support/ollie.ts";
 import { until } from "../../support/deadline.ts";
+import { freePort, listens } from "../../support/ports.ts";
 import { examplesOf } from "../docs/page.ts";
-import { freePort } from "../../support/temporary.ts";
 
 /** A certificate and its key, as paths. */
 type Tls = readonly [cert: string, key: string];
@@ -77,8 +77,8 @@ export class WebServer implements AsyncDisposable {
    */
   static async start(name: WebServerName, directory: string, tls?: Tls): Promise<WebServer> {
     // Neither program can choose a port itself.
-    const port = freePort();
-    const hubPort = freePort();
+    const port = await freePort();
+    const hubPort = await freePort();
     const example = examplesOf("docs/guides/proxy.md").find(({ language }) => language.startsWith(name))?.code ?? "";
     const running = new Running(PROGRAMS[name](directory, port, example.replace(":8080", `:${hubPort}`), tls));
     await until(name, () => listens(port));
@@ -87,14 +87,5 @@ export class WebServer implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#running[Symbol.asyncDispose]();
-  }
-}
-
-async function listens(port: number): Promise<boolean> {
-  try {
-    (await Deno.connect({ hostname: "127.0.0.1", port })).close();
-    return true;
-  } catch {
-    return false;
   }
 }

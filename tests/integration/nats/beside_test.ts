@@ -2,11 +2,11 @@
 import { connect, type NatsConnection, wsconnect } from "@nats-io/transport-node";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { GapError, type Subscription } from "../../../mod.ts";
+import { freePort } from "../../support/ports.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 import assert from "node:assert/strict";
-import { freePort } from "../../support/temporary.ts";
 
 /** A way to connect with nats.js. */
 interface Way {
@@ -47,9 +47,9 @@ async function langs(monitorPort: number): Promise<string[]> {
 for (const way of WAYS) {
   for (const first of ["the bus", "nats.js"]) {
     Deno.test(`NatsBus and nats.js over ${way.name} reconnect, each by its own transport, when ${first} connected first`, async () => {
-      const [webSocketPort, monitorPort] = [freePort(), freePort()];
+      const webSocketPort = await freePort();
       await using server = await NatsServer.start({
-        config: `websocket { listen: "127.0.0.1:${webSocketPort}", no_tls: true }\nhttp: "127.0.0.1:${monitorPort}"\n`,
+        config: `websocket { listen: "127.0.0.1:${webSocketPort}", no_tls: true }`,
       });
       await using bus = new NatsBus(server.url());
       const early = first === "nats.js" ? await way.connect(server, webSocketPort) : undefined;
@@ -71,7 +71,7 @@ for (const way of WAYS) {
       const gap = assert.rejects(within(events.next(), "the bus's reconnection"), GapError);
       await server.restart();
       await Promise.all([within(reconnected, "the program's reconnection"), gap]);
-      assert.deepEqual(await langs(monitorPort), ["deno", way.lang]);
+      assert.deepEqual(await langs(server.monitorPort), ["deno", way.lang]);
       await bus.publish("color", "after");
       assert.deepEqual([await textsOf(events, 1), await next()], [["after"], "after"]);
     });

@@ -1,12 +1,8 @@
 /** Runs a real `nats-server` on a free port. It can be killed and restarted with its data. */
 import { jetstreamManager, type NatsConnection } from "../../../lib/backends/nats/library.ts";
 import { connect, DenoTransport } from "../../../lib/backends/nats/transport.ts";
-import { until, within } from "../../support/deadline.ts";
+import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server_process.ts";
-import { freePort, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
-
-/** The line of a configuration with which a server reports its connections. */
-export const MONITORED = "http: 127.0.0.1:-1\n";
 
 /** Options of a server. */
 export interface NatsServerOptions {
@@ -24,41 +20,33 @@ export interface ClientConnection {
   readonly subscriptions: number;
 }
 
-/** The addresses that a server writes into a file. */
-interface Ports {
-  readonly nats: readonly string[];
-  readonly monitoring?: readonly string[];
-  readonly cluster?: readonly string[];
-}
-
 /** A server. */
 export class NatsServer extends ServerProcess {
   /** The program to run. `.ci/install` builds this one, the current release. */
   static program = "nats-server-current";
   /** Its port at 127.0.0.1. */
   readonly port: number;
+  /** The port at which it reports its connections. */
+  readonly monitorPort: number;
   readonly #arguments: readonly string[];
 
-  private constructor(
-    directory: TemporaryDirectory,
-    args: readonly string[],
-    port: number,
-    child: Deno.ChildProcess,
-  ) {
-    super(directory, child);
-    this.#arguments = args;
+  private constructor(port: number, monitorPort: number, { jetStream = false, config = "" }: NatsServerOptions) {
+    super();
+    const { path } = this.directory;
+    Deno.writeTextFileSync(`${path}/config`, config);
     this.port = port;
+    this.monitorPort = monitorPort;
+    this.#arguments = [
+      ...["-c", `${path}/config`, "-a", "127.0.0.1", "-p", `${port}`, "-m", `${monitorPort}`, "-l", this.logFile],
+      ...jetStream ? ["-js", "-sd", `${path}/streams`] : [],
+    ];
   }
 
   /** Starts a server. */
-  static async start({ jetStream = false, config = "" }: NatsServerOptions = {}): Promise<NatsServer> {
-    const directory = temporaryDirectory();
-    Deno.writeTextFileSync(`${directory.path}/config`, config);
-    const args = ["-c", `${directory.path}/config`, "-a", "127.0.0.1"];
-    if (jetStream) args.push("-js", "-sd", `${directory.path}/streams`);
-    const child = spawn([...args, "-p", `${freePort()}`, "--ports_file_dir", directory.path]);
-    const port = await within(portOf(directory.path, child.pid), "the port of nats-server");
-    return new NatsServer(directory, args, port, child);
+  static async start(options: NatsServerOptions = {}): Promise<NatsServer> {
+    const server = new NatsServer(await freePort(), await freePort(), options);
+    await server.restart();
+    return server;
   }
 
   /** Returns the address of a bus on this server. */
@@ -85,48 +73,24 @@ export class NatsServer extends ServerProcess {
 
   /** Starts two servers that are a cluster. */
   static async startCluster(): Promise<NatsServer[]> {
-    const listen = "name: test, listen: '127.0.0.1:-1'";
-    const first = await NatsServer.start({ config: `cluster { ${listen} }` });
-    const [route] = portsOf(first.directory.path, first.child.pid).cluster ?? [];
-    const second = await NatsServer.start({ config: `cluster { ${listen}, routes: ['${route}'] }` });
+    const route = `127.0.0.1:${await freePort()}`;
+    const first = await NatsServer.start({ config: `cluster { name: test, listen: '${route}' }` });
+    const second = await NatsServer.start({
+      config: `cluster { name: test, listen: '127.0.0.1:-1', routes: ['nats://${route}'] }`,
+    });
     return [first, second];
   }
 
-  /** Returns the connections of Ollie's clients, the oldest first. The configuration needs {@linkcode MONITORED}. */
+  /** Returns the connections of Ollie's clients, the oldest first. */
   async clients(): Promise<ClientConnection[]> {
-    const [address] = portsOf(this.directory.path, this.child.pid).monitoring ?? [];
-    const response = await fetch(`${address}/connz`);
+    const response = await fetch(`http://127.0.0.1:${this.monitorPort}/connz`);
     const { connections } = await response.json();
     return connections.filter(({ name }: { name: string }) => name === "ollie");
   }
 
   override async restart(): Promise<void> {
-    this.child = spawn([...this.#arguments, "-p", `${this.port}`]);
-    await until("nats-server", () => answers(this.port));
+    await this.launch(NatsServer.program, this.#arguments, () => answers(this.port));
   }
-}
-
-function spawn(args: readonly string[]): Deno.ChildProcess {
-  return new Deno.Command(NatsServer.program, { args: [...args], stdin: "null", stdout: "null", stderr: "null" })
-    .spawn();
-}
-
-/** Reads the port from a file that the server names after its process. */
-async function portOf(directory: string, pid: number): Promise<number> {
-  let port: number | undefined;
-  await until("the ports of nats-server", () => {
-    try {
-      port = Number(new URL(portsOf(directory, pid).nats[0]).port);
-    } catch {
-      // The file is missing or incomplete.
-    }
-    return port !== undefined && answers(port);
-  });
-  return port ?? 0;
-}
-
-function portsOf(directory: string, pid: number): Ports {
-  return JSON.parse(Deno.readTextFileSync(`${directory}/${NatsServer.program}_${pid}.ports`));
 }
 
 async function answers(port: number): Promise<boolean> {

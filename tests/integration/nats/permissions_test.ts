@@ -4,24 +4,23 @@ import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusError } from "../../../mod.ts";
 import { REJECT, take } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const documentation = Deno.readTextFileSync(new URL("../../../docs/scale.md", import.meta.url));
 const [forEvents = "", forWork = "", forLater = ""] = documentation.match(/^permissions \{[^]*?^\}/gm) ?? [];
 
 /** Runs a test with the bus of a user with some rights. The stream has one event. */
-async function tryWith(permissions: string, run: (bus: NatsBus) => Promise<void>, config = ""): Promise<void> {
+async function tryWith(permissions: string, run: (bus: NatsBus, server: NatsServer) => Promise<void>): Promise<void> {
   const rights = permissions.replace("permissions", "permissions:");
   await using server = await NatsServer.start({
     jetStream: true,
-    config: `${config}authorization { users = [{ user: admin, password: x }, { user: me, password: x, ${rights} }] }`,
+    config: `authorization { users = [{ user: admin, password: x }, { user: me, password: x, ${rights} }] }`,
   });
   const url = (user: string) => server.url("app").replace("//", `//${user}:x@`);
   await using admin = new NatsBus(url("admin"), { stream: "EVENTS", createStream: true });
   await admin.publish("a", "1");
   await using bus = new NatsBus(url("me"));
-  await run(bus);
+  await run(bus, server);
 }
 
 /** Publishes and subscribes. */
@@ -97,14 +96,12 @@ Deno.test("a NATS user without permission to read the stream gets an error", asy
 });
 
 Deno.test("a program on NATS asks once for delayed events that it may not read", async () => {
-  using directory = temporaryDirectory();
-  const log = `${directory.path}/log`;
-  const refused = () => Deno.readTextFileSync(log).match(/Publish Violation/g)?.length ?? 0;
-  await tryWith(FOR_PUBLISHING, async (bus) => {
+  await tryWith(FOR_PUBLISHING, async (bus, server) => {
+    const refused = () => server.log.match(/Publish Violation/g)?.length ?? 0;
     await bus.publish("a", "2");
     await until("the refusal", () => refused() > 0);
     // It looks for delayed events once a second.
     await new Promise((resolve) => setTimeout(resolve, 2500));
     assert.equal(refused(), 1);
-  }, `log_file: "${log}"\n`);
+  });
 });

@@ -4,10 +4,10 @@ import { serveHub } from "../../../lib/hub/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
 import { testSelectiveHubs } from "../hub/selective_hubs.ts";
-import { MONITORED, NatsServer } from "./nats_server.ts";
+import { NatsServer } from "./nats_server.ts";
 
 testSelectiveHubs({
-  start: () => NatsServer.start({ config: MONITORED }),
+  start: () => NatsServer.start(),
   open: (server) => new NatsBus(server.url()),
   sentBytes: async (server) => (await server.clients()).reduce((sum, { out_bytes }) => sum + out_bytes, 0),
   subscriptions: async (server) => (await server.clients()).reduce((sum, { subscriptions }) => sum + subscriptions, 0),
@@ -23,9 +23,10 @@ Deno.test("in a cluster, a subscription is answered when the other servers know 
   const publishers = servers.map((server) => stack.use(new NatsBus(server.url())));
   // The servers may have yet to connect to each other.
   await client.subscribe("first");
-  for (const publisher of publishers) {
-    const repeating = setInterval(() => publisher.publish("first", ""), 10);
-    await client.hear();
+  for (const [number, publisher] of publishers.entries()) {
+    const repeating = setInterval(() => publisher.publish("first", `${number}`), 10);
+    let payload: unknown;
+    do payload = (await client.hear()).payload; while (payload !== number);
     clearInterval(repeating);
     await client.settled();
   }

@@ -5,7 +5,7 @@ import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
 import { ServerConnection } from "../../../lib/backends/nats/server_connection.ts";
 import { until, within } from "../../support/deadline.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
-import { MONITORED, NatsServer } from "./nats_server.ts";
+import { NatsServer } from "./nats_server.ts";
 
 /** Subjects that all include `p.a.b`. */
 const OVERLAPPING = ["p.a.b", "p.a.*", "p.*.b", "p.>"];
@@ -15,7 +15,7 @@ async function testInterest(
   options: Partial<SubjectInterestOptions>,
   run: (interest: SubjectInterest, received: string[], server: NatsServer) => Promise<void>,
 ): Promise<void> {
-  await using server = await NatsServer.start({ config: MONITORED });
+  await using server = await NatsServer.start();
   const connection = await ServerConnection.open(parseNatsAddress(server.url("p")));
   const received: string[] = [];
   const interest = new SubjectInterest(connection, {
@@ -100,7 +100,7 @@ Deno.test("all events come while more subjects are wanted than there may be subs
 });
 
 Deno.test("a lost connection that the server believes to be open takes no events from the new one", async () => {
-  await using server = await NatsServer.start({ config: MONITORED });
+  await using server = await NatsServer.start();
   await using halfOpen = new HalfOpenProxy(server.port);
   const address = parseNatsAddress(`nats://127.0.0.1:${halfOpen.port}/p`);
   const connection = await ServerConnection.open(address);

@@ -7,7 +7,8 @@ import { Tokens } from "../../../lib/ntfy/mod.ts";
 import { serveDirectory } from "../../ntfy/served_directory.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running } from "../../support/ollie.ts";
-import { freePort, temporaryDirectory } from "../../support/temporary.ts";
+import { freePort } from "../../support/ports.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import {
   ALIKE,
   ALIKE_WITH_LOGIN,
@@ -27,7 +28,7 @@ const PASSWORD_HASH = "$2a$10$WVsC7F8Gr9/xvV8TS8W06OmzqnEg.x3wasMIDW/oqV9OVYnOt3
 async function startNtfy(hasLogin = false): Promise<AsyncDisposable & { readonly url: string }> {
   await using held = new AsyncDisposableStack();
   const { path } = held.use(temporaryDirectory());
-  const address = `127.0.0.1:${freePort()}`;
+  const address = `127.0.0.1:${await freePort()}`;
   const url = `http://${address}`;
   const login = {
     "auth-file": `${path}/users.db`,

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { startHub } from "../../hub/running_hub.ts";
 import { ollie, shell, startServer } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { TestRedis } from "./redis_server.ts";
 
@@ -31,9 +32,7 @@ Deno.test("ollie uses a Redis server only if it trusts its certificate", async (
       -extfile <(echo "subjectAltName=DNS:localhost")`,
   );
   assert.equal(made.code, 0, made.stderr);
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr;
-  listener.close();
+  const port = await freePort();
   const files = ["--tls-cert-file", `${path}/cert.pem`, "--tls-key-file", `${path}/key.pem`];
   await using _server = await TestRedis.start([
     ...["--tls-port", `${port}`, "--tls-auth-clients", "no", "--tls-ca-cert-file", `${path}/ca.pem`],

@@ -3,8 +3,8 @@
  * restart it with its data.
  */
 import { until } from "../../support/deadline.ts";
+import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server_process.ts";
-import { freePort, type TemporaryDirectory, temporaryDirectory } from "../../support/temporary.ts";
 
 const SERVER = Deno.env.get("REDIS_SERVER") ?? "redis-server";
 
@@ -15,11 +15,10 @@ export const CLIENT = SERVER.replace(/server$/, "cli");
 export class TestRedis extends ServerProcess {
   /** Its port at 127.0.0.1. */
   readonly port: number;
-  readonly #arguments: readonly string[];
+  #arguments: readonly string[] = [];
 
-  private constructor(directory: TemporaryDirectory, args: readonly string[], port: number) {
-    super(directory, spawn(args));
-    this.#arguments = args;
+  private constructor(port: number) {
+    super();
     this.port = port;
   }
 
@@ -29,17 +28,11 @@ export class TestRedis extends ServerProcess {
    * @param options further options, as in `redis-server --NAME VALUE`
    */
   static async start(options: readonly string[] = []): Promise<TestRedis> {
-    const directory = temporaryDirectory();
-    const port = freePort();
-    const network = ["--port", `${port}`, "--bind", "127.0.0.1"];
-    const storage = ["--dir", directory.path, "--save", "", "--appendonly", "yes", "--appendfsync", "no"];
+    const server = new TestRedis(await freePort());
+    const storage = ["--dir", server.directory.path, "--save", "", "--appendonly", "yes", "--appendfsync", "no"];
     // By default, a server waits five seconds before it sends its data to a new replica.
-    const server = new TestRedis(
-      directory,
-      [...network, ...storage, "--repl-diskless-sync-delay", "0", ...options],
-      port,
-    );
-    await server.#ready();
+    server.#arguments = [...storage, "--repl-diskless-sync-delay", "0", ...options];
+    await server.restart();
     return server;
   }
 
@@ -49,11 +42,11 @@ export class TestRedis extends ServerProcess {
    * @param settings the lines of its configuration
    */
   static async startSentinel(settings: readonly string[]): Promise<TestRedis> {
-    const directory = temporaryDirectory();
-    const [file, port] = [`${directory.path}/sentinel.conf`, freePort()];
-    Deno.writeTextFileSync(file, [`port ${port}`, "bind 127.0.0.1", ...settings, ""].join("\n"));
-    const sentinel = new TestRedis(directory, [file, "--sentinel"], port);
-    await sentinel.#ready();
+    const sentinel = new TestRedis(await freePort());
+    const file = `${sentinel.directory.path}/sentinel.conf`;
+    Deno.writeTextFileSync(file, [...settings, ""].join("\n"));
+    sentinel.#arguments = [file, "--sentinel"];
+    await sentinel.restart();
     return sentinel;
   }
 
@@ -83,16 +76,8 @@ export class TestRedis extends ServerProcess {
   }
 
   override async restart(): Promise<void> {
-    this.child = spawn(this.#arguments);
-    await this.#ready();
+    const args = [...this.#arguments, "--port", `${this.port}`, "--bind", "127.0.0.1", "--logfile", this.logFile];
+    // It replies with another error while it loads its data.
+    await this.launch(SERVER, args, async () => /PONG|NOAUTH/.test(await this.run("ping")));
   }
-
-  /** Waits until it has loaded its data. */
-  async #ready(): Promise<void> {
-    await until("redis-server", async () => /PONG|NOAUTH/.test(await this.run("ping")));
-  }
-}
-
-function spawn(args: readonly string[]): Deno.ChildProcess {
-  return new Deno.Command(SERVER, { args: [...args], stdin: "null", stdout: "null", stderr: "null" }).spawn();
 }

@@ -5,8 +5,8 @@ import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
-import { freePort } from "../../support/temporary.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Starts a primary server with the name `main`, its replica, and Sentinels that know them and each other. */
@@ -34,7 +34,7 @@ function addressAt({ port }: TestRedis, path = "main/app", login = ""): string {
 Deno.test("a subscriber, a worker and a hub continue when the primary server and the named Sentinel are killed", async () => {
   await using stack = new AsyncDisposableStack();
   const { primary, replica, sentinels: [named, ...others] } = await startWatched(stack, 3);
-  const address = `redis+sentinel://127.0.0.1:${freePort()},127.0.0.1:${named.port}/main/app`;
+  const address = `redis+sentinel://127.0.0.1:${await freePort()},127.0.0.1:${named.port}/main/app`;
   const bus = stack.use(new RedisBus(address));
   const hub = stack.use(await startHub(address));
   const client = stack.use(await openBus(hub.url));

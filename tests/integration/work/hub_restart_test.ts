@@ -4,14 +4,15 @@ import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { checkAlone, startWork } from "../../cli/commands/working.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { ollie } from "../../support/ollie.ts";
-import { freePort, temporaryDirectory } from "../../support/temporary.ts";
+import { freePort } from "../../support/ports.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("after a restart of the hub, the next attempt waits for a command that takes its time over SIGTERM", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   await using bus = new DirectoryBus(path);
   await bus.publish("color", "red");
-  const listen = `127.0.0.1:${freePort()}`;
+  const listen = `127.0.0.1:${await freePort()}`;
   const script = `${checkAlone(`${path}/lock`)}; trap 'sleep 3; echo stopped; exit 1' TERM; echo begun; sleep 1000`;
   await using first = await HubProcess.start("--listen", listen, path);
   await using running = await startWork(`ws://${listen}`, ["-j", "2", "--backoff", "1ms"], script);

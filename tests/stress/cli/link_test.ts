@@ -5,6 +5,7 @@ import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { end, ollie, Running, startServer } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a link that is killed again and again loses no event and repeats few", async () => {
@@ -38,7 +39,7 @@ Deno.test("a link that is killed again and again loses no event and repeats few"
 for (
   const [what, serve] of [
     ["a hub", async (bus: string, directory: string) => {
-      const port = exists(`${directory}/port`) ? Deno.readTextFileSync(`${directory}/port`) : "0";
+      const port = exists(`${directory}/port`) ? Deno.readTextFileSync(`${directory}/port`) : await freePort();
       const hub = await HubProcess.start("--listen", `127.0.0.1:${port}`, bus);
       Deno.writeTextFileSync(`${directory}/port`, `${hub.port}`);
       return { running: hub.running, address: hub.url.replace("http", "ws") };

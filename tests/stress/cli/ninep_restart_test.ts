@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { listenAt } from "../../../lib/ninep/server/listen.ts";
 import { until, within } from "../../support/deadline.ts";
+import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, Running, startServer } from "../../support/ollie.ts";
 import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
@@ -43,7 +44,7 @@ for (const transport of ["unix", "tcp"]) {
   Deno.test(`ollie sub prints each event once when its 9P server is killed and restarted again and again (${transport})`, async () => {
     using directory = temporaryDirectory();
     const path = `${directory.path}/bus`;
-    const listen = transport === "unix" ? `unix:${directory.path}/s` : "tcp:127.0.0.1:0";
+    const listen = transport === "unix" ? `unix:${directory.path}/s` : `tcp:127.0.0.1:${await freePort()}`;
     await using server = await Server.start(listen, path);
     await using bus = new DirectoryBus(path);
     await using sub = await Running.sub("-m", "-f", "json", server.address);

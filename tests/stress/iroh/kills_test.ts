@@ -1,14 +1,15 @@
 /** A hub over Iroh whose peers are killed. */
 import assert from "node:assert/strict";
-import { freeUdpPort, startIrohHub } from "../../iroh/iroh_hub.ts";
+import { startIrohHub } from "../../iroh/iroh_hub.ts";
 import { Running, succeed } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a subscriber resumes when the hub was killed and started again with the same key", async () => {
   using directory = temporaryDirectory();
   const [bus, key] = [`${directory.path}/bus`, `${directory.path}/key`];
   const args = ["--iroh-key", key, bus];
-  const port = freeUdpPort();
+  const port = await freePort();
   const first = await startIrohHub(args, port);
   assert.equal((Deno.statSync(key).mode ?? 0) & 0o777, 0o600);
   await using sub = await Running.sub("-m", "-f", "text", first.address);

@@ -15,21 +15,6 @@ function script(name: string, ...args: readonly string[]): string[] {
   return [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-all", "--unstable-net", path, ...args];
 }
 
-/**
- * Returns a free port below those that the system assigns. Another program could get one of those while the hub is down,
- * and serve its clients.
- */
-function freePort(): number {
-  for (;;) {
-    try {
-      using listener = Deno.listen({ hostname: "127.0.0.1", port: 20_000 + Math.floor(Math.random() * 10_000) });
-      return listener.addr.port;
-    } catch (error) {
-      if (!(error instanceof Deno.errors.AddrInUse)) throw error;
-    }
-  }
-}
-
 /** The processes and their bus. Nothing runs before {@linkcode start}. */
 export class Scene implements AsyncDisposable {
   /** The bus. */
@@ -44,12 +29,14 @@ export class Scene implements AsyncDisposable {
   /** Publishers without a server, so that a burst is as fast as the disk. */
   readonly burstPublishers: readonly Publisher[];
 
-  /** @param directory an empty directory for the bus and the files of the processes */
-  constructor(directory: string) {
+  /**
+   * @param directory an empty directory for the bus and the files of the processes
+   * @param port of the hub. It must stay free while the hub is down
+   */
+  constructor(directory: string, port: number) {
     const bus = this.bus = `${directory}/bus`;
     for (const part of ["tmp", "events"]) Deno.mkdirSync(`${bus}/${part}`, { recursive: true });
     const ledger = this.ledger = new Ledger(bus);
-    const port = freePort();
     const [http, ws, ninep] = [`http://127.0.0.1:${port}`, `ws://127.0.0.1:${port}`, `unix:${directory}/9p.sock`];
     const isListening = (line: string) => /listening/.test(line);
     const server = (name: string, ...args: string[]) => {
