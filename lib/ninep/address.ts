@@ -5,7 +5,7 @@
  */
 import { BusError } from "../bus/errors.ts";
 import { reasonOf } from "../internal/errors.ts";
-import { hostAndPort } from "../internal/network/address.ts";
+import { hostAndPort, withoutBrackets } from "../internal/network/address.ts";
 
 /** A parsed address. */
 export type NinepAddress =
@@ -38,8 +38,7 @@ export function parseNinepAddress(address: string): NinepAddress {
   if (digits === undefined || port > 65_535) {
     throw new BusError(`${JSON.stringify(address)} is not a 9P address; write unix:PATH or tcp:HOST:PORT`);
   }
-  const hostname = named?.replace(/^\[(.*)\]$/, "$1");
-  return { transport: "tcp", hostname: hostname === undefined || hostname === "" ? LOOPBACK : hostname, port };
+  return { transport: "tcp", hostname: withoutBrackets(named ?? "") || LOOPBACK, port };
 }
 
 /**

@@ -316,6 +316,8 @@ Deno.test("the hub selects a subprotocol from a list in any notation", async () 
   }
 });
 
+const NOT_A_REPLAY = /"replay" takes "all", "latest", "retained", or a number/;
+
 /** Each kind of invalid input with the error that answers it: the reason, and the input that it names. */
 const BAD: readonly (readonly [sent: string, reason: RegExp, topic?: unknown, ref?: unknown])[] = [
   ["", /^this is not JSON/],
@@ -354,26 +356,10 @@ const BAD: readonly (readonly [sent: string, reason: RegExp, topic?: unknown, re
   ['{"type":"__subscribe","payload":{"topic":"a.>.b"},"ref":1}', /has > before its end/, "a.>.b", 1],
   ['{"type":"__subscribe","payload":{"topic":["a","b..c"]}}', /has an empty segment/, "b..c"],
   ['{"type":"__unsubscribe","payload":{"topic":"a.>.b"}}', /has > before its end/, "a.>.b"],
-  [
-    '{"type":"__subscribe","payload":{"topic":"a","replay":-1}}',
-    /"replay" takes "all", "latest", "retained", or a number/,
-    "a",
-  ],
-  [
-    '{"type":"__subscribe","payload":{"topic":"a","replay":1.5}}',
-    /"replay" takes "all", "latest", "retained", or a number/,
-    "a",
-  ],
-  [
-    '{"type":"__subscribe","payload":{"topic":"a","replay":"1"}}',
-    /"replay" takes "all", "latest", "retained", or a number/,
-    "a",
-  ],
-  [
-    '{"type":"__subscribe","payload":{"topic":"a","replay":true}}',
-    /"replay" takes "all", "latest", "retained", or a number/,
-    "a",
-  ],
+  ['{"type":"__subscribe","payload":{"topic":"a","replay":-1}}', NOT_A_REPLAY, "a"],
+  ['{"type":"__subscribe","payload":{"topic":"a","replay":1.5}}', NOT_A_REPLAY, "a"],
+  ['{"type":"__subscribe","payload":{"topic":"a","replay":"1"}}', NOT_A_REPLAY, "a"],
+  ['{"type":"__subscribe","payload":{"topic":"a","replay":true}}', NOT_A_REPLAY, "a"],
   ['{"type":"__subscribe","payload":{"topic":"a","after":7}}', /"after" takes a position or the id of an event/, "a"],
   ['{"type":"__subscribe","payload":{"topic":"a","after":"1","replay":1}}', /both say where to begin/, "a"],
   ['{"type":"__subscribe","payload":{"topic":"a","after":"1"},"ref":2}', /keeps no events/, "a", 2],

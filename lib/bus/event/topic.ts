@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { strictTextOf } from "../../internal/bytes.ts";
 
 /** A topic was refused. The message names the topic and the rule that it breaks. */
 export class TopicError extends Error {
@@ -32,7 +33,6 @@ const NOT_IN_WORD = /[\s\0-\x1f\x7f-\x9f]/g;
 const PATTERN = /(?:^|\.)(?:\*|>|[^.]*:\*)(?:\.|$)/;
 
 const utf8 = new TextEncoder();
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
  * Checks a topic.
@@ -132,11 +132,7 @@ export function decodeTopic(name: string): string {
     if (hex !== undefined) bytes.push(parseInt(hex, 16));
     else bytes.push(...utf8.encode(part));
   }
-  try {
-    return strictUtf8.decode(new Uint8Array(bytes));
-  } catch {
-    return name;
-  }
+  return strictTextOf(new Uint8Array(bytes)) ?? name;
 }
 
 /** Encodes a character as `%XX`, once for each byte of its UTF-8. */

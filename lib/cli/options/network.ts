@@ -6,6 +6,7 @@
 import { UsageError } from "../errors.ts";
 import { type NinepAddress, parseNinepAddress } from "../../ninep/address.ts";
 import { messageOf } from "../../internal/errors.ts";
+import { withoutBrackets } from "../../internal/network/address.ts";
 
 /**
  * Parses the value of an option.
@@ -24,7 +25,7 @@ export function parseListen(option: string, text: string): { readonly hostname?:
         `not ${JSON.stringify(text)}`,
     );
   }
-  return { hostname: hostname?.replace(/^\[(.*)\]$/, "$1"), port };
+  return { hostname: hostname && withoutBrackets(hostname), port };
 }
 
 /**

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ScriptedHub } from "../../hub/scripted_hub.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "../../support/ollie.ts";
+import { listens } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { until } from "../../support/deadline.ts";
 
@@ -122,9 +123,6 @@ for (const subcommand of ["hub", "mqtt", "ntfy", "serve9p"]) {
     const port = Number(/listening on \S+:(\d+)/.exec(line)?.[1] ?? assert.fail(line));
     terminal.signal("SIGKILL");
     await terminal.status;
-    await until(
-      "the end of the server",
-      () => Deno.connect({ port }).then((open) => (open.close(), false), () => true),
-    );
+    await until("the end of the server", async () => !await listens(port));
   });
 }

@@ -37,13 +37,6 @@ async function subscribed(bus: NatsBus): Promise<Subscription> {
   return events;
 }
 
-/** Returns the language of each client that the server lists. */
-async function langs(monitorPort: number): Promise<string[]> {
-  const response = await fetch(`http://127.0.0.1:${monitorPort}/connz`);
-  const { connections }: { connections: { lang: string }[] } = await response.json();
-  return connections.map(({ lang }) => lang).sort();
-}
-
 for (const way of WAYS) {
   for (const first of ["the bus", "nats.js"]) {
     Deno.test(`NatsBus and nats.js over ${way.name} reconnect, each by its own transport, when ${first} connected first`, async () => {
@@ -71,7 +64,7 @@ for (const way of WAYS) {
       const gap = assert.rejects(within(events.next(), "the bus's reconnection"), GapError);
       await server.restart();
       await Promise.all([within(reconnected, "the program's reconnection"), gap]);
-      assert.deepEqual(await langs(server.monitorPort), ["deno", way.lang]);
+      assert.deepEqual((await server.connections()).map(({ lang }) => lang).sort(), ["deno", way.lang]);
       await bus.publish("color", "after");
       assert.deepEqual([await textsOf(events, 1), await next()], [["after"], "after"]);
     });

@@ -14,6 +14,10 @@ export interface NatsServerOptions {
 
 /** A client's connection, as a server reports it. */
 export interface ClientConnection {
+  /** The name that the client has given itself. */
+  readonly name?: string;
+  /** The language that its transport reports. */
+  readonly lang: string;
   /** Bytes of the events that it was sent. */
   readonly out_bytes: number;
   /** Number of its subscriptions. */
@@ -26,8 +30,7 @@ export class NatsServer extends ServerProcess {
   static program = "nats-server-current";
   /** Its port at 127.0.0.1. */
   readonly port: number;
-  /** The port at which it reports its connections. */
-  readonly monitorPort: number;
+  readonly #monitorPort: number;
   readonly #arguments: readonly string[];
 
   private constructor(port: number, monitorPort: number, { jetStream = false, config = "" }: NatsServerOptions) {
@@ -35,7 +38,7 @@ export class NatsServer extends ServerProcess {
     const { path } = this.directory;
     Deno.writeTextFileSync(`${path}/config`, config);
     this.port = port;
-    this.monitorPort = monitorPort;
+    this.#monitorPort = monitorPort;
     this.#arguments = [
       ...["-c", `${path}/config`, "-a", "127.0.0.1", "-p", `${port}`, "-m", `${monitorPort}`, "-l", this.logFile],
       ...jetStream ? ["-js", "-sd", `${path}/streams`] : [],
@@ -81,11 +84,15 @@ export class NatsServer extends ServerProcess {
     return [first, second];
   }
 
-  /** Returns the connections of Ollie's clients, the oldest first. */
+  /** Returns the connections of all clients, the oldest first. */
+  async connections(): Promise<ClientConnection[]> {
+    const response = await fetch(`http://127.0.0.1:${this.#monitorPort}/connz`);
+    return (await response.json()).connections;
+  }
+
+  /** Returns those of Ollie's clients. */
   async clients(): Promise<ClientConnection[]> {
-    const response = await fetch(`http://127.0.0.1:${this.monitorPort}/connz`);
-    const { connections } = await response.json();
-    return connections.filter(({ name }: { name: string }) => name === "ollie");
+    return (await this.connections()).filter(({ name }) => name === "ollie");
   }
 
   override async restart(): Promise<void> {

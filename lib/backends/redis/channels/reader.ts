@@ -11,6 +11,7 @@ import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../bus/event/topi
 import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
 import { LiveSource } from "../../../bus/subscription/live_source.ts";
 import { isLiteral } from "../../../filter/filter.ts";
+import { strictTextOf } from "../../../internal/bytes.ts";
 import { ConnectionLostError, FORBIDDEN, isRefusal } from "../errors.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
 import { plainBytes, textOf } from "../reply.ts";
@@ -21,7 +22,6 @@ import { payloadOfMessage } from "./text.ts";
 const NAME_BYTES = 1000;
 
 const clock = increasing(systemClock);
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Receives the messages of the channels that some subscriptions want, on a connection of its own. */
 export class ChannelReader extends LiveSource {
@@ -131,10 +131,13 @@ export class ChannelReader extends LiveSource {
 function faultOf(name: Uint8Array, topic: string): string | undefined {
   try {
     checkTopic(topic);
-    return channelOf(topic) === strictUtf8.decode(name) ? undefined : "no topic has this channel";
   } catch (error) {
-    return error instanceof TopicError ? error.message : "its name is not UTF-8";
+    if (error instanceof TopicError) return error.message;
+    throw error;
   }
+  const channel = strictTextOf(name);
+  if (channel === undefined) return "its name is not UTF-8";
+  return channelOf(topic) === channel ? undefined : "no topic has this channel";
 }
 
 /** The first character of a name shows its kind: `key:*` is a pattern, but also the channel of the id `*`. */

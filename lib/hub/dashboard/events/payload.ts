@@ -3,10 +3,9 @@
  *
  * @module
  */
+import { strictTextOf } from "../../../internal/bytes.ts";
 import { exactJson, JsonText, parseJson } from "../../../internal/text/json.ts";
 import { parseEnvelope, payloadOf } from "../../protocol/envelope.ts";
-
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Usual maximum of characters of a payload on its line. */
 const LINE_CHARACTERS = 300;
@@ -76,12 +75,12 @@ function read(line: string): ReadPayload {
     // If it is the same string as in the envelope, the payload is text that is not JSON.
     return payload === envelope.payload ? { text: payload } : { text: payload, value: envelope.payload };
   }
-  let text;
+  const text = strictTextOf(payload);
+  if (text === undefined) return { text, bytes: payload };
   try {
-    text = strictUtf8.decode(payload);
     return { text, bytes: payload, value: exactJson(text) };
   } catch {
-    // It is not UTF-8, not JSON, or nested too deeply.
+    // It is not JSON, or is nested too deeply.
     return { text, bytes: payload };
   }
 }
