@@ -23,16 +23,18 @@ export interface Example {
   readonly code: string;
   /** The text that the page shows after it. */
   readonly prints?: string;
+  /** Whether a paragraph before it begins with "Press Ctrl-C", which stops the programs in the background. */
+  readonly followsStop: boolean;
 }
 
 /** Returns the examples of a page. */
 export function examplesOf(page: string): Example[] {
   const text = Deno.readTextFileSync(new URL(page, ROOT));
   const examples: Example[] = [];
-  for (const [, language, mark, code] of text.matchAll(/^```(\w+) ?(\w*)\n(.*?)^```/gms)) {
+  for (const [, before, language, mark, code] of text.matchAll(/(.*?)^```(\w+) ?(\w*)\n(.*?)^```/gmsy)) {
     if (language === "text") {
       examples.push({ ...examples.pop() ?? assert.fail(`${page} begins with text`), prints: code });
-    } else examples.push({ language, mark, code });
+    } else examples.push({ language, mark, code, followsStop: before.includes("\n\nPress Ctrl-C") });
   }
   return examples;
 }
@@ -81,9 +83,14 @@ export async function runPage(
       // Another $HOME would be without Deno's cache.
       .replaceAll("/tmp/", `${home}/tmp/`).replaceAll("~/", `${home}/`).replace(PORTS, (port) => `${free[port]}`);
 
-  await using running = new AsyncDisposableStack();
+  let running = new AsyncDisposableStack();
+  await using _stop = { [Symbol.asyncDispose]: () => running.disposeAsync() };
   let background: Running | undefined;
-  for (const { language, mark, code, prints } of examples) {
+  for (const { language, mark, code, prints, followsStop } of examples) {
+    if (followsStop) {
+      await running.disposeAsync();
+      running = new AsyncDisposableStack();
+    }
     let printed = "";
     if (mark === "background") {
       background = running.use(new Background(adapted(code), home));
