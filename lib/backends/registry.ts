@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { quoteAddress } from "../bus/address.ts";
 import type { Backend } from "../bus/backend.ts";
 import { BusError } from "../bus/errors.ts";
 import { directory, directoryPath } from "./directory/backend.ts";
@@ -32,11 +33,10 @@ export function findBackend(address: string): Backend<BusOptions> {
   // before it.
   const backend = BACKENDS.findLast(({ pattern }) => pattern.test(address));
   if (backend !== undefined) return backend;
-  const shown = address.replace(/\/\/.*@/s, "//");
   const others = BACKENDS.filter((backend) => backend !== directory).flatMap(prefixesOf);
   throw new BusError(
-    `${JSON.stringify(shown)} is not the address of a bus: ollie knows directories and ${others.join(", ")}; ` +
-      `for a directory with this name, write dir:${shown}`,
+    `${quoteAddress(address)} is not the address of a bus: ollie knows directories and ${others.join(", ")}; ` +
+      "for a directory with this name, write dir: before it",
   );
 }
 

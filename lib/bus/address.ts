@@ -15,23 +15,39 @@ export function isPath(address: string): boolean {
 }
 
 /**
- * Removes logins from the addresses in a text, so that it can be shown.
+ * Removes the secrets from the addresses in a text, so that it can be shown: logins, queries and fragments.
  *
  * @param text an address, or a text that may contain some. It may be from a client, and long
  */
 export function withoutLogin(text: string): string {
   return text.replace(/\S+/g, (word) => {
-    const scheme = word.indexOf("://");
-    const login = word.lastIndexOf("@");
-    return scheme > 0 && login > scheme ? `${word.slice(0, scheme + 3)}${word.slice(login + 1)}` : word;
+    const start = word.indexOf("://") + 3;
+    if (start <= 3) return word;
+    // The punctuation of the sentence is not a part of the address.
+    const end = word.length - (/["):,;]{1,3}$/.exec(word.slice(start))?.[0].length ?? 0);
+    return word.slice(0, start) + placeOf(word.slice(start, end)) + word.slice(end);
   });
 }
 
 /**
- * Returns an address as an error shows it, also one that is not valid: in quotes, and without a user name and password.
+ * Returns an address as an error shows it, also one that is not valid: in quotes, and without its secrets.
  *
  * @param address any text
  */
 export function quoteAddress(address: string): string {
-  return JSON.stringify(address.replace(/^([a-z+-]*:)?(\/\/)?.*@/is, "$1$2"));
+  const [scheme] = /^(?:[a-z+-]*:)?(?:\/\/)?/i.exec(address) ?? [""];
+  return JSON.stringify(scheme + placeOf(address.slice(scheme.length)));
+}
+
+/** A query that names the database and the stream at a Unix socket of Redis. */
+const PUBLIC_QUERY = /^\/[^?#@]*\?(?:(?:db|key)=[\w.:-]*(?:&|$))+$/;
+
+/** Removes the secrets from the part of an address after its scheme. */
+function placeOf(rest: string): string {
+  if (PUBLIC_QUERY.test(rest)) return rest;
+  const login = rest.lastIndexOf("@");
+  const query = rest.search(/[?#]./s);
+  if (query < 0) return rest.slice(login + 1);
+  // Either the login has a question mark, or the query has an @. So each part may be a secret.
+  return query < login ? "…" : `${rest.slice(login + 1, query + 1)}…`;
 }

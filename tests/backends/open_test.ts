@@ -17,5 +17,5 @@ Deno.test("an address with an unknown scheme is refused", async () => {
   for (const address of ["kafka://a", "mem:x", "dir:", "", "tcp:localhost", "unix:"]) {
     await assert.rejects(openBus(address), BusError);
   }
-  await assert.rejects(openBus("my:dir"), /"my:dir" is not the address of a bus: .* dir:my:dir/);
+  await assert.rejects(openBus("my:dir"), /"my:dir" is not the address of a bus: .* write dir: before it/);
 });

@@ -52,10 +52,13 @@ const MAX_PREFIX_BYTES = 200;
 export function parseNatsAddress(address: string): NatsAddress {
   const [, scheme, login, hosts, prefix = ""] = ADDRESS.exec(address) ?? [];
   if (scheme === undefined) throw notAnAddress(address, "it does not begin with nats:// or tls:// and a host");
+  // No reason below may show a part of a query, which could be a secret.
+  if (/[?#]/.test(hosts + prefix) || /[?&]\w+=.*@/s.test(address)) {
+    throw notAnAddress(address, "it takes no query; its login must stand after //, as USER:PASSWORD@");
+  }
   const servers = hosts.split(",").map((host) => serverOf(host) ?? "");
   if (servers.includes("")) throw notAnAddress(address, `${JSON.stringify(hosts)} is not a list of hosts`);
   if (prefix === "") throw notAnAddress(address, "it has no prefix for its subjects");
-  if (/[?#]/.test(prefix)) throw notAnAddress(address, "nothing may follow the prefix");
   if (!isPrefix(prefix)) {
     throw notAnAddress(
       address,

@@ -97,12 +97,13 @@ export function parseRedisAddress(address: string): RedisAddress {
   const scheme = written.toLowerCase();
   const form = /^[^:]*sentinel/i.test(address) ? "sentinel" : /^[^:]*(unix|socket)/i.test(address) ? "unix" : "server";
   const refuse = (reason: string): never => {
-    // Other clients take a password after the question mark.
-    const quoted = quoteAddress(address.replace(/(pass\w*=)[^&]*/gi, "$1…"));
-    throw new BusError(`${quoted} is not the address of a Redis bus: ${reason}; write ${FORMS[form]}`);
+    throw new BusError(`${quoteAddress(address)} is not the address of a Redis bus: ${reason}; write ${FORMS[form]}`);
   };
   if (scheme === "") refuse("it does not begin with a scheme of Redis and //");
-  if (/pass\w*=/i.test(path)) refuse("its login must stand after //, as USER:PASSWORD@");
+  // Other clients take a password after the question mark. No reason below may show a part of it.
+  if (/[?&]pass\w*=/i.test(address) || (form !== "unix" && /[?#]/.test(hosts + path))) {
+    refuse("it takes no such query; its login must stand after //, as USER:PASSWORD@");
+  }
   const place = form === "unix" ? socketPlace(hosts, path, refuse) : hostPlace(form, hosts, path, refuse);
   const { servers, primary, database, key, shown } = place;
   if (key !== "" && !KEY.test(key)) {

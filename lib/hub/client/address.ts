@@ -3,14 +3,17 @@
  *
  * @module
  */
+import { quoteAddress } from "../../bus/address.ts";
 import { BusError } from "../../bus/errors.ts";
 import { percentDecoded } from "../../internal/network/address.ts";
 import { denoNetwork } from "./deno_network.ts";
 
 /** The parts of a hub's address. */
 export interface HubAddress {
-  /** URL to connect to, without the token, so that errors can show it. */
+  /** URL of the hub, without the token and the query, so that errors can show it. */
   readonly url: string;
+  /** The query to connect with, such as `?key=secret`, if there is one. A proxy before the hub may ask for it. */
+  readonly query?: string;
   /** Token for the hub, if there is one. */
   readonly token: string | undefined;
   /** Further certificates to trust, PEM. */
@@ -52,21 +55,23 @@ export function parseHubAddress(address: string | URL, token?: string, ca?: stri
     throw new BusError(`a hub has no user names: write a colon before the token`);
   }
   token ??= url.password === "" ? undefined : percentDecoded(url.password);
-  url.password = "";
+  const query = url.search === "" ? {} : { query: url.search };
+  url.password = url.search = "";
   if (token !== undefined && !SUBPROTOCOL.test(token)) {
     throw new BusError(
       `cannot send the token for ${url.href}: it must have one or more letters, digits or !#$%&'*+-.^_\`|~, and nothing else`,
     );
   }
-  if (ca === undefined) return { url: url.href, token };
+  if (ca === undefined) return { url: url.href, token, ...query };
   const problem = denoNetwork === undefined
     ? "only Deno has it; in Node and Bun, set NODE_EXTRA_CA_CERTS"
     : denoNetwork.caProblem(ca);
   if (problem !== undefined) throw new BusError(`cannot use the option ca for ${url.href}: ${problem}`);
-  return { url: url.href, token, ca };
+  return { url: url.href, token, ca, ...query };
 }
 
 function notAnAddress(address: string | URL, reason: string): BusError {
-  const shown = JSON.stringify(`${address}`.replace(/\/\/[^/]*@/, "//"));
-  return new BusError(`${shown} is not a hub's address: ${reason}; use ws://HOST:PORT/ or wss://HOST/`);
+  return new BusError(
+    `${quoteAddress(`${address}`)} is not a hub's address: ${reason}; use ws://HOST:PORT/ or wss://HOST/`,
+  );
 }

@@ -88,15 +88,15 @@ export interface Transport {
  * Connects to a hub's address, each time by a new WebSocket.
  *
  * @param address address of the hub
- * @param open returns a WebSocket that offers some subprotocols; by default, that of the platform
+ * @param open returns a WebSocket to a URL that offers some subprotocols; by default, that of the platform
  * @throws {BusError} If the platform has no `WebSocket`.
  */
 export function transportTo(
   address: HubAddress,
-  open: (protocols: string[]) => ClientSocket = (protocols) =>
-    denoNetwork?.openWebSocket(address.url, protocols, address.ca) ?? new WebSocket(address.url, protocols),
+  open: (url: string, protocols: string[]) => ClientSocket = (url, protocols) =>
+    denoNetwork?.openWebSocket(url, protocols, address.ca) ?? new WebSocket(url, protocols),
 ): Transport {
-  const { url, token } = address;
+  const { url, query = "", token } = address;
   if (typeof WebSocket === "undefined") {
     throw new BusError(`cannot connect to ${url}: this runtime has no WebSocket; use Node 22 or later`);
   }
@@ -107,9 +107,9 @@ export function transportTo(
     name: url,
     proxy: denoNetwork?.proxyName(url),
     canReconnect: true,
-    connect: () => open(protocols),
+    connect: () => open(url + query, protocols),
     // Without its token, the client might be let in as an anonymous one.
-    connectWithoutSubprotocol: token === undefined ? () => open([]) : undefined,
+    connectWithoutSubprotocol: token === undefined ? () => open(url + query, []) : undefined,
     explain: (reason, status) => connectFailureReason(address, reason, status),
     request: (method, path, body) => requestTo(address, method, path, body),
     // Other runtimes do not report enough, and a browser would log each further attempt as an error.

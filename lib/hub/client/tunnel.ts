@@ -21,9 +21,9 @@ import { type Transport, transportTo } from "./transport.ts";
  * @param proxy URL of the proxy, with the scheme `http:` or `https:`
  */
 export function transportThrough(address: HubAddress, proxy: URL): Transport {
-  return transportTo(address, (protocols) => {
+  return transportTo(address, (url, protocols) => {
     const closed = new AbortController();
-    const socket = new ws.WebSocket(address.url, protocols, {
+    const socket = new ws.WebSocket(url, protocols, {
       perMessageDeflate: false,
       // The types of `ws` have only the form of this function that returns its stream.
       createConnection: ((_options: unknown, done: (error: unknown, stream?: Duplex) => void) => {

@@ -216,7 +216,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   /**
-   * URL of the hub, without a token, or the name of the transport. Empty if the `Spoke` was given an open socket, a
+   * URL of the hub, without its token and query, or the name of the transport. Empty if the `Spoke` was given an open socket, a
    * port or a worker.
    */
   get url(): string {

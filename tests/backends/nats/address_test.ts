@@ -40,7 +40,7 @@ Deno.test("a wrong address is refused, without its password in the message", asy
       ["nats://h/$JS.x", /is not a prefix/],
       ["nats://h/_INBOX", /is not a prefix/],
       [`nats://h/${"x".repeat(201)}`, /at most 200 bytes/],
-      ["nats://h/x?stream=a", /nothing may follow the prefix/],
+      ["nats://h/x?stream=a", /it takes no query/],
     ] as const
   ) {
     await assert.rejects(openBus(address), (error) => error instanceof BusError && reason.test(error.message), address);
