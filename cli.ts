@@ -6,6 +6,7 @@
 import { UsageError } from "./lib/cli/errors.ts";
 import { listed, nearest } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
+import { isSet } from "./lib/cli/options/environment.ts";
 
 /**
  * All subcommands.
@@ -98,8 +99,15 @@ export async function main(args: readonly string[]): Promise<number> {
   if (!STARTING_PROGRAMS.includes(name)) Deno.permissions.revokeSync({ name: "run" });
   const known = name !== undefined && Object.hasOwn(SUBCOMMANDS, name);
   try {
-    if (known) return await (await SUBCOMMANDS[name].load()).run(rest, SUBCOMMANDS);
-    return await general(name, rest);
+    if (!known) return await general(name, rest);
+    // The programs that ollie starts must get the user's own $TZ.
+    if (!STARTING_PROGRAMS.includes(name) && isSet("TZ")) {
+      const zone: typeof import("./lib/cli/options/time_zone.ts") = await import(
+        beside("./lib/cli/options/time_zone.ts")
+      );
+      zone.settleTimeZone();
+    }
+    return await (await SUBCOMMANDS[name].load()).run(rest, SUBCOMMANDS);
   } catch (error) {
     const { reportFailure } = await import("./lib/cli/output/failure.ts");
     return reportFailure(known ? `ollie ${name}` : "ollie", error);

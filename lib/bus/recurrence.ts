@@ -7,6 +7,7 @@
 import type { PublishOptions } from "./bus.ts";
 import type { CronSchedule } from "./cron.ts";
 import { RefusedEventError } from "./errors.ts";
+import { localTimeZone } from "./event/parse_time.ts";
 
 /** When an event recurs. */
 export interface Recurrence {
@@ -32,15 +33,12 @@ export function recurrenceOf(topic: string, { cron, timeZone, due, time }: Publi
   if (due !== undefined || time !== undefined) {
     throw cannotRepeat(topic, `the cron expression sets its times; leave out "${due === undefined ? "time" : "due"}"`);
   }
-  // Despite its type, this is `undefined` for some values of $TZ.
-  const zone = timeZone ?? new Intl.DateTimeFormat().resolvedOptions().timeZone ?? UNKNOWN_ZONE;
-  if (zone === UNKNOWN_ZONE) {
+  const zone = timeZone ?? localTimeZone();
+  if (zone === undefined) {
     throw cannotRepeat(topic, "the local time zone is unknown; name a zone, such as Europe/Berlin or UTC");
   }
   return { cron: cron.trim().replace(/\s+/g, " "), timeZone: zone };
 }
-
-const UNKNOWN_ZONE = "Etc/Unknown";
 
 /**
  * Returns the times of a recurring event. The first call loads `croner`.

@@ -5,7 +5,7 @@
  * @see https://docs.ntfy.sh/publish/#scheduled-delivery
  * @module
  */
-import { canonicalTime } from "../bus/event/parse_time.ts";
+import { canonicalTime, localTimeZone } from "../bus/event/parse_time.ts";
 import { timeAt } from "../bus/event/time.ts";
 import { parseDuration } from "../internal/text/duration.ts";
 import { Refusal } from "./refusal.ts";
@@ -74,7 +74,7 @@ function lengthOf(text: string): number | undefined {
 /** Returns the next moment that has a day and a time of day, in milliseconds since 1970. */
 function nextTimeOf(text: string, now: Date): number | undefined {
   const match = text.length > MAX_CHARACTERS ? null : DAY_AND_TIME.exec(text);
-  if (match === null) return undefined;
+  if (match === null || localTimeZone() === undefined) return undefined;
   const [, day, hour, minute, half] = match;
   const days = day === undefined ? 0 : daysUntil(day, now);
   if (days === undefined) return undefined;

@@ -23,21 +23,35 @@ export function parseTime(text: string): string | undefined {
 }
 
 /** A date, with or without a time of day. `Date.parse` alone would also take `1`. */
-const DATE = /^\d{4}-\d\d-\d\d(?:(T\d\d:\d\d)(?::\d\d(?:\.(\d{1,9}))?)?(?:Z|[+-]\d\d:?\d\d)?)?$/;
+const DATE = /^(\d{4}-\d\d-(\d\d))(?:(T\d\d:\d\d)(?::\d\d(?:\.(\d{1,9}))?)?(Z|[+-]\d\d:?\d\d)?)?$/;
 
 /**
- * Converts any time to the form of `formatTime`, so that it can be compared with the times of events.
+ * Converts any time to the form of `formatTime`, so that it can be compared with the times of events. It does without
+ * `Temporal`, which Node 22 and some browsers lack.
  *
  * @param text ISO 8601, such as `2026-12-01T08:00`; without a zone, it is the local time
- * @returns `undefined` if it is not a time
+ * @returns `undefined` if it is not a time, or if the local time zone is needed and unknown
  */
 export function canonicalTime(text: string): string | undefined {
   const time = text.replace(",", ".");
-  const [, timeOfDay, fraction = ""] = DATE.exec(time) ?? [];
+  const [, date, day, timeOfDay, fraction = "", offset] = DATE.exec(time) ?? [];
+  // `Date` would move February 30 into March.
+  if (new Date(date).getUTCDate() !== Number(day)) return undefined;
+  if (offset === undefined && localTimeZone() === undefined) return undefined;
   // `Date.parse` would read a date without a time of day as UTC.
-  const milliseconds = DATE.test(time) ? millisecondsOf(timeOfDay === undefined ? `${time}T00:00` : time) : NaN;
+  const milliseconds = millisecondsOf(timeOfDay === undefined ? `${time}T00:00` : time);
   if (!(milliseconds >= 0)) return undefined;
   return timeAt(milliseconds).replace(/\.\d+/, `.${fraction.padEnd(9, "0")}`);
+}
+
+/** The name that the runtime has for a time zone which it does not know. */
+export const UNKNOWN_ZONE = "Etc/Unknown";
+
+/** Returns the name of the local time zone, such as `Europe/Berlin`; `undefined` if the runtime does not know it. */
+export function localTimeZone(): string | undefined {
+  // Despite its type, this is `undefined` for some values of $TZ.
+  const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone ?? UNKNOWN_ZONE;
+  return zone === UNKNOWN_ZONE ? undefined : zone;
 }
 
 /**

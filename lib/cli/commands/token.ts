@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { parseDue } from "../../bus/event/parse_time.ts";
 import { millisecondsOf } from "../../bus/event/time.ts";
 import { addToken, listTokens, revokeTokens } from "../../auth/token_file.ts";
 import { type TokenLine, TokensError } from "../../auth/tokens.ts";
@@ -13,6 +12,8 @@ import type { Command, OptionValues } from "../options/command.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
 import { readOptionFile } from "../options/file.ts";
+import { parseAge } from "../options/quantity.ts";
+import { parseMoment } from "../options/time.ts";
 import { printAnswer } from "../output/stdout.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 import { type Columns, tableInColumns, tableWithTabs } from "../output/terminal.ts";
@@ -118,8 +119,10 @@ function wordsOf({ topics, pub, sub, groups, link, expires }: OptionValues<typeo
 }
 
 function parseExpires(text: string): string {
-  const milliseconds = millisecondsOf(parseDue(text) ?? "");
-  if (!(milliseconds > Date.now())) {
+  const milliseconds = /^[\d.]+[a-z]+$/.test(text)
+    ? Date.now() + parseAge(text, "--expires")
+    : millisecondsOf(parseMoment(text, "--expires", "90d (from now)"));
+  if (milliseconds <= Date.now()) {
     throw new UsageError(
       `--expires takes a time in the future, such as 90d or 2027-12-24T18:00Z, not ${JSON.stringify(text)}`,
     );

@@ -12,8 +12,12 @@
  * @returns `undefined` if it is unset or empty
  */
 export function optionalVariable(name: string): string | undefined {
-  const { state } = Deno.permissions.querySync({ name: "env", variable: name });
-  return state === "granted" ? Deno.env.get(name) || undefined : undefined;
+  return isSet(name) ? Deno.env.get(name) || undefined : undefined;
+}
+
+/** Whether a variable is set, even to an empty text, and the process may read it. */
+export function isSet(name: string): boolean {
+  return Deno.permissions.querySync({ name: "env", variable: name }).state === "granted" && Deno.env.has(name);
 }
 
 /**

@@ -4,10 +4,10 @@
  * @module
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
-import { parseSince, parseUntil } from "../../bus/subscription/period.ts";
 import { formatTime, systemClock } from "../../bus/event/time.ts";
 import { UsageError } from "../errors.ts";
 import { parseCount } from "./quantity.ts";
+import { parsePast } from "./time.ts";
 
 /** The given options that select events. `ollie events` lacks the last four. */
 export interface RangeOptions {
@@ -49,8 +49,10 @@ export interface EventRange {
 export function parseRange(options: RangeOptions): EventRange {
   const { monitor, latest, retained, last, since, until, cursor, speed } = options;
   const from = parseStartPosition(options);
-  const end = until === undefined ? undefined : parseUntil(until);
-  if (until !== undefined && end === undefined) throw notTime("--until", until);
+  const end = until === undefined || until === "now" ? until : { before: parsePast(until, "--until") };
+  if (typeof from === "object" && "since" in from && typeof end === "object" && end.before < from.since) {
+    refuse(`--since ${since}`, `--until ${until}`, "the period ends before it begins; swap them");
+  }
   const isPeriod = latest || last !== undefined || since !== undefined;
   const isAll = options.all || retained || (isPeriod && !monitor && options.count === undefined && end === undefined);
   const count = options.count !== undefined
@@ -108,18 +110,9 @@ function parseStartPosition(options: RangeOptions): SubscribeOptions["from"] {
   if (retained) return "retained";
   if (last !== undefined) return { last: parseCount(last, "--last") };
   if (after !== undefined) return { after };
-  if (since === undefined) return undefined;
-  const beginning = parseSince(since);
-  if (beginning === undefined) throw notTime("--since", since);
-  return beginning;
+  return since === undefined ? undefined : { since: parsePast(since, "--since") };
 }
 
 function refuse(one: string, other: string, reason: string): never {
   throw new UsageError(`${one} and ${other} do not go together: ${reason}`);
-}
-
-function notTime(option: string, text: string): UsageError {
-  return new UsageError(
-    `${option} takes a time such as 2026-12-01T08:00, or how long ago it was, such as 10m, not ${JSON.stringify(text)}`,
-  );
 }

@@ -30,7 +30,9 @@ export function logDirectory(catalog: EventCatalog, stat: Stat): Directory {
       // It would take a listing to learn whether a day has events. Without any, its directory is empty.
       // deno-lint-ignore require-await -- ChangingEntries requires a promise
       async get(name) {
-        return DAY.test(name) && canonicalTime(name) !== undefined ? dayDirectory(catalog, name) : undefined;
+        return DAY.test(name) && canonicalTime(`${name}T00:00Z`) !== undefined
+          ? dayDirectory(catalog, name)
+          : undefined;
       },
       async *list() {
         try {

@@ -190,6 +190,7 @@ const ENVIRONMENT: Words = {
   NOTIFY_SOCKET: "where ollie hub, serve9p, mqtt and ntfy notify a service manager, such as systemd, that they listen",
   "OLLIE_TOPIC, OLLIE_ID": "the topic and the id of the event that a command of ollie work handles",
   "OLLIE_GROUP, OLLIE_ATTEMPT": "the work group of that command, and the number of the attempt, from 1 on",
+  TZ: "the time zone of local times: a name such as Europe/Berlin, or the path of its file",
   TRACEPARENT:
     "the trace that an event of ollie pub and ollie request belongs to; a command of ollie work gets that of its event",
   "HTTP_PROXY, HTTPS_PROXY, ALL_PROXY":

@@ -5,11 +5,12 @@
  */
 import type { PublishOptions } from "../../../bus/bus.ts";
 import { RefusedEventError } from "../../../bus/errors.ts";
-import { canonicalTime } from "../../../bus/event/parse_time.ts";
 import { timeAt } from "../../../bus/event/time.ts";
 import { recurrenceOf, scheduleOf } from "../../../bus/recurrence.ts";
 import { UsageError } from "../../errors.ts";
 import { parseDuration } from "../../options/quantity.ts";
+import { parseMoment } from "../../options/time.ts";
+import { logLine } from "../../output/failure.ts";
 
 /**
  * Reads when events are due.
@@ -37,9 +38,8 @@ export async function parseTiming(
     const milliseconds = parseDuration(delay, "--in");
     return () => ({ due: timeAt(Date.now() + milliseconds) });
   }
-  const due = canonicalTime(at ?? "");
-  if (due === undefined) {
-    throw new UsageError(`--at takes a time such as 2026-12-24T18:00 or 2026-12-24T18:00Z, not ${JSON.stringify(at)}`);
-  }
+  const due = parseMoment(at ?? "", "--at");
+  // A script may compute a time that is overdue, and its event must not be lost.
+  if (due < timeAt(Date.now())) logLine("ollie pub", `--at ${at} has passed: publishing now`);
   return () => ({ due });
 }

@@ -1,0 +1,64 @@
+/**
+ * Parses the times in the values of options, such as `--at` and `--since`.
+ *
+ * @see https://www.rfc-editor.org/rfc/rfc9557
+ * @module
+ */
+import { localTimeZone } from "../../bus/event/parse_time.ts";
+import { formatTime, timeAt } from "../../bus/event/time.ts";
+import { parseDuration } from "../../internal/text/duration.ts";
+import { UsageError } from "../errors.ts";
+
+/** A date, then an optional time of day, offset and zone. `Temporal` checks their ranges. */
+const TIME = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d[\d:.,]*(Z|[+-][\d:]+)?)?(\[.+\])?$/;
+
+/**
+ * Reads a time.
+ *
+ * @param text such as `2026-12-24T18:00`, which is local, `2026-12-24T18:00Z`, or `2026-12-24T18:00[Europe/Berlin]`
+ * @param option the option, for the error
+ * @param others the other forms that the option takes, for the error
+ * @returns in the form of `formatTime`
+ * @throws {UsageError} If the text is not a time, there is no such time, or the local time zone is needed and unknown.
+ */
+export function parseMoment(text: string, option: string, others = "2026-12-24T18:00Z"): string {
+  const [matched, timeOfDay, offset, zone] = TIME.exec(text) ?? [];
+  if (matched === undefined) {
+    throw new UsageError(`${option} takes a time such as 2026-12-24T18:00 or ${others}, not ${JSON.stringify(text)}`);
+  }
+  const refused = (reason: string) => new UsageError(`cannot use ${option} ${JSON.stringify(text)}: ${reason}`);
+  const local = offset === undefined && zone === undefined ? localTimeZone() : "UTC";
+  if (local === undefined) {
+    throw refused("the local time zone is unknown; set TZ to a name such as Europe/Berlin, or write 2026-12-24T18:00Z");
+  }
+  let time;
+  try {
+    time = offset !== undefined && zone === undefined
+      ? Temporal.Instant.from(text).toZonedDateTimeISO("UTC")
+      : Temporal.ZonedDateTime.from(zone === undefined ? `${text}[${local}]` : text);
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    throw refused(`there is no such time; check the day, the time of day${zone === undefined ? "" : " and the zone"}`);
+  }
+  if (timeOfDay !== undefined && offset === undefined && !time.toPlainDateTime().equals(text)) {
+    throw refused(`the clocks of ${time.timeZoneId} skip that time; write an earlier or a later one`);
+  }
+  if (time.epochNanoseconds < 0n || time.withTimeZone("UTC").year > 9999) {
+    throw refused("events have times from 1970 to 9999; check the year");
+  }
+  return formatTime(time.epochNanoseconds);
+}
+
+/**
+ * Reads a time, or how long ago it was.
+ *
+ * @param text such as `10m`, or as {@linkcode parseMoment} takes it
+ * @param option the option, for the error
+ * @returns in the form of `formatTime`
+ * @throws {UsageError} As {@linkcode parseMoment} does.
+ */
+export function parsePast(text: string, option: string): string {
+  const age = parseDuration(text);
+  // A number without a unit may be meant as a year, or as seconds.
+  return age?.hasUnit ? timeAt(Math.max(0, Date.now() - age.milliseconds)) : parseMoment(text, option, "10m (ago)");
+}
