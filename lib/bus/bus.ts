@@ -49,6 +49,12 @@ export interface Bus extends Publisher {
   readonly keepsPublisher?: boolean;
 
   /**
+   * A warning with its remedy, if the bus is on NATS or Redis and has found no stream. Then only its present subscribers
+   * receive an event.
+   */
+  readonly noStream?: string;
+
+  /**
    * Publishes a value as JSON. {@linkcode BusEvent.json} reads it.
    *
    * @param topic the event's topic

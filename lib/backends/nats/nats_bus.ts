@@ -164,6 +164,16 @@ export class NatsBus extends AbstractBus {
     return this.#hasStream ? undefined : (options = {}) => this.#select(options);
   }
 
+  /** That the bus keeps no events, and why; `undefined` unless it has connected and is sure to have no stream. */
+  get noStream(): string | undefined {
+    const connected = this.#connected;
+    if (connected === undefined || connected.stream !== undefined) return undefined;
+    const { kind, explanation } = connected.noStream;
+    // In the other cases, a stream that this bus cannot use may store its events.
+    if (kind !== "missing" && kind !== "disabled") return undefined;
+    return `${this.#address.shown} keeps no events, since ${explanation}`;
+  }
+
   /** Whether the bus is known to use a stream, even if it has not connected. */
   get #hasStream(): boolean {
     return this.#streamName !== undefined || this.#options.createStream === true;

@@ -80,6 +80,8 @@ export class RedisBus extends AbstractBus {
   readonly select?: (options?: SubscribeOptions) => Selection;
   /** Whether the bus has a stream. A channel carries no headers. */
   readonly keepsPublisher: boolean;
+  /** That the bus keeps no events, and how to name a stream; `undefined` with a stream. */
+  readonly noStream?: string;
   readonly #address: RedisAddress;
   readonly #server: RedisServer;
   readonly #stream: StreamParts | undefined;
@@ -111,6 +113,7 @@ export class RedisBus extends AbstractBus {
       if (keepEvents !== undefined || channels) {
         throw new BusError(`--keep-events and --channels need a stream, and ${shown} names none; add /KEY`);
       }
+      this.noStream = `${shown} has only channels, which keep no events; name a stream, as in ${formOf(this.#address)}`;
       this.#publisher = new ChannelPublisher(this.#server, this.#backlog.maxQueueBytes);
       this.select = (options = {}) => this.#select(options);
       return;
@@ -146,12 +149,7 @@ export class RedisBus extends AbstractBus {
     refuseRecurrence(topic, options, "Redis");
     const checked = options && checkedPublishOptions(topic, options);
     if (this.#stream === undefined && checked?.due !== undefined) {
-      throw new RefusedEventError(
-        `cannot publish ${
-          JSON.stringify(topic)
-        } later: ${this.#address.shown} has only channels, which keep no events; ` +
-          `name a stream, as in ${formOf(this.#address)}`,
-      );
+      throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${this.noStream}`);
     }
     await (this.#connected ?? this.#connect());
     const published = await this.#publisher.publish(topic, bytes, checked);
@@ -179,10 +177,7 @@ export class RedisBus extends AbstractBus {
    */
   protected override workOn(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     if (this.#stream !== undefined) return this.#stream.groups.work(name, filters, options);
-    throw new BusError(
-      `cannot work on the group ${name}: ${this.#address.shown} has only channels, which keep no events; name a stream, as in ` +
-        formOf(this.#address),
-    );
+    throw new BusError(`cannot work on the group ${name}: ${this.noStream}`);
   }
 
   /**
@@ -258,12 +253,7 @@ export class RedisBus extends AbstractBus {
   }
 
   #subscribeToChannels(filters: readonly string[], options: SubscribeOptions): QueuedSubscription {
-    if ((options.from ?? "now") !== "now") {
-      throw new BusError(
-        `${this.#address.shown} has only channels, which keep no events to replay: name a stream, as in ` +
-          `${formOf(this.#address)}, or subscribe from now`,
-      );
-    }
+    if ((options.from ?? "now") !== "now") throw new BusError(`cannot replay events: ${this.noStream}`);
     let channels: ChannelReader | undefined;
     const subscription = new QueuedSubscription(this.#backlog, options, () => {
       this.#subscriptions.delete(subscription);
