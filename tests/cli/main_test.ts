@@ -66,8 +66,6 @@ Deno.test("a wrong command line is reported in one line that names the remedy, w
     [["pub", "--lins"], "ollie pub: unknown option --lins; did you mean --lines?"],
     [["sub", "-x"], "ollie sub: unknown option -x"],
     [["Pub"], 'ollie: unknown subcommand "Pub"; did you mean pub?'],
-    [["pub", bus, "a", "b"], 'ollie pub: unexpected argument "b" ('],
-    [["pub", "color", bus], `ollie pub: the topic "${bus}" is a directory: write the bus before the topic`],
     [["sub", bus, "a"], 'ollie sub: unexpected argument "a": use --event to choose topics'],
     [["pub", "-l", "-d", "x", bus], "ollie pub: --data and --lines do not go together"],
     [["pub", bus, ""], 'ollie pub: the topic "" is empty'],

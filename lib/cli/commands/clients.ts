@@ -15,7 +15,7 @@ import type { ConnectionStatus } from "../../serving/connection_status.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
-import { defaultBus } from "../options/bus.ts";
+import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { printAnswer } from "../output/stdout.ts";
 import { type Columns, tableInColumns, tableWithTabs, watchText } from "../output/terminal.ts";
@@ -67,7 +67,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
-  const [address = defaultBus()] = operands;
+  const address = busAddress(operands[0]);
   const backend = findBackend(address);
   if (backend.name !== "hub") {
     throw new UsageError(

@@ -4,7 +4,7 @@
  * @module
  */
 import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
-import { defaultBus, parseBusArgs } from "../options/bus.ts";
+import { busAddress, parseBusArgs, shellWord } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { printEvents } from "../output/event_printer.ts";
 import { options as all } from "./sub.ts";
@@ -51,5 +51,6 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
   checkOperands(operands, 1, "use --event to choose topics");
-  return await printEvents("ollie events", operands[0] ?? defaultBus(), given, { ...values, all: true });
+  const address = busAddress(operands[0], { instead: `for a topic, write -e ${shellWord(operands[0] ?? "")}` });
+  return await printEvents("ollie events", address, given, { ...values, all: true });
 }

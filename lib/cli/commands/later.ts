@@ -7,7 +7,7 @@ import { type DelayedEvent, jsonOfDelayed } from "../../bus/delayed.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { HELP_OPTION, printHelp } from "../options/args.ts";
-import { defaultBus, findBus, parseBusArgs } from "../options/bus.ts";
+import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { UsageError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
@@ -61,9 +61,10 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
   const isCancelling = operands[0] === CANCEL;
-  const [address = defaultBus(), ...ids] = isCancelling || operands[0] === LIST ? operands.slice(1) : operands;
+  const [operand, ...ids] = isCancelling || operands[0] === LIST ? operands.slice(1) : operands;
   if (isCancelling && ids.length === 0) throw new UsageError("name the events to cancel: cancel BUS ID...");
   if (!isCancelling && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
+  const address = busAddress(operand);
   const found = await findBus(address, given);
   await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
   if (bus.later === undefined) {

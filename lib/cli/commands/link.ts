@@ -12,6 +12,7 @@ import { openBus } from "../../backends/open.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { UsageError } from "../errors.ts";
 import { backendOptionsOf, checkShared, readLinkOptions } from "../options/backend.ts";
+import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { logLine } from "../output/failure.ts";
 import { noteMissingBus } from "../options/missing_bus.ts";
@@ -70,8 +71,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, args, backendOptionsOf(command));
   if (values.help) return await printHelp(command);
   checkOperands(operands, 2);
-  const [from, to] = operands;
-  if (from === undefined || to === undefined) throw new UsageError("name two buses: FROM TO");
+  if (operands.length < 2) throw new UsageError("name two buses: FROM TO");
+  const [from, to] = operands.map((operand) => busAddress(operand));
   checkShared(from);
   checkShared(to);
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
@@ -102,6 +103,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (!stop.signal.aborted) {
     if (path !== undefined) noteMissingBus("ollie link", path);
     logLine("ollie link", `copying from ${from} to ${to}`);
+    if (target.bus.noStream !== undefined) logLine("ollie link", target.bus.noStream);
   }
   await running.finished;
   return stop.signal.reason === "SIGINT" ? INTERRUPTED : 0;

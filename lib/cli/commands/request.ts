@@ -6,7 +6,7 @@
 import { RequestError } from "../../bus/request.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
+import { HELP_OPTION, printHelp } from "../options/args.ts";
 import { findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { UsageError } from "../errors.ts";
@@ -14,7 +14,7 @@ import { logLine } from "../output/failure.ts";
 import { readInput } from "../input.ts";
 import { printAnswer } from "../output/stdout.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
-import { checkOrder, headersOf, noteInput } from "./pub/mod.ts";
+import { headersOf, noteInput, targetOf } from "./pub/mod.ts";
 import { parseTimeout } from "../options/quantity.ts";
 
 const options = {
@@ -60,14 +60,13 @@ const TIMED_OUT = 124;
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
-  checkOperands(operands, 2);
-  const [address, topic] = operands;
+  const [, topic] = operands;
   if (topic === undefined) throw new UsageError("name the bus and the topic: BUS TOPIC");
+  const address = targetOf("ollie request", operands, values);
   checkTopic(topic);
   const timeoutMs = parseTimeout(values.timeout ?? "30s", "--timeout");
   const headers = headersOf(values.header);
   const found = await findBus(address, given);
-  if (found.path !== undefined) checkOrder(found.path, topic);
   await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
   keepPermissions(...found.permissions);
 

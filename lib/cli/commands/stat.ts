@@ -12,7 +12,7 @@ import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { printable } from "../../internal/text/printable.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../options/backend.ts";
-import { defaultBus } from "../options/bus.ts";
+import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { countOnBus, EventCounts } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
@@ -57,7 +57,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
   if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
-  const [address = defaultBus()] = operands;
+  const address = busAddress(operands[0]);
   const found = await findAnyBus(address, given);
   keepPermissions(...found.permissions);
   let status = 0;

@@ -4,7 +4,7 @@
  * @module
  */
 import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
-import { defaultBus, parseBusArgs } from "../options/bus.ts";
+import { busAddress, parseBusArgs, shellWord } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { printEvents } from "../output/event_printer.ts";
 import { FORMATS } from "../output/event_writer.ts";
@@ -101,5 +101,10 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
   checkOperands(operands, 1, "use --event to choose topics");
-  return await printEvents("ollie sub", operands[0] ?? defaultBus(), given, values);
+  // Like inotify-sub, it waits for a bus in the current directory.
+  const address = busAddress(operands[0], {
+    otherwise: ".",
+    instead: `for a topic, write -e ${shellWord(operands[0] ?? "")}`,
+  });
+  return await printEvents("ollie sub", address, given, values);
 }

@@ -6,7 +6,7 @@
 import { DuePublisher } from "../../backends/directory/delayed/due_publisher.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
-import { defaultBus, findBus, parseBusArgs } from "../options/bus.ts";
+import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { UsageError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
@@ -46,7 +46,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
-  const address = operands[0] ?? defaultBus();
+  const address = busAddress(operands[0]);
   const found = await findBus(address, given);
   if (found.path === undefined) {
     await using bus = found.bus;

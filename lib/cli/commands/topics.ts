@@ -12,7 +12,7 @@ import { compileFilters, filterList } from "../../filter/filter.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
 import type { FoundBus } from "../options/backend.ts";
-import { defaultBus, findBus, parseBusArgs } from "../options/bus.ts";
+import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { requireBus } from "../options/missing_bus.ts";
 import { countingErrors, countOnBus, type EventCount, EventCounts } from "../output/event_counts.ts";
@@ -65,7 +65,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.watch && (values.json || !Deno.stdout.isTerminal())) {
     throw new UsageError("--watch draws on a terminal; ollie sub --monitor prints new events anywhere");
   }
-  const found = await findBus(operands[0] ?? defaultBus(), given);
+  const found = await findBus(busAddress(operands[0]), given);
   keepPermissions(...found.permissions);
   let status = 0;
   const onMissing = (error: BusError) => {

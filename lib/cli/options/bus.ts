@@ -1,10 +1,11 @@
 /**
- * The BUS of the subcommands that start often, `ollie pub` and `ollie sub`. They know a directory by its path. The
+ * The BUS of a command line. A directory is known by its path, since `ollie pub` and `ollie sub` start often. The
  * descriptions of the backends are loaded only for another address, or for an option of a backend.
  *
  * @module
  */
-import { isPath } from "../../bus/address.ts";
+import { isPath, quoteAddress } from "../../bus/address.ts";
+import { UsageError } from "../errors.ts";
 import { type GivenOptions, parseArgs, type ParsedArgs } from "./args.ts";
 import type { FoundBus } from "./backend.ts";
 import type { OptionTable } from "./command.ts";
@@ -13,13 +14,70 @@ import { optionalVariable } from "./environment.ts";
 /** The variable with the default address of a bus. */
 export const BUS_VARIABLE = "OLLIE_BUS";
 
+/** Options of {@linkcode busAddress}. */
+export interface BusOperand {
+  /** The address if neither the operand nor the variable names one. `@default {".", if that is a bus}` */
+  readonly otherwise?: string;
+  /** The remedy if the operand is not meant as a bus, such as `for a topic, write -e color`. */
+  readonly instead?: string;
+}
+
+/** `HOST:PORT` without a scheme. It may have a login before it, and a path after it. */
+const SERVER = /^(?!(?:dir|unix|tcp)[:!]|\w+:\/\/)(?:\/\/)?(?:[^/]*@)?([^/@]*):(\d+)(?:[/?]|$)/;
+
+/** The addresses of the servers that usually have these ports. Any other port is taken for that of a hub. */
+const SCHEMES: Readonly<Record<string, string>> = { 564: "tcp:", 5640: "tcp:", 4222: "nats://", 6379: "redis://" };
+
 /**
- * Returns the default address of a bus.
+ * Returns the address of the bus that a command line names.
  *
- * @param otherwise the address if the variable is not set: by default, the current directory
+ * A missing directory is created, or waited for. So its path must not be a topic, a payload or a server by mistake: it
+ * has to be absolute, or to begin with a directory that exists, such as `.` in `./color`.
+ *
+ * @param operand the argument BUS, if there is one
+ * @param options of the subcommand
+ * @throws {UsageError} If there is no bus to use, or the argument was probably meant as something else.
  */
-export function defaultBus(otherwise = "."): string {
-  return optionalVariable(BUS_VARIABLE) ?? otherwise;
+export function busAddress(operand: string | undefined, { otherwise, instead }: BusOperand = {}): string {
+  const address = operand ?? optionalVariable(BUS_VARIABLE) ?? otherwise ?? currentBus();
+  const [first] = address.split(/[/\\]/);
+  const isRooted = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);
+  if (isRooted || address === "") return address;
+  const refused = (reason: string) =>
+    new UsageError(
+      `cannot use ${quoteAddress(address)}${operand === undefined ? ` of $${BUS_VARIABLE}` : ""} as a bus: ${reason}`,
+    );
+  const [, host, port] = SERVER.exec(address) ?? [];
+  if (port !== undefined && isMissing(address)) {
+    throw refused(`a server needs a scheme; write ${SCHEMES[port] ?? "ws://"}${host || "127.0.0.1"}:${port}`);
+  }
+  // No message may show a part of a login, which a space would cut off.
+  if (!isPath(address)) {
+    return address.replace(/(?<=:\/\/).*[@?].*/s, (rest) => rest.replace(/\s/g, encodeURIComponent));
+  }
+  if (first === "" || !isMissing(first)) return address;
+  const other = instead === undefined || operand === undefined ? "" : `${instead}; `;
+  const create = address.includes("@") ? "begin with ./" : `write ${shellWord(`./${address}`)}`;
+  throw refused(`there is no such directory; ${other}for a new directory, ${create}`);
+}
+
+function currentBus(): string {
+  if (!isMissing("events")) return ".";
+  throw new UsageError(`the current directory is not a bus: name one, such as /tmp/a, or set $${BUS_VARIABLE}`);
+}
+
+/** Whether there is certainly no directory at a path. Opening the bus reports other failures. */
+function isMissing(path: string): boolean {
+  try {
+    return !Deno.statSync(path).isDirectory;
+  } catch (error) {
+    return error instanceof Deno.errors.NotFound;
+  }
+}
+
+/** Returns a text as one word of a shell, for a command line that an error suggests. */
+export function shellWord(text: string): string {
+  return /^[\w%+,./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /**

@@ -9,7 +9,7 @@ import { hostAndPort, isLoopback } from "../../internal/network/address.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { BACKEND_OPTIONS } from "../options/backend.ts";
-import { defaultBus } from "../options/bus.ts";
+import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { RETAIN_OPTION } from "../options/limits.ts";
 import { parseListen, parseOrigin } from "../options/network.ts";
@@ -66,7 +66,7 @@ export async function runNetworkServer(server: NetworkServer, args: readonly str
   if (values.help) return await printHelp(server.command);
   useLogFormat(values.log);
   checkOperands(operands, 1);
-  const [bus = defaultBus("mem:")] = operands;
+  const bus = busAddress(operands[0], { otherwise: "mem:" });
   const { hostname = "127.0.0.1", port: asked } = parseListen("--listen", values.listen ?? String(server.port));
   checkFileNames(values);
   const port = values.cert === undefined ? asked : await portToServe(hostname, asked);

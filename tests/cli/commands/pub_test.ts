@@ -16,9 +16,9 @@ Deno.test("ollie pub publishes its standard input as one event and prints nothin
   assert.deepEqual([...Deno.readDirSync(`${bus}/tmp`)], []);
 });
 
-Deno.test("ollie pub uses the current directory and the topic event by default", async () => {
+Deno.test("ollie pub uses the topic event by default", async () => {
   using directory = temporaryDirectory();
-  await ollie(["pub"], { stdin: "1", cwd: directory.path });
+  await ollie(["pub", directory.path], { stdin: "1" });
   assert.deepEqual(eventsIn(directory.path), [{ topic: "event", payload: "1" }]);
 });
 

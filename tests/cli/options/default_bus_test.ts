@@ -1,6 +1,6 @@
 /** `$OLLIE_BUS`, the bus of command lines without a BUS. */
 import assert from "node:assert/strict";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { ollie } from "../../support/ollie.ts";
 
 Deno.test("subcommands use the BUS operand, then $OLLIE_BUS, then the current directory", async () => {
@@ -9,7 +9,7 @@ Deno.test("subcommands use the BUS operand, then $OLLIE_BUS, then the current di
   const options = { cwd, env: { OLLIE_BUS: `${cwd}/default` } };
   await ollie(["pub", "-d", "red"], options);
   await ollie(["pub", "-d", "green", "./other"], options);
-  await ollie(["pub", "-d", "blue"], { cwd });
+  await ollie(["pub", "-d", "blue", "."], { cwd });
   assert.equal((await ollie(["sub"], options)).stdout, "red");
   assert.equal((await ollie(["sub", "other"], options)).stdout, "green");
   assert.equal((await ollie(["sub"], { cwd })).stdout, "blue");
@@ -21,20 +21,6 @@ Deno.test("pub --topic publishes on the default bus", async () => {
   const options = { cwd: directory.path, env: { OLLIE_BUS: `${directory.path}/default` } };
   await ollie(["pub", "-d", "red", "-t", "color"], options);
   assert.equal((await ollie(["sub", "-f", "text"], options)).stdout, "color red\n");
-});
-
-Deno.test("pub refuses a single operand that is probably a topic of $OLLIE_BUS, and creates no directory", async () => {
-  using directory = temporaryDirectory();
-  const cwd = directory.path;
-  const { code, stderr } = await ollie(["pub", "-d", "red", "color"], { cwd, env: { OLLIE_BUS: `${cwd}/default` } });
-  assert.equal(code, 2);
-  assert.match(
-    stderr,
-    /^ollie pub: "color" is not a directory: .* write --topic color; to create a directory, write \.\/color /,
-  );
-  assert(!exists(`${cwd}/color`));
-  assert.equal((await ollie(["pub", "-d", "red", "color"], { cwd })).code, 0);
-  assert(exists(`${cwd}/color/events`));
 });
 
 Deno.test("a hub does not serve itself when $OLLIE_BUS is its own address", async () => {

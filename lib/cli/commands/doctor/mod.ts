@@ -8,7 +8,7 @@ import { withoutLogin } from "../../../bus/address.ts";
 import { printable } from "../../../internal/text/printable.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../../options/backend.ts";
-import { defaultBus } from "../../options/bus.ts";
+import { busAddress } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
 import { checkDirectory } from "./directory_checks.ts";
 import type { Finding } from "./finding.ts";
@@ -52,7 +52,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
   if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
-  const [address = defaultBus()] = operands;
+  const address = busAddress(operands[0], { otherwise: "." });
   const findings = await examine(address, given);
   await printAnswer(findings.map(values.json ? (finding) => `${JSON.stringify(finding)}\n` : lineOf).join(""));
   return findings.some(({ level }) => level === "problem") ? 1 : 0;

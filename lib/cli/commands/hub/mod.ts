@@ -13,7 +13,7 @@ import { hostsToReach, settleProxy } from "../../../internal/network/proxy.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkOperands, type GivenOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
-import { defaultBus } from "../../options/bus.ts";
+import { busAddress } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
 import { readOptionFile } from "../../options/file.ts";
 import { RETAIN_OPTION } from "../../options/limits.ts";
@@ -130,7 +130,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.help) return await printHelp(command);
   useLogFormat(values.log);
   checkOperands(operands, 1);
-  const [bus = defaultBus("mem:")] = operands;
+  const bus = busAddress(operands[0], { otherwise: "mem:" });
   if (/^\d+$/.test(bus)) {
     throw new UsageError(
       `${bus} is a port, not a bus: write --listen ${bus}, or ./${bus} for a directory with this name`,

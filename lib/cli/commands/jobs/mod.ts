@@ -13,7 +13,7 @@ import { JOB_STATES, type JobState, type WorkGroups } from "../../../bus/work.ts
 import { UsageError } from "../../errors.ts";
 import { HELP_OPTION, nearest, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../../options/backend.ts";
-import { BUS_VARIABLE, defaultBus } from "../../options/bus.ts";
+import { busAddress } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { requireBus } from "../../options/missing_bus.ts";
 import { logLine } from "../../output/failure.ts";
@@ -106,8 +106,9 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
   if (values.help) return await printHelp(command);
   const action = isAction(operands[0]) ? operands[0] : undefined;
-  const [address = defaultBus(), ...ids] = action === undefined ? operands : withBus(action, operands.slice(1));
-  checkIds(values, action, address, ids);
+  const [operand, ...ids] = action === undefined ? operands : withBus(action, operands.slice(1));
+  checkIds(values, action, operand ?? "BUS", ids);
+  const address = busAddress(operand);
   checkOptions(values, action);
   const found = await findAnyBus(address, given);
   keepPermissions(...found.permissions);
@@ -148,11 +149,7 @@ function withBus(action: Action, operands: readonly string[]): readonly string[]
   const [first = ""] = operands;
   const isId = isPath(first) && !first.includes("/") && !existsSync(first);
   if (!isId || action === "list" || isForGroup(action)) return operands;
-  const address = defaultBus();
-  if (address !== "." || existsSync("events")) return [address, ...operands];
-  throw new UsageError(
-    `there is no bus at ${JSON.stringify(first)}: write ollie jobs ${action} BUS ID, or set ${BUS_VARIABLE}`,
-  );
+  return [busAddress(undefined), ...operands];
 }
 
 function checkIds({ state }: Values, action: Action | undefined, address: string, ids: readonly string[]): void {

@@ -5,7 +5,6 @@
  * @module
  */
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
-import { isPath } from "../../../bus/address.ts";
 import { BusError } from "../../../bus/errors.ts";
 import type { Publisher, PublishOptions } from "../../../bus/bus.ts";
 import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
@@ -13,8 +12,8 @@ import { checkTopic } from "../../../bus/event/topic.ts";
 import { RETAIN_HEADER } from "../../../bus/retained.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
 import { reasonOf } from "../../../internal/errors.ts";
-import { checkOperands, HELP_OPTION, printHelp } from "../../options/args.ts";
-import { BUS_VARIABLE, defaultBus, findBus, parseBusArgs } from "../../options/bus.ts";
+import { HELP_OPTION, printHelp } from "../../options/args.ts";
+import { BUS_VARIABLE, busAddress, findBus, parseBusArgs, shellWord } from "../../options/bus.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { optionalVariable, traceOf } from "../../options/environment.ts";
@@ -51,8 +50,8 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
   description: `Read standard input to its end and publish it as one event.
 
-BUS is a directory, which is made if it is missing, or another address (default: $OLLIE_BUS, or .). TOPIC is made of
-segments joined by dots, such as session.abc123.state (default: event).
+BUS is a directory or another address (default: $OLLIE_BUS, or . if that is a bus). A missing directory is made if it
+is written as a path, such as /tmp/a or ./a. TOPIC is made of segments joined by dots, such as session.abc123.state (default: event).
 
 With --retain, the event gets the header retain=true. The bus keeps the last such event of each topic, even when it
 removes old events. An empty one clears the topic. \`ollie events --retained\` prints them.
@@ -97,17 +96,15 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.cron !== undefined && !values.cron.includes(" ") && operands.length > 2) {
     throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
   }
-  checkOperands(operands, 2);
   checkValues(values, operands);
-  if (values.topic === undefined && operands.length === 1 && !values.json) checkIsBus(operands[0]);
-  const [address = defaultBus(), topic = values.topic ?? "event"] = operands;
-  checkTopic(topic);
-  const found = await findBus(address, given);
-  if (found.path !== undefined) checkOrder(found.path, topic);
-  else if (values.sync) throw new UsageError("--sync needs a directory");
   const named = values.retain ? [...values.header, `${RETAIN_HEADER}=true`] : values.header;
   // The trace of this process would not be that of a recurring event.
   const headers = values.json ? undefined : headersOf(named, values.cron === undefined);
+  const address = targetOf("ollie pub", operands, values);
+  const topic = operands[1] ?? values.topic ?? "event";
+  checkTopic(topic);
+  const found = await findBus(address, given);
+  if (found.path === undefined && values.sync) throw new UsageError("--sync needs a directory");
   const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
   const isPlain = headers === undefined && values.id === undefined && !values.json && timing === undefined;
   const publisher = found.path === undefined ? found.bus : await openDirectory(found.path, isPlain);
@@ -119,13 +116,17 @@ export async function run(args: readonly string[]): Promise<number> {
   keepPermissions(...found.permissions);
 
   if (values.data === undefined) noteInput("ollie pub");
+  let isFirst = true;
   const publish = async (payload: Uint8Array | string, to = topic, options: PublishOptions = {}) => {
     const published = await publisher.publish(to, payload, { ...options, ...timing?.(), sync: values.sync });
+    if (isFirst && found.path === undefined && found.bus.noStream !== undefined) {
+      await warn(`published, but ${found.bus.noStream}`);
+    }
+    isFirst = false;
     if (payload.length > MAX_PAYLOAD_BYTES) {
       const where =
         `only ollie sub -f raw on this directory prints them: everything else accepts at most ${MAX_PAYLOAD_BYTES}`;
-      const { logLine } = await import("../../output/failure.ts");
-      logLine("ollie pub", `published ${payload.length} bytes, but ${where}`);
+      await warn(`published ${payload.length} bytes, but ${where}`);
     }
     if (values.verbose) print(shown(published.id));
   };
@@ -153,12 +154,41 @@ export function noteInput(who: string): void {
   }
 }
 
-/** Refuses a single operand that is probably a topic for `$OLLIE_BUS`, before a directory is created for it. */
-function checkIsBus(address: string): void {
-  if (!isPath(address) || address.includes("/") || defaultBus("") === "" || isDirectory(address)) return;
+/**
+ * Returns the address of the bus among the operands `BUS TOPIC`. The clients of other buses take `TOPIC PAYLOAD`
+ * there, so the errors show the command line that such a user means.
+ *
+ * @param who the program and subcommand
+ * @param operands as they were given
+ * @param values the options that name the topic and the payload
+ * @throws {UsageError} If an operand is a payload, or the first one is not a bus.
+ */
+export function targetOf(
+  who: string,
+  operands: readonly string[],
+  { topic, data }: { readonly topic?: string; readonly data?: string },
+): string {
+  const line = (bus: string, [topic, ...payload]: readonly string[]) => {
+    const text = [...data === undefined ? [] : [data], ...payload];
+    return [who, ...text.length > 0 ? ["-d", shellWord(text.join(" "))] : [], bus, shellWord(topic)].join(" ");
+  };
+  const [first, ...others] = operands;
+  const named = topic === undefined ? [] : [topic];
+  const anyBus = optionalVariable(BUS_VARIABLE) === undefined ? "/tmp/a" : `"$${BUS_VARIABLE}"`;
+  // A bus that is written last is a path, or has a scheme.
+  const isBusLast = others.length > 0 && /^\.{0,2}\/|:\/\/|^(?:unix|tcp):/.test(others[others.length - 1]);
+  const meant = first === undefined
+    ? undefined
+    : isBusLast
+    ? line(shellWord(others[others.length - 1]), [...named, ...operands.slice(0, -1)])
+    : line(anyBus, [...named, ...operands]);
+  const address = busAddress(first, { instead: `to publish, write ${meant}` });
+  const [, payload] = [...named, ...others];
+  if (payload === undefined) return address;
   throw new UsageError(
-    `${JSON.stringify(address)} is not a directory: for a topic on $${BUS_VARIABLE}, write --topic ${address}; ` +
-      `to create a directory, write ./${address}`,
+    `unexpected argument ${JSON.stringify(payload)}: a payload needs -d; write ${
+      line(shellWord(address), [...named, ...others])
+    }`,
   );
 }
 
@@ -167,9 +197,6 @@ function checkValues(
   { topic, data, lines, json, id, header, retain, in: delay, at, cron, tz }: OptionValues<typeof options>,
   operands: readonly string[],
 ): void {
-  if (topic !== undefined && operands.length > 1) {
-    throw new UsageError("--topic and an operand TOPIC do not go together: an event has one topic");
-  }
   if (data !== undefined && (lines || json)) {
     const other = lines ? "--lines" : "--json";
     throw new UsageError(`--data and ${other} do not go together: ${other} reads standard input`);
@@ -235,25 +262,9 @@ function loadEventLines(): Promise<typeof import("./json_lines.ts")> {
   return import(new URL("./json_lines.ts", import.meta.url).href);
 }
 
-/**
- * Refuses a bus and a topic in the wrong order, before a directory is created.
- *
- * @param address the path of the bus
- * @param topic the topic of the event
- * @throws {UsageError} If the topic is a directory, and the bus is not.
- */
-export function checkOrder(address: string, topic: string): void {
-  if (!topic.includes("/") || address.includes("/") || !isDirectory(topic) || isDirectory(address)) return;
-  throw new UsageError(`the topic ${JSON.stringify(topic)} is a directory: write the bus before the topic`);
-}
-
-/** Whether a path is a directory that this program may read. */
-function isDirectory(path: string): boolean {
-  try {
-    return Deno.statSync(path).isDirectory;
-  } catch {
-    return false;
-  }
+async function warn(message: string): Promise<void> {
+  const { logLine } = await import("../../output/failure.ts");
+  logLine("ollie pub", message);
 }
 
 /** Prints the id of an event. If standard output has no reader any more, publishing continues. */

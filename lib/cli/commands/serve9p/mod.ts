@@ -10,7 +10,7 @@ import { SocketFile } from "../../../ninep/server/socket_file.ts";
 import { UsageError } from "../../errors.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS } from "../../options/backend.ts";
-import { defaultBus } from "../../options/bus.ts";
+import { busAddress } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
 import { RETAIN_OPTION } from "../../options/limits.ts";
 import { parseServerAddress } from "../../options/network.ts";
@@ -79,7 +79,7 @@ export async function run(args: readonly string[]): Promise<number> {
   useLogFormat(values.log);
   checkOperands(operands, 1);
   if (values.debug && values.log === "json") throw new UsageError("--debug prints text: leave out --log json");
-  const [bus = defaultBus("mem:")] = operands;
+  const bus = busAddress(operands[0], { otherwise: "mem:" });
   if (values.listen.length === 0) {
     throw new UsageError("name an address to listen at: --listen unix:PATH or tcp:HOST:PORT");
   }

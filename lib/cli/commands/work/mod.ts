@@ -10,7 +10,8 @@ import { pathOfBus } from "../../../backends/registry.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";
-import { defaultBus } from "../../options/bus.ts";
+import { busAddress } from "../../options/bus.ts";
+import { requireBus } from "../../options/missing_bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { readServedBus, runSandboxedWorker } from "../../sandbox/supervisor.ts";
 import { CommandError, UsageError } from "../../errors.ts";
@@ -72,9 +73,12 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, end < 0 ? args : args.slice(0, end), BACKEND_OPTIONS);
   if (values.help) return await printHelp(command);
   if (operands.length > 1) throw new UsageError(`write -- before the command: -- ${operands.slice(1).join(" ")}`);
-  const [address = defaultBus()] = operands;
+  const address = busAddress(operands[0]);
   const handler = findHandler(values, end < 0 ? [] : args.slice(end + 1), address);
   checkShared(address);
+  const path = pathOfBus(address);
+  // Otherwise a mistyped path would be a new bus, which has no work left.
+  if (path !== undefined && values.drain) requireBus(path);
   if (handler !== undefined) checkProgram(handler.command[0]);
   checkSystem();
   // Reading the options of the bus may change NO_PROXY.
@@ -86,7 +90,7 @@ export async function run(args: readonly string[]): Promise<number> {
   using children = new Children();
   await using attempts = new Attempts(children, environment);
   // The workers of a directory share a machine, where the lock of a job keeps its attempts apart.
-  const graceMs = pathOfBus(address) === undefined ? GRACE_MS : undefined;
+  const graceMs = path === undefined ? GRACE_MS : undefined;
   const { port1: thread, port2: remote } = new MessageChannel();
   let running = 0;
   const start: StartHandler = (handler) => {
@@ -103,7 +107,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const work = async () => {
     keepPermissions("run", "ffi", ...handler === undefined ? ["read"] as const : []);
     try {
-      if (handler === undefined) await runHandlerFiles(pathOfBus(address) ?? address, start, stopped);
+      if (handler === undefined) await runHandlerFiles(path ?? address, start, stopped);
       else failure = await runHandler(handler, address, start, stopped);
     } catch (error) {
       failure = reportFailure(WHO, error);
