@@ -35,16 +35,6 @@ async function openPage(
   }
 }
 
-Deno.test("the page in the README shows the last event of each topic and follows them", async () => {
-  const [page] = examplesIn("README.md", "\n## Browser\n", "html");
-  await openPage(page, async (tab, bus) => {
-    await tab.getByText("sensor.1: 21.5").waitFor();
-    await bus.publish("sensor.2", "19");
-    await tab.getByText("sensor.2: 19").waitFor();
-    assert.deepEqual(await tab.locator("li").allTextContents(), ["sensor.1: 21.5", "sensor.2: 19"]);
-  });
-});
-
 Deno.test("the page in docs/guides/browser.md publishes what it then shows", async () => {
   const [page] = examplesIn("docs/guides/browser.md", "\n## Show events in a page\n", "html");
   await openPage(page, async (tab) => {

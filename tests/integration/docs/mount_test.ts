@@ -3,7 +3,7 @@
  * pages say.
  */
 import assert from "node:assert/strict";
-import { startServer } from "../../support/ollie.ts";
+import { shell, startServer } from "../../support/ollie.ts";
 import { runInGuest, sectionsOf } from "../interop/guest.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { examplesOf } from "./page.ts";
@@ -17,6 +17,9 @@ Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages 
     const { running, address } = await startServer("--listen", "tcp:127.0.0.1:0", `${directory.path}/${bus}`);
     servers.use(running);
     const port = address.replace("tcp:127.0.0.1:", "");
+    // The mount shows the events that the page has published.
+    const publishing = examplesOf(page).flatMap(({ code }) => code.match(/^ollie pub .*\n/gm) ?? []).join("");
+    await shell(publishing.replaceAll("/tmp/a", `${directory.path}/${bus}`));
     const examples = examplesOf(page).filter(({ mark }) => mark === "mount");
     assert(examples.length > 0);
     for (const [i, { prints = "" }] of examples.entries()) expected[`${page} ${i}`] = prints;

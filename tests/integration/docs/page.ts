@@ -5,9 +5,11 @@
  * A block is `sh`, or `sh background` for programs that run until the end of the page, or `cron` for lines of a
  * crontab. A `text` block has the output of the block before it. If that block prints nothing, it has the output of the
  * last program in the background. A block marked `ignore` needs another machine. One marked `mount` needs a kernel that
- * mounts, so `mount_test.ts` runs it.
+ * mounts, so `mount_test.ts` runs it. If a page defines the function `ollie`, each terminal gets that one, and so runs
+ * the source.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { OLLIE_IN_SHELL, Running, shell } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -41,7 +43,7 @@ export function examplesOf(page: string): Example[] {
 
 /** Returns whether {@linkcode runPage} runs an example. */
 export function runsHere({ language, mark, code }: Example): boolean {
-  // `.ci/run` and `tests/stress/demo_test.ts` run the set-up of the README.
+  // `.ci/run` and `tests/stress/demo_test.ts` run the tasks of the README.
   return ["sh", "cron"].includes(language) && ["", "background"].includes(mark) && !code.includes("npx ");
 }
 
@@ -78,8 +80,10 @@ export async function runPage(
   for (const port of ["8080", ...examples.flatMap(({ code }) => code.match(PORTS) ?? [])]) {
     free[port] ??= await freePort();
   }
+  const definition = examplesOf(page).find(({ code }) => code.includes("ollie() {"))?.code;
+  const setUp = definition === undefined ? "" : `cd "${fileURLToPath(ROOT)}"\n${definition}cd "${home}"\n`;
   const adapted = (code: string) =>
-    code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
+    setUp + code.replace(/\bollie hub (?!.*--listen)/g, "ollie hub --listen 8080 ")
       // Another $HOME would be without Deno's cache.
       .replaceAll("/tmp/", `${home}/tmp/`).replaceAll("~/", `${home}/`).replace(PORTS, (port) => `${free[port]}`);
 
@@ -118,7 +122,7 @@ export async function runPage(
 class Background extends Running {
   constructor(script: string, home: string) {
     // `timeout` passes a signal on to all programs that the script has started.
-    const words = ["timeout", "600", "bash", "-c", `ollie() { ${OLLIE_IN_SHELL} "$@"; }\n${script}`];
+    const words = ["timeout", "600", "bash", "-c", `ollie() { ${OLLIE_IN_SHELL} "$@"; }\n${script}wait`];
     super(["env", "-C", home, ...words]);
   }
 
