@@ -16,7 +16,7 @@ export const directory: Backend = {
     `An event is a file in PATH/events. The directory is made when the first event is published, and keeps all events until
 they are removed, for example by ollie prune. A PATH that looks like another address is written dir:PATH.
 
-Only a directory takes the options --sync and --retain.`,
+Only a directory takes --sync, and the --retain of a server.`,
   needsDeno: true,
   isShared: true,
   options: {},

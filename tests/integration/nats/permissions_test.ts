@@ -6,7 +6,7 @@ import { REJECT, take } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 
-const documentation = Deno.readTextFileSync(new URL("../../../docs/scale.md", import.meta.url));
+const documentation = Deno.readTextFileSync(new URL("../../../docs/reference/nats.md", import.meta.url));
 const [forEvents = "", forWork = "", forLater = ""] = documentation.match(/^permissions \{[^]*?^\}/gm) ?? [];
 
 /** Runs a test with the bus of a user with some rights. The stream has one event. */
