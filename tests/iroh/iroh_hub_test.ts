@@ -38,7 +38,10 @@ Deno.test("a hub with tokens refuses a client over Iroh that has none, or a wron
   };
   assert.deepEqual(await publish(withToken("s3cret")), [0, ""]);
   const refused = "ollie pub: cannot connect to HUB the hub";
-  assert.deepEqual(await publish(hub.address), [1, `${refused} requires a token, and none was given (401)\n`]);
+  assert.deepEqual(await publish(hub.address), [
+    1,
+    `${refused} requires a token, and none was given (401); in the address, write :TOKEN@ before the host\n`,
+  ]);
   assert.deepEqual(await publish(withToken("guess")), [1, `${refused} does not accept the token (401)\n`]);
   const [code, stderr] = await publish(withToken("read"));
   assert.equal(code, 1);

@@ -88,7 +88,7 @@ function replyReason(message: string, { key = "" }: RedisAddress): string {
     case "WRONGPASS":
       return "refuses this login: the user or the password is wrong";
     case "NOAUTH":
-      return "requires a login: write it before the host, as in redis://USER:PASSWORD@HOST";
+      return "requires a login: in the address, write USER:PASSWORD@ before the host";
     case "NOPERM":
       return `does not permit this user to do it (${message}); its ACL needs the rights that docs/reference/redis.md lists`;
     case "WRONGTYPE":

@@ -9,6 +9,7 @@ import { detailOf, messageOf, missingPermission } from "../../internal/errors.ts
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
+import { TOKEN_REMEDY } from "./http_request.ts";
 
 /** Maximum time for the HTTP server to answer, in milliseconds. */
 const PROBE_MS = 5000;
@@ -122,7 +123,7 @@ export async function requestFailureReason(
 export function refusalReason(status: number, token: string | undefined): string {
   if (status === 401) {
     return token === undefined
-      ? "the hub requires a token, and none was given (401)"
+      ? `the hub requires a token, and none was given (401); ${TOKEN_REMEDY}`
       : "the hub does not accept the token (401)";
   }
   if (status === 403) {

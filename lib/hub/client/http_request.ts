@@ -19,6 +19,14 @@ export interface HubResponse {
   readonly text: string;
 }
 
+/** How the user of a client gives it a token. It has no example, since a log removes the login of each address. */
+export const TOKEN_REMEDY = "in the address, write :TOKEN@ before the host";
+
+/** Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets. */
+export function refusalOf({ status, text }: HubResponse): string {
+  return text.trimEnd().replace(/(?<=; )send it as Authorization.*/, TOKEN_REMEDY) || `the answer was ${status}`;
+}
+
 /**
  * Sends a request.
  *

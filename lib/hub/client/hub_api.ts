@@ -5,7 +5,7 @@
  */
 import { BusError } from "../../bus/errors.ts";
 import { reasonOf } from "../../internal/errors.ts";
-import type { HubResponse } from "./http_request.ts";
+import { type HubResponse, refusalOf } from "./http_request.ts";
 import type { Transport } from "./transport.ts";
 
 /** The requests to one hub about one subject. Each failure is a {@linkcode BusError}. */
@@ -57,8 +57,7 @@ export class HubApi {
   }
 
   #checked(response: HubResponse): HubResponse {
-    const { status, text } = response;
-    if (status >= 200 && status <= 299) return response;
-    throw new BusError(`${this.#transport.name}: ${text.trimEnd() || `the answer was ${status}`}`);
+    if (response.status >= 200 && response.status <= 299) return response;
+    throw new BusError(`${this.#transport.name}: ${refusalOf(response)}`);
   }
 }

@@ -18,5 +18,8 @@ Deno.test("the reason of a failed connection depends on whether the hub accepts 
       "no WebSockets, or it is not a hub",
   );
   assert.equal(await reasonFor("another"), "the hub does not accept the token (401)");
-  assert.equal(await reasonFor(), "the hub requires a token, and none was given (401)");
+  assert.equal(
+    await reasonFor(),
+    "the hub requires a token, and none was given (401); in the address, write :TOKEN@ before the host",
+  );
 });

@@ -41,7 +41,7 @@ Deno.test("a HubBus that cannot connect the first time rejects with the reason",
   }
   for (
     const [status, token, reason] of [
-      [401, undefined, /: the hub requires a token, and none was given \(401\)$/],
+      [401, undefined, /: the hub requires a token, and none was given \(401\); in the address, write :TOKEN@/],
       [401, "wrong", /: the hub does not accept the token \(401\)$/],
       [403, undefined, /its operator can allow it with --allow-origin \(403\)$/],
       [503, undefined, /\(503\)$/],

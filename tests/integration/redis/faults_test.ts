@@ -104,7 +104,7 @@ Deno.test("errors name the reason why the server refuses a command, and the reme
       "",
       "a",
       (bus) => bus.publish("n", "1"),
-      /requires a login: write it before the host, as in redis:\/\/USER:PASSWORD@/,
+      /requires a login: in the address, write USER:PASSWORD@ before the host/,
     ],
     [":wrong@", "a", (bus) => bus.publish("n", "1"), /refuses this login: the user or the password is wrong/],
     [
