@@ -9,17 +9,39 @@ import type { Subcommands } from "./lib/cli/options/command.ts";
 import { isSet } from "./lib/cli/options/environment.ts";
 
 /**
- * All subcommands.
+ * All subcommands, in the order of the help and the manual.
  *
  * Deno loads every module that a program names in an `import()`, before it starts. That is right for `ollie pub`, which
  * starts most often. The other subcommands would delay it by a millisecond, so `beside` hides their names.
  */
 const SUBCOMMANDS: Subcommands = {
-  pub: { summary: "publish an event", load: () => import("./lib/cli/commands/pub/mod.ts") },
+  pub: {
+    heading: "Publish, subscribe and serve",
+    summary: "publish an event",
+    load: () => import("./lib/cli/commands/pub/mod.ts"),
+  },
   sub: { summary: "print events", load: () => import(beside("./lib/cli/commands/sub.ts")) },
+  serve9p: {
+    summary: "serve a bus as files, over 9P",
+    load: () => import(beside("./lib/cli/commands/serve9p/mod.ts")),
+  },
+  hub: {
+    summary: "serve a bus to browsers and services, over WebSocket and HTTP",
+    load: () => import(beside("./lib/cli/commands/hub/mod.ts")),
+  },
+
   request: {
+    heading: "Requests, jobs and delayed events",
     summary: "publish a request, and print the answer",
     load: () => import(beside("./lib/cli/commands/request.ts")),
+  },
+  work: {
+    summary: "run a command for each event, as a job",
+    load: () => import(beside("./lib/cli/commands/work/mod.ts")),
+  },
+  jobs: {
+    summary: "look up jobs and their output; cancel, retry or pause them",
+    load: () => import(beside("./lib/cli/commands/jobs/mod.ts")),
   },
   later: {
     summary: "list and cancel delayed and recurring events",
@@ -29,39 +51,33 @@ const SUBCOMMANDS: Subcommands = {
     summary: "publish the delayed events that are due",
     load: () => import(beside("./lib/cli/commands/tick.ts")),
   },
-  events: { summary: "print the stored events", load: () => import(beside("./lib/cli/commands/events.ts")) },
+
+  mqtt: {
+    heading: "Other protocols and buses",
+    summary: "serve a bus to MQTT clients",
+    load: () => import(beside("./lib/cli/commands/mqtt/mod.ts")),
+  },
+  ntfy: { summary: "serve a bus to ntfy clients", load: () => import(beside("./lib/cli/commands/ntfy/mod.ts")) },
+  "9p": { summary: "read and write files of a 9P server", load: () => import(beside("./lib/cli/commands/ninep.ts")) },
+  link: { summary: "copy events from one bus to another", load: () => import(beside("./lib/cli/commands/link.ts")) },
+
+  events: {
+    heading: "Inspect, maintain and set up",
+    summary: "print the stored events",
+    load: () => import(beside("./lib/cli/commands/events.ts")),
+  },
   topics: {
     summary: "list the topics of the stored events",
     load: () => import(beside("./lib/cli/commands/topics.ts")),
   },
   stat: { summary: "describe a bus", load: () => import(beside("./lib/cli/commands/stat.ts")) },
+  clients: { summary: "list the clients of a hub", load: () => import(beside("./lib/cli/commands/clients.ts")) },
   doctor: { summary: "check a bus for problems", load: () => import(beside("./lib/cli/commands/doctor/mod.ts")) },
-  serve9p: {
-    summary: "serve a bus as files, over 9P",
-    load: () => import(beside("./lib/cli/commands/serve9p/mod.ts")),
-  },
-  hub: {
-    summary: "serve a bus to browsers and services, over WebSocket and HTTP",
-    load: () => import(beside("./lib/cli/commands/hub/mod.ts")),
-  },
+  prune: { summary: "remove old events from a directory", load: () => import(beside("./lib/cli/commands/prune.ts")) },
   token: {
     summary: "add, list and revoke the tokens of a hub",
     load: () => import(beside("./lib/cli/commands/token.ts")),
   },
-  clients: { summary: "list the clients of a hub", load: () => import(beside("./lib/cli/commands/clients.ts")) },
-  mqtt: { summary: "serve a bus to MQTT clients", load: () => import(beside("./lib/cli/commands/mqtt/mod.ts")) },
-  ntfy: { summary: "serve a bus to ntfy clients", load: () => import(beside("./lib/cli/commands/ntfy/mod.ts")) },
-  link: { summary: "copy events from one bus to another", load: () => import(beside("./lib/cli/commands/link.ts")) },
-  prune: { summary: "remove old events from a directory", load: () => import(beside("./lib/cli/commands/prune.ts")) },
-  work: {
-    summary: "run a command for each event, as a job",
-    load: () => import(beside("./lib/cli/commands/work/mod.ts")),
-  },
-  jobs: {
-    summary: "look up jobs and their output; cancel, retry or pause them",
-    load: () => import(beside("./lib/cli/commands/jobs/mod.ts")),
-  },
-  "9p": { summary: "read and write files of a 9P server", load: () => import(beside("./lib/cli/commands/ninep.ts")) },
   completions: {
     summary: "print what a shell needs to complete ollie's command lines",
     load: () => import(beside("./lib/cli/commands/completions/mod.ts")),

@@ -83,13 +83,22 @@ export function cannotRepeat(topic: string, reason: string): RefusedEventError {
  * @param payload of the event
  * @param options of the event, which have been checked, with its recurrence
  */
-export async function recurringIdOf(
+export function recurringIdOf(
   topic: string,
   payload: Uint8Array,
   { cron, timeZone, headers = {}, deduplicationId }: PublishOptions & Recurrence,
 ): Promise<string> {
-  const parts = deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), payload.toBase64()];
-  const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify([topic, parts])));
+  return keyedIdOf(topic, deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), payload.toBase64()]);
+}
+
+/**
+ * Returns the id of the recurring event with a topic and a key.
+ *
+ * @param topic the event's topic
+ * @param key its `deduplicationId`, or else the parts that identify it
+ */
+export async function keyedIdOf(topic: string, key: string | readonly unknown[]): Promise<string> {
+  const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify([topic, key])));
   return `cron-${new Uint8Array(hash, 0, 10).toHex()}`;
 }
 

@@ -66,7 +66,6 @@ Deno.test("a wrong command line is reported in one line that names the remedy, w
     [["pub", "--lins"], "ollie pub: unknown option --lins; did you mean --lines?"],
     [["sub", "-x"], "ollie sub: unknown option -x"],
     [["Pub"], 'ollie: unknown subcommand "Pub"; did you mean pub?'],
-    [["sub", bus, "a"], 'ollie sub: unexpected argument "a": use --event to choose topics'],
     [["pub", "-l", "-d", "x", bus], "ollie pub: --data and --lines do not go together"],
     [["pub", bus, ""], 'ollie pub: the topic "" is empty'],
     [["pub", bus, "__x"], 'ollie pub: the topic "__x" starts with "__", which is reserved'],

@@ -20,7 +20,7 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
     ["pub -d red color BUS", "write ollie pub -d red BUS color;"],
     ["pub -d red -t color", 'cannot use "a" of $OLLIE_BUS as a bus', { OLLIE_BUS: "a" }],
     ["request double 21", "write ollie request -d 21 /tmp/a double;"],
-    ["sub color", "for a topic, write -e color;"],
+    ["sub color", "for a topic, write -t color;"],
     ["link BUS copy", "write ./copy"],
     ["work -g g --drain color -- true", "write ./color"],
     ["hub color", "write ./color"],
@@ -43,7 +43,7 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
   "a payload without -d is refused": [
     ["pub BUS color red", "write ollie pub -d red BUS color"],
     ["pub -t color BUS red", "write ollie pub -d red BUS color"],
-    ["pub -m red BUS color", "-d"],
+    ["pub -m red BUS color", "unknown option -m; write -d TEXT"],
     ["request BUS double 21", "write ollie request -d 21 BUS double"],
   ],
   "a time that does not exist is refused": [

@@ -46,7 +46,7 @@ export async function succeed(...args: string[]): Promise<string> {
 /** Returns the names of the subcommands, as `ollie --help` lists them. */
 export async function subcommandNames(): Promise<string[]> {
   const { stdout } = await ollie(["--help"]);
-  const [, lines = ""] = /^Subcommands:\n((?: {2}.*\n)+)/m.exec(stdout) ?? [];
+  const [lines] = stdout.split("\nExamples:\n");
   return Array.from(lines.matchAll(/^ {2}(\S+)/gm), ([, name]) => name);
 }
 

@@ -9,11 +9,11 @@ import { CA_OPTION } from "../../bus/ca_option.ts";
 import { BusError } from "../../bus/errors.ts";
 import { type HubAddress, parseHubAddress } from "../../hub/client/address.ts";
 import { requestFailureReason } from "../../hub/client/connect_error.ts";
-import { type HubResponse, requestTo } from "../../hub/client/http_request.ts";
+import { type HubResponse, refusalOf, requestTo } from "../../hub/client/http_request.ts";
 import { formatDuration } from "../../internal/text/duration.ts";
 import type { ConnectionStatus } from "../../serving/connection_status.ts";
 import { UsageError } from "../errors.ts";
-import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
@@ -33,7 +33,7 @@ const COLUMNS: Columns = {
 
 const options = {
   watch: { short: "w", help: "show a table that follows changes, until Ctrl-C" },
-  json: { help: "print each client as an object, on a line" },
+  ...formatOptions("an object for each client, on a line"),
   ca: { value: CA_OPTION.value, help: CA_OPTION.help },
   ...HELP_OPTION,
 } as const;
@@ -100,7 +100,7 @@ async function clientsOf(hub: HubAddress): Promise<readonly ConnectionStatus[]> 
   } catch (error) {
     throw refusal(await requestFailureReason(hub, error), error);
   }
-  if (answer.status !== 200) throw refusal(answer.text.trimEnd() || `the answer was ${answer.status}`);
+  if (answer.status !== 200) throw refusal(refusalOf(answer));
   try {
     return JSON.parse(answer.text);
   } catch (error) {

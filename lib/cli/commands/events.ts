@@ -1,11 +1,12 @@
 /**
- * `ollie events`: prints the stored events, as `ollie sub --all` does.
+ * `ollie events`: prints the stored events, each on a line.
  *
  * @module
  */
-import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
-import { busAddress, parseBusArgs, shellWord } from "../options/bus.ts";
+import { HELP_OPTION, printHelp } from "../options/args.ts";
+import { parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { onlyBus } from "../options/filters.ts";
 import { printEvents } from "../output/event_printer.ts";
 import { options as all } from "./sub.ts";
 
@@ -20,7 +21,11 @@ const options = {
   after: all.after,
   until: all.until,
   cursor: all.cursor,
-  format: all.format,
+  format: {
+    ...all.format,
+    help: "print raw, text, json or a template; without it, a newline ends each payload that lacks one",
+  },
+  json: all.json,
   null: all.null,
   ...HELP_OPTION,
 } as const;
@@ -29,7 +34,8 @@ const options = {
 export const command: Command = {
   name: "events",
   operands: [{ value: "BUS", optional: true }],
-  description: `Print the stored events and exit. This is ollie sub --all, which has more options.
+  description:
+    `Print the payload of each stored event on a line, and exit. With -f raw, this is ollie sub --all, which has more options.
 
 BUS is a directory, or another address whose bus keeps events (default: $OLLIE_BUS, or .).`,
   options,
@@ -50,7 +56,6 @@ BUS is a directory, or another address whose bus keeps events (default: $OLLIE_B
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
-  checkOperands(operands, 1, "use --event to choose topics");
-  const address = busAddress(operands[0], { instead: `for a topic, write -e ${shellWord(operands[0] ?? "")}` });
-  return await printEvents("ollie events", address, given, { ...values, all: true });
+  const address = onlyBus("ollie events", operands);
+  return await printEvents("ollie events", address, given, { ...values, all: true, endsLines: true });
 }

@@ -3,10 +3,12 @@
  *
  * @module
  */
-import { type DelayedEvent, jsonOfDelayed } from "../../bus/delayed.ts";
+import { type DelayedEvent, type DelayedEvents, jsonOfDelayed } from "../../bus/delayed.ts";
+import { keyedIdOf } from "../../bus/recurrence.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { HELP_OPTION, printHelp } from "../options/args.ts";
+import { splitAction } from "../options/action.ts";
+import { formatOptions, HELP_OPTION, printHelp } from "../options/args.ts";
 import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { UsageError } from "../errors.ts";
@@ -17,12 +19,14 @@ import { keepPermissions } from "../sandbox/permissions.ts";
 import { type Columns, tableInColumns, tableWithTabs } from "../output/terminal.ts";
 
 const options = {
-  json: { help: "print each event as an object with id, time and topic, and cron and tz if it recurs" },
+  ...formatOptions("an object for each event, on a line, with id, time and topic, and cron and tz if it recurs"),
   ...HELP_OPTION,
 } as const;
 
-const LIST = "list";
-const CANCEL = "cancel";
+const ACTIONS = {
+  list: "list the events (default)",
+  cancel: "cancel each event that an ID names; an ID may be the KEY of ollie pub --cron --id",
+} as const;
 
 const COLUMNS: Columns = { DUE: "text", TOPIC: "text", ID: "text" };
 const RECURRING_COLUMNS: Columns = { ...COLUMNS, CRON: "text", ZONE: "text" };
@@ -31,11 +35,7 @@ const RECURRING_COLUMNS: Columns = { ...COLUMNS, CRON: "text", ZONE: "text" };
 export const command: Command = {
   name: "later",
   operands: [
-    {
-      value: "ACTION",
-      words: { [LIST]: "list the events (default)", [CANCEL]: "cancel each event that an ID names" },
-      skippable: true,
-    },
+    { value: "ACTION", words: ACTIONS, skippable: true },
     { value: "BUS", backends: ["directory", "hub", "iroh", "nats", "redis"], optional: true },
     { value: "ID...", optional: true },
   ],
@@ -60,8 +60,8 @@ zone. If the output is not a terminal, tabs separate them.`,
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
-  const isCancelling = operands[0] === CANCEL;
-  const [operand, ...ids] = isCancelling || operands[0] === LIST ? operands.slice(1) : operands;
+  const [action, [operand, ...ids]] = splitAction(ACTIONS, operands);
+  const isCancelling = action === "cancel";
   if (isCancelling && ids.length === 0) throw new UsageError("name the events to cancel: cancel BUS ID...");
   if (!isCancelling && ids.length > 0) throw new UsageError(`unexpected argument ${JSON.stringify(ids[0])}`);
   const address = busAddress(operand);
@@ -84,13 +84,22 @@ export async function run(args: readonly string[]): Promise<number> {
   let status = 0;
   for (const id of ids) {
     if (await bus.later.cancel(id)) continue;
-    logLine(
-      "ollie later",
-      `cannot cancel ${id}: it is not a delayed event, or not any more; ollie later ${address} lists the ids`,
-    );
+    const keyed = await idsWithKey(bus.later, id);
+    if (keyed.length === 1 && await bus.later.cancel(keyed[0])) continue;
+    const reason = keyed.length > 1 ? "several topics have this key" : "it is not a delayed event, or not any more";
+    logLine("ollie later", `cannot cancel ${id}: ${reason}; ollie later ${address} lists the ids`);
     status = 1;
   }
   return status;
+}
+
+/** Finds the recurring events that were published with a key. A bus keeps only the hash of topic and key. */
+async function idsWithKey(later: DelayedEvents, key: string): Promise<string[]> {
+  const ids = [];
+  for (const { id, topic, cron } of await later.list()) {
+    if (cron !== undefined && id === await keyedIdOf(topic, key)) ids.push(id);
+  }
+  return ids;
 }
 
 function jsonLines(events: readonly DelayedEvent[]): string {

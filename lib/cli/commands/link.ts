@@ -6,7 +6,6 @@
 import { findBackend, pathOfBus } from "../../backends/registry.ts";
 import { hasIdentity } from "../../backends/directory/identity.ts";
 import { isBus } from "../../backends/directory/presence.ts";
-import { filterList } from "../../filter/filter.ts";
 import { link } from "../../link/link.ts";
 import { openBus } from "../../backends/open.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
@@ -14,18 +13,14 @@ import { UsageError } from "../errors.ts";
 import { backendOptionsOf, checkShared, readLinkOptions } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { logLine } from "../output/failure.ts";
 import { noteMissingBus } from "../options/missing_bus.ts";
 import { keepPermissions, permissionsFor } from "../sandbox/permissions.ts";
 import { firstSignal, INTERRUPTED } from "../signals.ts";
 
 const options = {
-  event: {
-    short: "e",
-    value: "FILTER",
-    many: true,
-    help: "copy only events whose topic matches; repeat it to match several",
-  },
+  event: { ...FILTER_OPTION, help: "copy only matching events; repeat it to match several" },
   cursor: {
     value: "FILE",
     help: "resume where the last run with FILE ended; the first run begins with the stored events",
@@ -76,7 +71,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkShared(from);
   checkShared(to);
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
-  const filter = filterList(values.event.length > 0 ? values.event : ">");
+  const filter = parseFilters(values.event);
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
   const [fromOptions, toOptions] = await readLinkOptions(from, to, given);
   const path = pathOfBus(from);

@@ -13,6 +13,7 @@ import { reasonOf } from "../../internal/errors.ts";
 import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord, printHelp } from "../options/args.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import type { Command } from "../options/command.ts";
+import { wildcardHint } from "../options/filters.ts";
 import { logLine } from "../output/failure.ts";
 import { inputLines, inputPieces, readInput } from "../input.ts";
 import { printable, printablePieces } from "../../internal/text/printable.ts";
@@ -105,7 +106,9 @@ const ACTIONS: Readonly<Record<ActionWord, Action>> = {
   },
   rdwrs: async (client, path, onMissed) => {
     await using file = await client.open(path, "readwrite");
-    await ask(file, await readInput());
+    const request = await readInput();
+    if (/(^|\/)event(\.json)?$/.test(path)) noteWildcards(request);
+    await ask(file, request);
     await printAll(file, onMissed);
   },
   ls: async (client, path) => {
@@ -180,6 +183,13 @@ async function interruptible<Result>(work: (signal: AbortSignal) => Promise<Resu
     listening[Symbol.dispose]();
   });
   return await work(interrupted.signal);
+}
+
+/** Warns of the wildcards of other programs in a request for events. The server gets the request as it is. */
+function noteWildcards(request: Uint8Array): void {
+  for (const hint of new TextDecoder().decode(request).split(/\s+/).map(wildcardHint)) {
+    if (hint !== undefined) logLine("ollie 9p", hint);
+  }
 }
 
 /** Writes a request in one piece. Otherwise, the server would take the parts of a filter for two filters. */

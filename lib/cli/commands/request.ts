@@ -13,11 +13,13 @@ import { UsageError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
 import { readInput } from "../input.ts";
 import { printAnswer } from "../output/stdout.ts";
+import { TerminalNote } from "../output/terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 import { headersOf, noteInput, targetOf } from "./pub/mod.ts";
 import { parseTimeout } from "../options/quantity.ts";
 
 const options = {
+  topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },
   data: { short: "d", value: "TEXT", help: "send TEXT instead of standard input" },
   timeout: {
     short: "W",
@@ -35,7 +37,7 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "request",
-  operands: [{ value: "BUS" }, { value: "TOPIC" }],
+  operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
   description: `Read standard input to its end, publish it as a request, and print the first answer, byte for byte.
 
 Any worker or subscriber can answer, such as ollie work --reply: it publishes under the topic that the request has in
@@ -60,24 +62,27 @@ const TIMED_OUT = 124;
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
-  const [, topic] = operands;
-  if (topic === undefined) throw new UsageError("name the bus and the topic: BUS TOPIC");
   const address = targetOf("ollie request", operands, values);
+  const topic = operands[1] ?? values.topic;
+  if (topic === undefined) throw new UsageError("name the bus and the topic: BUS TOPIC, or -t TOPIC");
   checkTopic(topic);
-  const timeoutMs = parseTimeout(values.timeout ?? "30s", "--timeout");
+  const { timeout = "30s" } = values;
+  const timeoutMs = parseTimeout(timeout, "--timeout");
   const headers = headersOf(values.header);
   const found = await findBus(address, given);
   await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
   keepPermissions(...found.permissions);
 
   if (values.data === undefined) noteInput("ollie request");
+  const payload = values.data ?? await readInput();
   try {
-    const answer = await bus.request(topic, values.data ?? await readInput(), { timeoutMs, headers });
+    using _waiting = new TerminalNote("ollie request").soon(`waiting for an answer, for at most ${timeout}`);
+    const answer = await bus.request(topic, payload, { timeoutMs, headers });
     await printAnswer(answer.payload);
     return 0;
   } catch (error) {
     if (!(error instanceof RequestError && error.isTimeout)) throw error;
-    logLine("ollie request", error.message);
+    logLine("ollie request", `${error.message} Start one with ollie work --reply, or wait longer with --timeout`);
     return TIMED_OUT;
   }
 }

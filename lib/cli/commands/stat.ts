@@ -10,7 +10,7 @@ import { directoryIdentity, hasIdentity } from "../../backends/directory/identit
 import { type KnownCursor, knownCursors } from "../../backends/directory/known_cursors.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { printable } from "../../internal/text/printable.ts";
-import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
@@ -22,7 +22,7 @@ import { ProgressBar } from "../output/terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 
 const options = {
-  json: { help: "print an object with the same members, on a line" },
+  ...formatOptions("an object with the same members, on a line"),
   ...HELP_OPTION,
 } as const;
 

@@ -3,21 +3,17 @@
  *
  * @module
  */
-import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
-import { busAddress, parseBusArgs, shellWord } from "../options/bus.ts";
+import { HELP_OPTION, JSON_OPTION, printHelp } from "../options/args.ts";
+import { parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { FILTER_OPTION, onlyBus } from "../options/filters.ts";
 import { printEvents } from "../output/event_printer.ts";
 import { FORMATS } from "../output/event_writer.ts";
 
 /** Its options. `ollie events` has some of them, too. */
 export const options = {
   monitor: { short: "m", help: "continue after the first event" },
-  event: {
-    short: "e",
-    value: "FILTER",
-    many: true,
-    help: "print only events whose topic matches; repeat it to match several",
-  },
+  event: { ...FILTER_OPTION, help: "print only matching events; repeat it to match several" },
   count: { short: "c", value: "N", help: "exit after N events" },
   timeout: { short: "W", value: "DURATION", help: "exit with status 124 when DURATION has passed" },
   all: { short: "a", help: "print the stored events and exit" },
@@ -49,6 +45,7 @@ export const options = {
     takesOthers: true,
     help: "print raw, text, json or a template (default: raw); a template is such as '{time} {topic} {payload}'",
   },
+  ...JSON_OPTION,
   null: { short: "0", help: "end each event with a NUL character" },
   "ready-fd": {
     value: "N",
@@ -100,11 +97,6 @@ directory.`,
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
-  checkOperands(operands, 1, "use --event to choose topics");
   // Like inotify-sub, it waits for a bus in the current directory.
-  const address = busAddress(operands[0], {
-    otherwise: ".",
-    instead: `for a topic, write -e ${shellWord(operands[0] ?? "")}`,
-  });
-  return await printEvents("ollie sub", address, given, values);
+  return await printEvents("ollie sub", onlyBus("ollie sub", operands, "."), given, values);
 }

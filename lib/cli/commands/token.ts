@@ -7,8 +7,9 @@ import { millisecondsOf } from "../../bus/event/time.ts";
 import { addToken, listTokens, revokeTokens } from "../../auth/token_file.ts";
 import { type TokenLine, TokensError } from "../../auth/tokens.ts";
 import { reasonOf } from "../../internal/errors.ts";
-import { checkOperands, HELP_OPTION, parseArgs, parseWord, printHelp } from "../options/args.ts";
+import { checkOperands, formatOptions, HELP_OPTION, parseArgs, parseWord, printHelp } from "../options/args.ts";
 import type { Command, OptionValues } from "../options/command.ts";
+import { parseFilter, TOPIC_NAMES } from "../options/filters.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
 import { readOptionFile } from "../options/file.ts";
@@ -25,7 +26,7 @@ const ACTIONS = {
 } as const;
 
 const options = {
-  topics: { value: "FILTER", many: true, help: "allow to publish and receive events matching FILTER" },
+  topics: { aliases: TOPIC_NAMES, value: "FILTER", many: true, help: "allow both --pub and --sub" },
   pub: { value: "FILTER", many: true, help: "allow to publish events that match FILTER" },
   sub: { value: "FILTER", many: true, help: "allow to receive events that match FILTER" },
   groups: { value: "GROUP", many: true, help: "allow jobs of the work group GROUP; * means all groups" },
@@ -39,6 +40,7 @@ const options = {
     value: "TIME",
     help: "let the token expire at TIME, such as 90d (from now); or 2027-12-24T18:00Z",
   },
+  ...formatOptions("an object for each token of list, on a line, with id, name, permissions, signed and expires"),
   ...HELP_OPTION,
 } as const;
 
@@ -52,7 +54,7 @@ export const command: Command = {
     `Change the file of ollie hub --tokens. A running hub reads it again within two seconds, and closes the connections of
 revoked tokens.
 
-The options are for add. Without --topics, --pub, --sub, --groups and --link, the token allows everything. The file has only a
+Without --topics, --pub, --sub, --groups and --link, the token of add allows everything. The file has only a
 hash of the token. So add prints the token once, and no command can show it again.
 
 A token with only --pub also works for webhooks, in the URL: /pub/TOPIC?token=TOKEN. With --secret-file, add copies the
@@ -85,11 +87,13 @@ export async function run(args: readonly string[]): Promise<number> {
   if (action !== "add" && words.length + secretFiles.length > 0) {
     throw new UsageError(`the options for permissions go with add, not ${action}`);
   }
+  if (values.json && action !== "list") throw new UsageError(`--json goes with list, not ${action}`);
   keepPermissions("read", "write");
 
   if (action === "list") {
     const text = await readOptionFile("FILE", file);
-    await printAnswer(table(await attempt(file, () => listTokens(text)), Deno.stdout.isTerminal()));
+    const tokens = await attempt(file, () => listTokens(text));
+    await printAnswer(values.json ? jsonLines(tokens) : table(tokens, Deno.stdout.isTerminal()));
     return 0;
   }
   if (name === undefined) throw new UsageError(`name the client: ${action} FILE NAME`);
@@ -110,8 +114,8 @@ export async function run(args: readonly string[]): Promise<number> {
 /** Writes the options as the words of a line. */
 function wordsOf({ topics, pub, sub, groups, link, expires }: OptionValues<typeof options>): string[] {
   return [
-    ...[...topics, ...pub].map((filter) => `pub=${filter}`),
-    ...[...topics, ...sub].map((filter) => `sub=${filter}`),
+    ...[...topics, ...pub].map((filter) => `pub=${parseFilter(filter)}`),
+    ...[...topics, ...sub].map((filter) => `sub=${parseFilter(filter)}`),
     ...groups.map((group) => `work=${group}`),
     ...link ? ["link"] : [],
     ...expires === undefined ? [] : [`expires=${parseExpires(expires)}`],
@@ -138,6 +142,13 @@ async function attempt<Result>(file: string, action: () => Result | Promise<Resu
     if (error instanceof TokensError) throw new CommandError(`${file}: ${error.message}`);
     throw new CommandError(`cannot change ${file}: ${reasonOf(error)}`, { cause: error });
   }
+}
+
+function jsonLines(tokens: readonly TokenLine[]): string {
+  return tokens.map(({ id, access: { name, expires, mustSign: signed = false }, permissions }) => {
+    const token = { id, name, permissions, signed, expires: expires === undefined ? undefined : secondOf(expires) };
+    return `${JSON.stringify(token)}\n`;
+  }).join("");
 }
 
 function table(tokens: readonly TokenLine[], isShown: boolean): string {

@@ -8,12 +8,13 @@ import type { BusError } from "../../bus/errors.ts";
 import { momentOf } from "../../bus/event/parse_time.ts";
 import { formatTime } from "../../bus/event/time.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
-import { compileFilters, filterList } from "../../filter/filter.ts";
+import { compileFilters } from "../../filter/filter.ts";
 import { UsageError } from "../errors.ts";
-import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
+import { formatOptions, HELP_OPTION, printHelp } from "../options/args.ts";
 import type { FoundBus } from "../options/backend.ts";
-import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
+import { findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { FILTER_OPTION, onlyBus, parseFilters } from "../options/filters.ts";
 import { requireBus } from "../options/missing_bus.ts";
 import { countingErrors, countOnBus, type EventCount, EventCounts } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
@@ -22,14 +23,9 @@ import { LiveText, ProgressBar, tableInColumns, tableWithTabs } from "../output/
 import { keepPermissions } from "../sandbox/permissions.ts";
 
 const options = {
-  event: {
-    short: "e",
-    value: "FILTER",
-    many: true,
-    help: "list only topics that match; repeat it to match several",
-  },
+  event: { ...FILTER_OPTION, help: "list only matching topics; repeat it to match several" },
   watch: { short: "w", help: "show a table that follows new events, until Ctrl-C" },
-  json: { help: "print each topic as an object, on a line; it has topic, events, last and bytes" },
+  ...formatOptions("an object for each topic, on a line, with topic, events, last and bytes"),
   ...HELP_OPTION,
 } as const;
 
@@ -60,12 +56,12 @@ events for this.`,
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
   if (values.help) return await printHelp(command);
-  checkOperands(operands, 1, "use --event to choose topics");
-  const filters = filterList(values.event.length > 0 ? values.event : ">");
+  const address = onlyBus("ollie topics", operands);
+  const filters = parseFilters(values.event);
   if (values.watch && (values.json || !Deno.stdout.isTerminal())) {
     throw new UsageError("--watch draws on a terminal; ollie sub --monitor prints new events anywhere");
   }
-  const found = await findBus(busAddress(operands[0]), given);
+  const found = await findBus(address, given);
   keepPermissions(...found.permissions);
   let status = 0;
   const onMissing = (error: BusError) => {

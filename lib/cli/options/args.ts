@@ -12,6 +12,43 @@ import { UsageError } from "../errors.ts";
 /** The option of every subcommand. */
 export const HELP_OPTION = { help: { short: "h", help: "show this help" } } as const satisfies OptionTable;
 
+/** `--json`, for a table with a `--format` that has the word `json`. */
+export const JSON_OPTION = { json: { wordOf: "format", help: "use --format json" } } as const satisfies OptionTable;
+
+/**
+ * Declares `--format` and `--json` for a subcommand that prints a table or JSON.
+ *
+ * @param json what the subcommand prints in JSON
+ */
+export function formatOptions(json: string) {
+  const words = { text: "lines for people", json };
+  return {
+    format: { short: "f", value: "FORMAT", words, help: "print text or json (default: text)" },
+    ...JSON_OPTION,
+  } as const satisfies OptionTable;
+}
+
+/**
+ * Returns the names of an option on the command line.
+ *
+ * @param long its key in the table
+ * @param option the option
+ * @returns such as `-d` and `--data`
+ */
+export function namesOf(long: string, { short, aliases = [] }: Option): string[] {
+  return [...short === undefined ? [] : [`-${short}`], `--${long}`, ...aliases];
+}
+
+/**
+ * Finds an option by any of its names.
+ *
+ * @param table the options
+ * @param spelt such as `-d` or `--data`
+ */
+export function findOption(table: OptionTable, spelt: string): [long: string, option: Option] | undefined {
+  return Object.entries(table).find(([long, option]) => namesOf(long, option).includes(spelt));
+}
+
 /** The given options of backends, by their long names. */
 export type GivenOptions = Readonly<Record<string, boolean | string | readonly string[] | undefined>>;
 
@@ -68,12 +105,13 @@ export function parseArgs<const Table extends OptionTable>(
     if (arg === "--") {
       operands.push(...rest);
     } else if (arg.startsWith("--")) {
-      const [name, ...attached] = arg.slice(2).split("=");
-      if (!Object.hasOwn(all, name)) throw unknownOption(`--${name}`, all);
-      set(name, all[name], `--${name}`, attached.length > 0 ? attached.join("=") : undefined);
+      const [spelt, ...attached] = arg.split("=");
+      const found = findOption(all, spelt);
+      if (found === undefined) throw unknownOption(spelt, all);
+      set(...found, spelt, attached.length > 0 ? attached.join("=") : undefined);
     } else if (arg.startsWith("-") && arg !== "-") {
       for (let at = 1; at < arg.length; at++) {
-        const found = Object.entries(all).find(([, { short }]) => short === arg[at]);
+        const found = findOption(all, `-${arg[at]}`);
         if (found === undefined) throw unknownOption(at === 1 ? arg : `-${arg[at]}`, all);
         const [name, option] = found;
         const attached = arg.slice(at + 1);
@@ -85,14 +123,51 @@ export function parseArgs<const Table extends OptionTable>(
       operands.push(arg);
     }
   }
-  // The loop above has given each name a value of the type in the table, and only valid words.
+  for (const [word, { wordOf }] of Object.entries(table)) {
+    if (wordOf === undefined) continue;
+    if (values[word] && (values[wordOf] ??= word) !== word) {
+      throw new UsageError(`--${word} and --${wordOf} ${values[wordOf]} do not go together: use one of them`);
+    }
+    values[word] = values[wordOf] === word;
+  }
+  // Other programs read `-h HOST`. The help would make that mistake succeed.
+  if (values.help && args.some((arg, at) => args[at - 1] === "-h" && operands.includes(arg))) {
+    throw new UsageError(`-h shows the help, and takes no value; ${habitHint("--host", all)}`);
+  }
+  // The loops above have given each name a value of the type in the table, and only valid words.
   return { values: values as OptionValues<Table>, given, operands };
 }
 
 function unknownOption(spelt: string, table: OptionTable): UsageError {
-  const names = Object.keys(table).map((name) => `--${name}`);
-  const near = nearest(spelt.startsWith("--") ? spelt : `-${spelt}`, names);
-  return new UsageError(`unknown option ${spelt}${near === undefined ? "" : `; did you mean ${near}?`}`);
+  const names = Object.entries(table).flatMap(([long, option]) => namesOf(long, option));
+  const near = nearest(spelt.startsWith("--") ? spelt : `-${spelt}`, names.filter((name) => name.startsWith("--")));
+  const hint = habitHint(spelt, table) ?? (near === undefined ? undefined : `did you mean ${near}?`);
+  return new UsageError(`unknown option ${spelt}${hint === undefined ? "" : `; ${hint}`}`);
+}
+
+/** Options of `nats` and of Mosquitto's clients: their counterparts, and what to do in a subcommand without one. */
+const HABITS: readonly (readonly [foreign: readonly string[], own: readonly string[], otherwise?: string])[] = [
+  [
+    ["--host", "-p", "--port", "-s", "--server", "-L", "--url"],
+    ["listen", "address"],
+    "name a server by its address in the place of BUS, such as ws://HOST:PORT or nats://HOST:PORT",
+  ],
+  [
+    ["-u", "--user", "--username", "-P", "--password", "--token"],
+    ["tokens"],
+    "in the address, write :TOKEN@ or USER:PASSWORD@ before the host",
+  ],
+  [["--queue"], ["group"], "to share events among processes, use ollie work -g GROUP"],
+  [["-m", "--message"], ["data"]],
+  [["-C"], ["count"]],
+  [["-F", "--raw"], ["format"]],
+  [["-H"], ["header"]],
+];
+
+function habitHint(spelt: string, table: OptionTable): string | undefined {
+  const [, own = [], otherwise] = HABITS.find(([foreign]) => foreign.includes(spelt)) ?? [];
+  const name = own.find((name) => Object.hasOwn(table, name));
+  return name === undefined ? otherwise : `write ${namesOf(name, table[name])[0]} ${table[name].value}`;
 }
 
 /**

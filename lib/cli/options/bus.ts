@@ -6,7 +6,7 @@
  */
 import { isPath, quoteAddress } from "../../bus/address.ts";
 import { UsageError } from "../errors.ts";
-import { type GivenOptions, parseArgs, type ParsedArgs } from "./args.ts";
+import { findOption, type GivenOptions, parseArgs, type ParsedArgs } from "./args.ts";
 import type { FoundBus } from "./backend.ts";
 import type { OptionTable } from "./command.ts";
 import { optionalVariable } from "./environment.ts";
@@ -75,6 +75,11 @@ function isMissing(path: string): boolean {
   }
 }
 
+/** Whether an operand is written as a path, or has a scheme. A topic or a payload seldom is. */
+export function looksLikeBus(operand: string): boolean {
+  return /^\.{0,2}\/|:\/\/|^(?:unix|tcp|dir):/.test(operand);
+}
+
 /** Returns a text as one word of a shell, for a command line that an error suggests. */
 export function shellWord(text: string): string {
   return /^[\w%+,./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
@@ -91,7 +96,7 @@ export async function parseBusArgs<const Table extends OptionTable>(
   table: Table,
   args: readonly string[],
 ): Promise<ParsedArgs<Table>> {
-  const isOwn = (arg: string) => !/^--./.test(arg) || Object.hasOwn(table, arg.slice(2).split("=")[0]);
+  const isOwn = (arg: string) => !/^--./.test(arg) || findOption(table, arg.split("=")[0]) !== undefined;
   return parseArgs(table, args, args.every(isOwn) ? {} : (await loadBackendOptions()).BACKEND_OPTIONS);
 }
 

@@ -32,6 +32,10 @@ export interface Value {
 export interface Option extends Partial<Value> {
   /** The one-letter name. */
   readonly short?: string;
+  /** Further names, with their dashes, such as `-t` and `--topic`. */
+  readonly aliases?: readonly string[];
+  /** The option that has this one's name as a word. With `format`, `--json` and `--format json` set each other. */
+  readonly wordOf?: string;
   /** Whether the value may be other than its `words`. The subcommand checks it. */
   readonly takesOthers?: true;
   /** Whether it may be repeated, each time with another value. */
@@ -45,17 +49,6 @@ export interface Option extends Partial<Value> {
 
 /** A subcommand's options, by their long names. */
 export type OptionTable = Readonly<Record<string, Option>>;
-
-/**
- * Returns the names of an option on the command line.
- *
- * @param long its long name
- * @param short its one-letter name
- * @returns such as `-d` and `--data`
- */
-export function namesOf(long: string, short: string | undefined): string[] {
-  return short === undefined ? [`--${long}`] : [`-${short}`, `--${long}`];
-}
 
 /** The values of the options of a table. */
 export type OptionValues<Table extends OptionTable> = {
@@ -126,6 +119,8 @@ export interface CommandModule {
 
 /** A subcommand that is not loaded yet. */
 export interface Subcommand {
+  /** The heading in the help of the group that begins with this subcommand. */
+  readonly heading?: string;
   /** Its purpose, in a few words. */
   readonly summary: string;
   /** Loads it. */

@@ -7,17 +7,17 @@ import type { Subscription } from "../../bus/bus.ts";
 import { type BusError, OversizedEventError } from "../../bus/errors.ts";
 import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { filterList } from "../../filter/filter.ts";
 import { inOneLine, printable } from "../../internal/text/printable.ts";
 import type { GivenOptions } from "../options/args.ts";
 import { findBus } from "../options/bus.ts";
 import { UsageError } from "../errors.ts";
 import { parseRange, type RangeOptions } from "../options/event_range.ts";
+import { parseFilters } from "../options/filters.ts";
 import { type EventWriter, eventWriter } from "./event_writer.ts";
 import { logLine, printError } from "./failure.ts";
 import { noteMissingBus, requireBus } from "../options/missing_bus.ts";
 import { Output } from "./stdout.ts";
-import { ProgressBar } from "./terminal.ts";
+import { ProgressBar, TerminalNote } from "./terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 import { parseTimeout } from "../options/quantity.ts";
 import { readerGone } from "./reader_gone.ts";
@@ -29,9 +29,13 @@ export interface PrintOptions extends RangeOptions {
   readonly timeout: string | undefined;
   readonly format: string | undefined;
   readonly null: boolean;
+  /** Whether a newline ends each payload without `--format`, as it does on a terminal. */
+  readonly endsLines?: boolean;
   readonly "ready-fd"?: string;
   readonly verbose?: boolean;
 }
+
+const MONITOR_HINT = "-m prints all, and follows new ones";
 
 const MISSED = 1;
 const TIMED_OUT = 124;
@@ -52,8 +56,7 @@ export async function printEvents(
   given: GivenOptions,
   values: PrintOptions,
 ): Promise<number> {
-  const filters = filterList(values.event.length > 0 ? values.event : ">");
-  warnOfLiteral(who, values.event);
+  const filters = parseFilters(values.event);
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
   const { from, until, count, isStored } = parseRange(values);
   const timeout = values.timeout === undefined ? undefined : parseTimeout(values.timeout, "--timeout");
@@ -65,7 +68,7 @@ export async function printEvents(
   const leaving = readerGone();
   const found = await findBus(address, given);
   const { path } = found;
-  const writer = await eventWriter(output, { format: values.format, nul: values.null, path });
+  const writer = await eventWriter(output, { ...values, path });
   const bar = new ProgressBar();
   let isBeginning = true;
   const onProgress: ProgressBar["show"] = (...progress) => void (isBeginning && bar.show(...progress));
@@ -97,7 +100,11 @@ export async function printEvents(
   if (path !== undefined) noteMissingBus(who, path);
   if (values.verbose) logLine(who, `subscribed to ${address}`);
   if (!stop.signal.aborted) reportReady();
+  const isSingle = count === 1 && values.count === undefined;
+  const note = isStored ? undefined : new TerminalNote(who);
+  const waiting = isSingle ? `the first event on ${address}; ${MONITOR_HINT}` : `events on ${address}`;
   const printing = print(subscription, {
+    onIdle: () => note?.soon(`waiting for ${waiting}`),
     count,
     output,
     writer,
@@ -107,6 +114,7 @@ export async function printEvents(
     verbose: values.verbose,
   });
   const status = await Promise.race([printing, timeUp, leaving.then(() => 0)]);
+  if (isSingle && status === 0) note?.now(`that was the first event; ${MONITOR_HINT}`);
   // A script must learn of missing events, however the subcommand ended.
   return complete ? status : MISSED;
 }
@@ -120,17 +128,6 @@ function abortAfter(milliseconds: number, stop: AbortController): Promise<number
       setTimeout(() => resolve(TIMED_OUT), GRACE_MS);
     }, milliseconds);
   });
-}
-
-/** Warns of a filter with a * that is not a wildcard. */
-function warnOfLiteral(who: string, filters: readonly string[]): void {
-  const literal = filters.find((filter) => /[^.:]\*|\*[^.]/.test(filter));
-  if (literal === undefined) return;
-  const quoted = JSON.stringify(literal);
-  logLine(
-    who,
-    `in the filter ${quoted}, * is not a wildcard: it is one only as a whole segment, or after a colon`,
-  );
 }
 
 async function loadPace(speed: string): Promise<ReplayPace | undefined> {
@@ -153,6 +150,8 @@ interface Printing {
   readonly count: number;
   readonly output: Output;
   readonly writer: EventWriter;
+  /** Called when the next event has not arrived yet. The result is disposed when it arrives. */
+  readonly onIdle: () => Disposable | undefined;
   /** When to print each event; `undefined` if at once. */
   readonly pace: ReplayPace | undefined;
   /** Aborted when the time is up, or the output fails. */
@@ -164,12 +163,16 @@ interface Printing {
 
 /** Prints events until it has printed `count` of them or the subscription ends. Returns the exit status. */
 async function print(subscription: Subscription, printing: Printing): Promise<number> {
-  const { count, output, writer, pace, signal, isDurable, verbose } = printing;
+  const { count, output, writer, onIdle, pace, signal, isDurable, verbose } = printing;
   let printed = 0;
   try {
     while (printed < count) {
       const next = nextEvent(subscription);
-      if (!await isAtHand(next)) output.start();
+      if (!await isAtHand(next)) {
+        output.start();
+        using _idle = onIdle();
+        await next;
+      }
       const event = await next;
       if (event === undefined) break;
       if (pace !== undefined && pace.delayBefore(event.time) > 0) {

@@ -33,42 +33,60 @@ export interface EventWriter {
   readonly takesAnyLength: boolean;
 }
 
+/** Options of {@linkcode eventWriter}. */
+interface WriterOptions {
+  /** The `--format`. */
+  readonly format: string | undefined;
+  /** Whether a NUL character ends each event. */
+  readonly null: boolean;
+  /** Whether a newline ends each payload without `--format`. It always does on a terminal. */
+  readonly endsLines?: boolean;
+  /** The path of the bus, if it is a directory. */
+  readonly path: string | undefined;
+}
+
 /**
  * Makes a writer. It may load a module, so call it before the process drops its permissions.
  *
  * @param output where the events are written
- * @param options the `--format`, whether a NUL character ends each event, and the path of the bus if it is a directory
+ * @param options of the writer
  * @throws {UsageError} If there is no such format.
  */
 export async function eventWriter(
   output: Output,
-  { format, nul, path }: { readonly format: string | undefined; readonly nul: boolean; readonly path?: string },
+  { format, null: nul, endsLines, path }: WriterOptions,
 ): Promise<EventWriter> {
   // A terminal would obey control characters. Only `-f raw` asks for them.
   const isShown = Deno.stdout.isTerminal() && format !== "raw";
   const shown = isShown ? printableBytes : (bytes: Uint8Array) => bytes;
-  const formatted = await formatterOf(format ?? "raw", { nul, isShown, shown });
-  const directory = (format ?? "raw") === "raw" && !isShown ? path : undefined;
+  const end = Uint8Array.of(nul ? 0 : NEWLINE);
+  const isLine = format === undefined && (isShown || endsLines);
+  const endAfter = (last: Uint8Array | undefined) => nul || (isLine && last?.at(-1) !== NEWLINE) ? [end] : [];
+  const isRaw = format === undefined || format === "raw";
+  const formatted: Formatter = isRaw
+    ? ({ payload }) => [shown(payload), ...endAfter(payload)]
+    : await formatterOf(format, { nul, end, shown });
+  const directory = isRaw && !isShown ? path : undefined;
   return {
     takesAnyLength: directory !== undefined,
     async write(event) {
       if ("payload" in event) return await output.add(...formatted(event));
       if (directory === undefined) return;
-      for (const piece of payloadPieces(directory, event.id)) await output.add(piece);
-      if (nul) await output.add(Uint8Array.of(0));
+      let last: Uint8Array | undefined;
+      for (last of payloadPieces(directory, event.id)) await output.add(last);
+      await output.add(...endAfter(last));
     },
   };
 }
 
 async function formatterOf(
   format: string,
-  { nul, isShown, shown }: {
+  { nul, end, shown }: {
     readonly nul: boolean;
-    readonly isShown: boolean;
+    readonly end: Uint8Array;
     readonly shown: (bytes: Uint8Array) => Uint8Array;
   },
 ): Promise<Formatter> {
-  const end = Uint8Array.of(nul ? 0 : NEWLINE);
   // Any text with a brace is a template.
   if (format.includes("{")) {
     const { parseTemplate }: typeof import("./event_template.ts") = await import(
@@ -78,9 +96,6 @@ async function formatterOf(
     return (event) => nul || !template.hasEnd ? [...template.format(event, shown), end] : template.format(event, shown);
   }
   switch (format) {
-    case "raw":
-      if (nul) return ({ payload }) => [shown(payload), end];
-      return ({ payload }) => !isShown || payload.at(-1) === NEWLINE ? [shown(payload)] : [shown(payload), end];
     case "text":
       return (event) => [shown(nul ? textOf(event) : textLineOf(event)), end];
     case "json":

@@ -131,13 +131,14 @@ function briefOptions(table: OptionTable, maxLines: number): string {
   }
 }
 
-/** Returns the first clause of an option's help, with its words and its default. */
-function brief({ help, words }: Option): string {
+/** Returns the first clause of an option's help, with its words, its default and its aliases. */
+function brief({ help, words, aliases }: Option): string {
   const [clause] = help.split("; ");
   const [fallback = ""] = / \(default: [^()]*\)/.exec(help) ?? [];
   const choices = Object.keys(words ?? {}).filter((word) => !clause.includes(word));
   const text = choices.length === 0 ? clause : `${clause}: ${choices.join(", ")}`;
-  return text.includes(fallback) ? text : text + fallback;
+  const also = aliases === undefined ? "" : ` (also ${aliases.join(", ")})`;
+  return (text.includes(fallback) ? text : text + fallback) + also;
 }
 
 /** Returns the names of an option, and the placeholder of its value. */
@@ -152,8 +153,13 @@ function optionLines(table: OptionTable): string {
 }
 
 function wordLines(words: Words): string {
-  const column = Math.max(...Object.keys(words).map((word) => word.length)) + 5;
+  const column = columnAfter(Object.keys(words));
   return Object.entries(words).map(([word, meaning]) => beside(`  ${word}`, meaning, column)).join("");
+}
+
+/** Returns the column for explanations beside indented words. */
+function columnAfter(words: readonly string[]): number {
+  return Math.max(...words.map((word) => word.length)) + 5;
 }
 
 /** Writes an explanation beside a term, or below if the term is too long. */
@@ -171,16 +177,18 @@ function beside(what: string, explanation: string, column: number): string {
  */
 export function overview(subcommands: Subcommands, stream: HelpStream): string {
   const heading = headingFor(stream);
-  const summaries = Object.fromEntries(Object.entries(subcommands).map(([name, { summary }]) => [name, summary]));
+  const column = columnAfter(Object.keys(subcommands));
+  const groups = Object.entries(subcommands).map(([name, { heading: begun, summary }]) =>
+    (begun === undefined ? "" : `\n${heading(`${begun}:`)}\n`) + beside(`  ${name}`, summary, column)
+  );
   return [
     `${heading("Usage:")} ollie SUBCOMMAND [OPTIONS] [ARGUMENTS]\n`,
-    "An event bus that needs nothing running: an event is a file in a directory.\n",
-    `${heading("Subcommands:")}\n${wordLines(summaries)}`,
-    `${heading("Options:")}\n  -h, --help     show this help; after a subcommand, show its help\n` +
-    `  -V, --version  show which version this is\n`,
-    `${heading("Examples:")}\n` +
-    "  echo red | ollie pub /tmp/a color\n      publish an event\n" +
-    "  ollie sub -m /tmp/a\n      print the stored events, then new ones\n",
+    "An event bus that needs nothing running: an event is a file in a directory.",
+    groups.join(""),
+    heading("Examples:"),
+    "  echo red | ollie pub /tmp/a color   # publish an event",
+    "  ollie sub -m /tmp/a                 # print the stored events, then new ones\n",
+    `More: ollie SUBCOMMAND --help, ${MANUAL}, ollie --version`,
   ].join("\n");
 }
 

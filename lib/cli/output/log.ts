@@ -12,13 +12,15 @@ import { type LogDetails, logWith, printError } from "./failure.ts";
 /** `--log` of the servers. */
 export const LOG_OPTION = {
   log: {
+    aliases: ["-f", "--format"],
     value: "FORMAT",
     words: {
       text: "lines for people, the default",
       json: "an object on each line, with time, level, program, message and details",
     },
-    help: "write messages on standard error in this format",
+    help: "log as text or json; the log is on standard error",
   },
+  json: { wordOf: "log", help: "use --log json" },
 } as const satisfies OptionTable;
 
 /** A format of the log. */

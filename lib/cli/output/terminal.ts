@@ -6,6 +6,7 @@
 import { inOneLine, printable } from "../../internal/text/printable.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { writeAllSync } from "../../internal/bytes.ts";
+import { logLine } from "./failure.ts";
 
 /** The columns of a table by their headings. Numbers stand at the right of their column. */
 export type Columns = Readonly<Record<string, "text" | "number">>;
@@ -139,5 +140,32 @@ function write(text: string): void {
     writeAllSync(Deno.stderr, text);
   } catch {
     // Standard error is closed.
+  }
+}
+
+/** Time after which a user wonders why nothing happens, in milliseconds. */
+const PATIENCE_MS = 300;
+
+/** One message on standard error, for a user who reads the output on a terminal. A script gets none. */
+export class TerminalNote {
+  readonly #who: string;
+  #isDue = Deno.stdout.isTerminal() && Deno.stderr.isTerminal();
+
+  /** @param who the program and subcommand */
+  constructor(who: string) {
+    this.#who = who;
+  }
+
+  /** Writes a message, unless this note has written one. */
+  now(message: string): void {
+    if (this.#isDue) logLine(this.#who, message);
+    this.#isDue = false;
+  }
+
+  /** Writes a message after a moment, unless the caller has disposed the result by then. */
+  soon(message: string): Disposable | undefined {
+    if (!this.#isDue) return undefined;
+    const timer = setTimeout(() => this.now(message), PATIENCE_MS);
+    return { [Symbol.dispose]: () => clearTimeout(timer) };
   }
 }

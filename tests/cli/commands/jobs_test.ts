@@ -190,7 +190,7 @@ Deno.test("ollie jobs refuses a wrong command line and creates nothing", async (
     [["delete", missing], 2, "name the work group: delete -g GROUP"],
     [["delete", "-g", "g", missing, "id"], 2, 'unexpected argument "id": delete is for a whole group'],
     [["cancel", missing], 2, "name the jobs to cancel: add --state waiting, or their ids, which ollie jobs list"],
-    [["show", "id"], 2, 'there is no bus at "id": write ollie jobs show BUS ID, or set OLLIE_BUS'],
+    [["show", "id"], 2, "the current directory is not a bus: name one"],
     [["-w", missing], 2, "--watch draws a table on a terminal"],
     [[missing], 1, `cannot read the events in ${missing}: there is no bus`],
   ];

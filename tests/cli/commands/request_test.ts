@@ -51,7 +51,7 @@ Deno.test("ollie request exits with status 124 when no answer arrives in time", 
 });
 
 Deno.test("ollie request refuses a command line without a topic", async () => {
-  const { code, stderr } = await ollie(["request", "upper"]);
+  const { code, stderr } = await ollie(["request", "/tmp/a"]);
   assert.equal(code, 2);
   assert.match(stderr, /name the bus and the topic: BUS TOPIC/);
 });

@@ -97,7 +97,7 @@ Deno.test("a missing directory is an error if only stored events are printed", a
   }
 });
 
-Deno.test("events prints the stored events as sub --all does", async () => {
+Deno.test("events prints the stored events", async () => {
   using directory = temporaryDirectory();
   publishDaily(directory.path, ...COLORS);
   const { code, stdout, stderr } = await ollie(["events", directory.path]);

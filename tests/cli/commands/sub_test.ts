@@ -322,19 +322,10 @@ Deno.test("ollie sub continues when events/ is removed and created again", async
   }
 });
 
-Deno.test("ollie sub warns of a * that is not a wildcard, which matches itself", async () => {
+Deno.test("ollie sub accepts each wildcard, and a + or # within a segment", async () => {
   using directory = temporaryDirectory();
-  const { bus } = await busWith(directory.path, COLORS);
-  await bus.publish("color*", "itself\n");
-  assert.deepEqual(
-    await ollie(["sub", "-e", "color*", directory.path]).then(({ code, stdout, stderr }) => [code, stdout, stderr]),
-    [
-      0,
-      "itself\n",
-      'ollie sub: in the filter "color*", * is not a wildcard: it is one only as a whole segment, or after a colon\n',
-    ],
-  );
-  for (const filter of ["*", "color", "*.a", "a.*.b", "name:*", "name:*.>"]) {
+  await busWith(directory.path, COLORS);
+  for (const filter of ["*", "color", "*.a", "a.*.b", "name:*", "name:*.>", "c++.c#"]) {
     assert.equal((await ollie(["sub", "-W", "0", "-n", "-e", filter, directory.path])).stderr, "", filter);
   }
 });

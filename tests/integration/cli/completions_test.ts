@@ -28,7 +28,7 @@ const ADDRESSES = BACKENDS.filter(({ name, isShared }) => isShared && name !== "
 const BUS = ["--ca", "--channels", "--create-stream", "--keep-events", "--nats-creds", "--stream"];
 
 /** Options of `ollie pub` that none of the lines below has used. */
-const PUB = ["--at", "--cron", "--header", "--id", "--in", "--json", "--retain", "-r", "--tz"];
+const PUB = ["--at", "--cron", "--format", "-f", "--header", "--id", "--in", "--json", "--retain", "-r", "--tz"];
 
 const OFFERS: Offers = [
   ["ollie pu", ["pub"]],
@@ -55,6 +55,11 @@ const OFFERS: Offers = [
   ["ollie pub -lv --data=x -", [...PUB, "--help", ...BUS, "--sync", "--topic", "-h", "-t"]],
   ["ollie pub -ldx -", [...PUB, "--help", ...BUS, "--sync", "--topic", "--verbose", "-h", "-t", "-v"]],
   ["ollie sub -e x --event=y --ev", ["--event"]],
+  ["ollie sub -t x --top", ["--topic"]],
+  ["ollie sub -t x al", ["alpha"]],
+  ["ollie sub --topic x al", ["alpha"]],
+  ["ollie hub -f j", ["json"]],
+  ["ollie hub --format=j", ["--format=json"]],
   ["ollie sub -- -", []],
   // Values of options: words, files, addresses. An option without a value is followed by an operand.
   ["ollie sub --format ", ["json", "raw", "text"]],

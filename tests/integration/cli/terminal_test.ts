@@ -24,13 +24,13 @@ Deno.test("ollie sub shows control characters escaped on a terminal, in every fo
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("n", `${HOSTILE}\n`);
   const env = { BUS: directory.path };
-  assert.equal(await onTerminal('sub "$BUS"', env), `${SHOWN}\n`);
-  assert.equal(await onTerminal('sub -f text "$BUS"', env), `n ${SHOWN}\n`);
-  assert.equal((await onTerminal('sub -0 "$BUS"', env)).replace("\0", ""), `${SHOWN}\n`);
-  const json = await onTerminal('sub -f json "$BUS"', env);
+  assert.equal(await onTerminal('sub --all "$BUS"', env), `${SHOWN}\n`);
+  assert.equal(await onTerminal('sub --all -f text "$BUS"', env), `n ${SHOWN}\n`);
+  assert.equal((await onTerminal('sub --all -0 "$BUS"', env)).replace("\0", ""), `${SHOWN}\n`);
+  const json = await onTerminal('sub --all -f json "$BUS"', env);
   assert(!OBEYED.test(json), json);
   assert.equal(JSON.parse(json).payload, `${HOSTILE}\n`);
-  assert.equal(await onTerminal('sub -f raw "$BUS"', env), `${HOSTILE}\n`);
+  assert.equal(await onTerminal('sub --all -f raw "$BUS"', env), `${HOSTILE}\n`);
   assert.equal((await ollie(["sub", directory.path])).stdout, `${HOSTILE}\n`);
 });
 
@@ -42,6 +42,40 @@ Deno.test("ollie sub ends each payload with a newline on a terminal, in every fo
   assert.equal(await onTerminal('sub --all "$BUS"', env), "one\ntwo\n\n");
   assert.equal(await onTerminal('sub --all -f raw "$BUS"', env), "onetwo\n");
   assert.equal((await ollie(["sub", "--all", directory.path])).stdout, "onetwo\n");
+});
+
+Deno.test("ollie sub says on a terminal that it waits, and that -m follows", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  await using terminal = new Running([
+    "script",
+    "-qec",
+    `${OLLIE.join(" ")} sub -t size ${directory.path}`,
+    "/dev/null",
+  ]);
+  assert.equal(
+    await terminal.stdout.next(),
+    `ollie sub: waiting for the first event on ${directory.path}; -m prints all, and follows new ones\r`,
+  );
+  await bus.publish("size", "big");
+  assert.deepEqual(await terminal.stdout.rest(), ["big\r"]);
+});
+
+Deno.test("ollie sub names -m after a stored event, unless its output goes to a program", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publish("color", "red");
+  const env = { BUS: directory.path };
+  assert.match(await onTerminal('sub "$BUS"', env), /^ollie sub: .*; -m prints all, and follows new ones$/m);
+  assert.equal(await onTerminal('sub "$BUS" | cat', env), "red");
+});
+
+Deno.test("ollie request says on a terminal how long it waits", async () => {
+  using directory = temporaryDirectory();
+  const command = `${OLLIE.join(" ")} request -d x ${directory.path} size`;
+  await using terminal = new Running(["script", "-qec", command, "/dev/null"]);
+  assert.equal(await terminal.stdout.next(), "ollie request: waiting for an answer, for at most 30s\r");
 });
 
 Deno.test("ollie sub escapes the fields of a template on a terminal", async () => {

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { type DescribedCommand, namesOf } from "../../options/command.ts";
+import { namesOf } from "../../options/args.ts";
+import type { DescribedCommand } from "../../options/command.ts";
 import { type Offer, offersOf, quoted, subcommandWords } from "./offer.ts";
 
 /**
@@ -47,14 +48,14 @@ ${engine}`;
 }
 
 function namesCase({ name, options }: DescribedCommand): string {
-  const names = Object.entries(options).flatMap(([long, { short }]) => namesOf(long, short));
+  const names = Object.entries(options).flatMap(([long, option]) => namesOf(long, option));
   return `    ${quoted(name)}) names=(${names.map(quoted).join(" ")}) ;;\n`;
 }
 
 function optionCases({ name, options }: DescribedCommand): string[] {
-  return Object.entries(options).map(([long, { short, value, many }]) => {
-    const patterns = namesOf(long, short).map((spelt) => quoted(`${name} ${spelt}`));
-    const takes = value === undefined ? "" : ` takes=${quoted(many ? "=*" : "=")}`;
+  return Object.entries(options).map(([long, option]) => {
+    const patterns = namesOf(long, option).map((spelt) => quoted(`${name} ${spelt}`));
+    const takes = option.value === undefined ? "" : ` takes=${quoted(option.many ? "=*" : "=")}`;
     return `    ${patterns.join(" | ")}) option=${quoted(`--${long}`)}${takes} ;;\n`;
   });
 }

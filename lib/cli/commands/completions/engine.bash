@@ -100,7 +100,8 @@ _ollie() {
   if [[ -n $value ]]; then
     _ollie_value "$subcommand" "$value" ''
   elif [[ -n $options && $current == --*=* ]]; then
-    _ollie_value "$subcommand" "${current%%=*}" "${current%%=*}="
+    _ollie_option "$subcommand" "${current%%=*}"
+    _ollie_value "$subcommand" "$option" "${current%%=*}="
   elif [[ -n $options && $current == -* ]]; then
     _ollie_names "$subcommand"
     for word in "${names[@]}"; do

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { HELP_OPTION } from "../../options/args.ts";
+import { HELP_OPTION, namesOf } from "../../options/args.ts";
 import type { DescribedCommand, Words } from "../../options/command.ts";
 import { type Offer, offersOf, quotedForFish as quoted, subcommandWords } from "./offer.ts";
 
@@ -75,8 +75,9 @@ ${commands.flatMap(completeLines).join("\n")}
 
 function optionsCase({ name, options }: DescribedCommand): string {
   const entries = Object.entries(options);
-  const specs = entries.map(([long, { short, value }]) =>
-    quoted(`${short === undefined ? "" : `${short}/`}${long}${value === undefined ? "" : "=+"}`)
+  const specs = entries.flatMap(([long, { short, aliases = [], value }]) =>
+    [short === undefined ? long : `${short}/${long}`, ...aliases.map((alias) => alias.replace(/^-+/, ""))]
+      .map((names) => quoted(value === undefined ? names : `${names}=+`))
   );
   const many = entries.filter(([, { many }]) => many).map(([long]) => quoted(long));
   const lines = [`set options ${specs.join(" ")}`, ...many.length === 0 ? [] : [`set many ${many.join(" ")}`]];
@@ -89,9 +90,12 @@ function completeLines(command: DescribedCommand): string[] {
   const hasLines = (place: string) => valueCommand(offers.get(place)).length > 0;
   const argumentsAt = (place: string) => hasLines(place) ? ` -a ${quoted(`(__ollie_value ${quoted(place)})`)}` : "";
   return [
-    ...Object.entries(options).map(([long, { short, value, help }]) => {
+    ...Object.entries(options).map(([long, option]) => {
+      const { value, help } = option;
       const place = `${name} --${long}`;
-      const names = `${short === undefined ? "" : ` -s ${quoted(short)}`} -l ${quoted(long)}`;
+      const names = namesOf(long, option).map((spelt) =>
+        spelt.startsWith("--") ? ` -l ${quoted(spelt.slice(2))}` : ` -s ${quoted(spelt.slice(1))}`
+      ).join("");
       const files = offers.get(place)?.files === "files" ? " -r -F" : " -x";
       const taken = value === undefined ? "" : files + argumentsAt(place);
       return `complete -c ollie -n ${quoted(`__ollie_wants ${name} ${long}`)}${names}${taken} -d ${quoted(help)}`;

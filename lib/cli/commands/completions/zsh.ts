@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { HELP_OPTION } from "../../options/args.ts";
-import { type DescribedCommand, namesOf, type Option, type Words } from "../../options/command.ts";
+import { HELP_OPTION, namesOf } from "../../options/args.ts";
+import type { DescribedCommand, Option, Words } from "../../options/command.ts";
 import { type Offer, offersOf, quoted, subcommandWords } from "./offer.ts";
 
 /**
@@ -73,8 +73,9 @@ function argumentsCase({ name, options, operands }: DescribedCommand): string {
   return `    ${quoted(name)})\n      _arguments -s -S ${specs.join(" \\\n        ")} ;;\n`;
 }
 
-function optionSpec(command: string, long: string, { short, value, many, help }: Option): string {
-  const names = namesOf(long, short);
+function optionSpec(command: string, long: string, option: Option): string {
+  const { value, many, help } = option;
+  const names = namesOf(long, option);
   const spelt = value === undefined ? names : names.map((name) => `${name}${name.startsWith("--") ? "=" : "+"}`);
   const alternatives = spelt.length === 1 ? spelt[0] : `{${spelt.join(",")}}`;
   const taken = value === undefined ? "" : `:${valueSpec(command, value, `--${long}`)}`;

@@ -6,7 +6,7 @@
 import { findBackend, pathOfBus } from "../../../backends/registry.ts";
 import { withoutLogin } from "../../../bus/address.ts";
 import { printable } from "../../../internal/text/printable.ts";
-import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
@@ -18,7 +18,7 @@ import { printAnswer } from "../../output/stdout.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";
 
 const options = {
-  json: { help: "print each check as an object, on a line; it has check, level, found and remedy" },
+  ...formatOptions("an object for each check, on a line, with check, level, found and remedy"),
   ...HELP_OPTION,
 } as const;
 

@@ -3,15 +3,14 @@
  *
  * @module
  */
-import { existsSync } from "node:fs";
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
-import { isPath } from "../../../bus/address.ts";
 import type { Bus } from "../../../bus/bus.ts";
 import { BusError } from "../../../bus/errors.ts";
 import { safeJson } from "../../../bus/event/json.ts";
 import { JOB_STATES, type JobState, type WorkGroups } from "../../../bus/work.ts";
 import { UsageError } from "../../errors.ts";
-import { HELP_OPTION, nearest, parseArgs, printHelp } from "../../options/args.ts";
+import { mayBeBus, splitAction } from "../../options/action.ts";
+import { formatOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
@@ -56,6 +55,8 @@ const STATES = {
   cancelled: "was cancelled by an operator",
 } as const satisfies Record<JobState, string>;
 
+const FORMAT_OPTIONS = formatOptions("an object for each group or job, on a line");
+
 const options = {
   group: { short: "g", value: "GROUP", help: "name the group (default: the only one)" },
   state: {
@@ -65,9 +66,11 @@ const options = {
     many: true,
     help: "take the jobs in STATE; it may be repeated, and takes the place of IDs",
   },
-  follow: { short: "f", help: "print new logs until the job has ended" },
+  follow: { short: "f", help: "print new logs until the job has ended; -f json and -f text are --format" },
   watch: { short: "w", help: "show a table that follows changes, until Ctrl-C" },
-  json: { help: "print each group or job as an object, on a line" },
+  ...FORMAT_OPTIONS,
+  // `-f` follows, as in `tail -f`, unless a format is next.
+  format: { ...FORMAT_OPTIONS.format, short: undefined },
   ...HELP_OPTION,
 } as const;
 type Values = OptionValues<typeof options>;
@@ -103,10 +106,12 @@ of an attempt's output. NATS and Redis keep no attempts and no output.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  const isFormat = (word?: string) => word !== undefined && Object.hasOwn(options.format.words, word);
+  const spelt = args.map((arg, at) => arg === "-f" && isFormat(args[at + 1]) ? "--format" : arg);
+  const { values, given, operands } = parseArgs(options, spelt, BACKEND_OPTIONS);
   if (values.help) return await printHelp(command);
-  const action = isAction(operands[0]) ? operands[0] : undefined;
-  const [operand, ...ids] = action === undefined ? operands : withBus(action, operands.slice(1));
+  const [action, rest] = splitAction(ACTIONS, operands);
+  const [operand, ...ids] = action === undefined ? rest : withBus(action, rest);
   checkIds(values, action, operand ?? "BUS", ids);
   const address = busAddress(operand);
   checkOptions(values, action);
@@ -136,10 +141,6 @@ export async function run(args: readonly string[]): Promise<number> {
   return await changeJobs(group, action, named);
 }
 
-function isAction(word: string | undefined): word is Action {
-  return word !== undefined && Object.hasOwn(ACTIONS, word);
-}
-
 function isForGroup(action: Action | undefined): action is "pause" | "resume" | "delete" {
   return action === "pause" || action === "resume" || action === "delete";
 }
@@ -147,8 +148,7 @@ function isForGroup(action: Action | undefined): action is "pause" | "resume" | 
 /** Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no file. */
 function withBus(action: Action, operands: readonly string[]): readonly string[] {
   const [first = ""] = operands;
-  const isId = isPath(first) && !first.includes("/") && !existsSync(first);
-  if (!isId || action === "list" || isForGroup(action)) return operands;
+  if (mayBeBus(first) || action === "list" || isForGroup(action)) return operands;
   return [busAddress(undefined), ...operands];
 }
 
@@ -161,7 +161,7 @@ function checkIds({ state }: Values, action: Action | undefined, address: string
   }
   const unexpected = `unexpected argument ${JSON.stringify(ids[0])}`;
   if (action === undefined) {
-    const meant = nearest(address, Object.keys(ACTIONS)) ?? "show";
+    const meant = Object.hasOwn(ACTIONS, ids[0]) ? ids[0] : "show";
     throw new UsageError(`${unexpected}: write an action, such as ${meant}, before the bus`);
   }
   if (action === "list") throw new UsageError(`${unexpected}: list takes no ID; use show for a job`);
@@ -177,7 +177,9 @@ function checkOptions({ group, state, follow, watch, json }: Values, action: Act
   if (action === "delete" && group === undefined) throw new UsageError("name the work group: delete -g GROUP");
   if (state.length > 0 && isForGroup(action)) throw new UsageError(`${action} is for a whole group: omit --state`);
   if (follow && action !== "logs") throw new UsageError("--follow goes with logs; a table follows with --watch");
-  if (json && action === "logs") throw new UsageError("logs prints text; use show --json for the output as JSON");
+  if (json && !isList && action !== "show") {
+    throw new UsageError(`${action} prints text; use show --json for a job and its output as JSON`);
+  }
   if (watch && (!isList || json || !Deno.stdout.isTerminal())) {
     throw new UsageError("--watch draws a table on a terminal, and goes with neither --json nor an action but list");
   }

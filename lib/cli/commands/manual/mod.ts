@@ -6,12 +6,11 @@
 import { BACKENDS } from "../../../backends/registry.ts";
 import type { Backend } from "../../../bus/backend.ts";
 import { VERSION } from "../../../internal/version.ts";
-import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { checkOperands, HELP_OPTION, namesOf, parseArgs, printHelp } from "../../options/args.ts";
 import {
   type Command,
   describeAll,
   type DescribedCommand,
-  namesOf,
   type OptionTable,
   type Subcommands,
   type Words,
@@ -133,8 +132,9 @@ function backendVariables(): Words {
 function optionList(table: OptionTable, marker: Marker): string {
   // Every subcommand has --help, which the page explains once.
   const own = Object.entries(table).filter(([name]) => name !== "help");
-  return own.map(([name, { short, value, words, help }]) => {
-    const spelt = namesOf(name, short).map(bold).join(", ");
+  return own.map(([name, option]) => {
+    const { value, words, help } = option;
+    const spelt = namesOf(name, option).map(bold).join(", ");
     const taken = value === undefined ? "" : ` ${marker.mark(value)}`;
     return explained(spelt + taken, marker.mark(help)) + (words === undefined ? "" : indented(wordList(words, marker)));
   }).join("");
@@ -171,7 +171,10 @@ const FILTERS: Words = {
   ">": "as the last segment: one segment or more",
   "name:*": "as a segment: name:ID, with any ID",
   "* or >": "alone: every event",
-  "anything else": "itself, exactly: color* is not a pattern, color.* and color:* are",
+  "anything else": "itself, exactly",
+  "\\color/#, \\color*":
+    "the topic after the backslash. Without it, ollie refuses a FILTER with a wildcard of MQTT or " +
+    "of a shell, and names the right one",
 };
 
 /** Exit statuses. */

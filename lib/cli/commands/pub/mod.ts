@@ -12,8 +12,8 @@ import { checkTopic } from "../../../bus/event/topic.ts";
 import { RETAIN_HEADER } from "../../../bus/retained.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
 import { reasonOf } from "../../../internal/errors.ts";
-import { HELP_OPTION, printHelp } from "../../options/args.ts";
-import { BUS_VARIABLE, busAddress, findBus, parseBusArgs, shellWord } from "../../options/bus.ts";
+import { HELP_OPTION, JSON_OPTION, printHelp } from "../../options/args.ts";
+import { BUS_VARIABLE, busAddress, findBus, looksLikeBus, parseBusArgs, shellWord } from "../../options/bus.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { optionalVariable, traceOf } from "../../options/environment.ts";
@@ -24,7 +24,13 @@ const options = {
   topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },
   data: { short: "d", value: "TEXT", help: "publish TEXT instead of standard input" },
   lines: { short: "l", help: "publish each line of standard input; each as it comes, without its newline" },
-  json: { help: "publish each line of standard input, an event in JSON; ollie events -f json prints such lines" },
+  format: {
+    short: "f",
+    value: "FORMAT",
+    words: { raw: "the payload", json: "an event on each line, as ollie events -f json prints them" },
+    help: "read raw, or events as lines of json (default: raw)",
+  },
+  ...JSON_OPTION,
   header: {
     value: "NAME=VALUE",
     many: true,
@@ -168,21 +174,18 @@ export function targetOf(
   operands: readonly string[],
   { topic, data }: { readonly topic?: string; readonly data?: string },
 ): string {
-  const line = (bus: string, [topic, ...payload]: readonly string[]) => {
+  const line = (bus: string, [topic = "", ...payload]: readonly string[]) => {
     const text = [...data === undefined ? [] : [data], ...payload];
     return [who, ...text.length > 0 ? ["-d", shellWord(text.join(" "))] : [], bus, shellWord(topic)].join(" ");
   };
   const [first, ...others] = operands;
   const named = topic === undefined ? [] : [topic];
   const anyBus = optionalVariable(BUS_VARIABLE) === undefined ? "/tmp/a" : `"$${BUS_VARIABLE}"`;
-  // A bus that is written last is a path, or has a scheme.
-  const isBusLast = others.length > 0 && /^\.{0,2}\/|:\/\/|^(?:unix|tcp):/.test(others[others.length - 1]);
-  const meant = first === undefined
-    ? undefined
-    : isBusLast
-    ? line(shellWord(others[others.length - 1]), [...named, ...operands.slice(0, -1)])
+  const last = others.at(-1) ?? "";
+  const meant = looksLikeBus(last)
+    ? line(shellWord(last), [...named, ...operands.slice(0, -1)])
     : line(anyBus, [...named, ...operands]);
-  const address = busAddress(first, { instead: `to publish, write ${meant}` });
+  const address = busAddress(first, { instead: `write ${meant}` });
   const [, payload] = [...named, ...others];
   if (payload === undefined) return address;
   throw new UsageError(

@@ -5,11 +5,11 @@
  * @module
  */
 import { checkGroupName, HISTORY, type Rate, type WorkOptions, type WorkOrder } from "../../../bus/work.ts";
-import { filterList } from "../../../filter/filter.ts";
 import { messageOf } from "../../../internal/errors.ts";
 import { parseDuration as parseDurationText } from "../../../internal/text/duration.ts";
 import { parseWord } from "../../options/args.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
+import { FILTER_OPTION, parseFilters } from "../../options/filters.ts";
 import { UsageError } from "../../errors.ts";
 import { parseCount, parseDuration, parseTimeout } from "../../options/quantity.ts";
 
@@ -22,7 +22,7 @@ const MAX_STATUS = 255;
 /** Options of a handler, on the command line and in a file. */
 export const HANDLER_OPTIONS = {
   group: { short: "g", value: "GROUP", help: "join this work group; it is created if it is missing" },
-  event: { short: "e", value: "FILTER", many: true, help: "handle events whose topic matches (default: all)" },
+  event: { ...FILTER_OPTION, help: "handle only matching events; without it, a new group handles all" },
   new: { short: "n", help: "begin a new group without the stored events" },
   jobs: { short: "j", value: "N", help: "run up to N commands at a time (default: 1)" },
   timeout: { value: "DURATION", help: "end a command that takes longer; that is a failure" },
@@ -92,7 +92,7 @@ export function readHandler(
   return {
     command,
     group,
-    filters: event.length === 0 ? undefined : filterList(event),
+    filters: event.length === 0 ? undefined : parseFilters(event),
     concurrency: parseCount(jobs ?? "1", "--jobs"),
     timeoutMs: timeout === undefined ? undefined : parseTimeout(timeout, "--timeout"),
     deadOn: values["dead-on"].map(parseStatus),

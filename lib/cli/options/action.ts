@@ -1,0 +1,30 @@
+/**
+ * The first operand of `ollie jobs` and `ollie later`, which is an action or already the BUS.
+ *
+ * @module
+ */
+import { existsSync } from "node:fs";
+import { isPath } from "../../bus/address.ts";
+import { parseWord } from "./args.ts";
+import type { Words } from "./command.ts";
+
+/**
+ * Separates the action from the other operands.
+ *
+ * @param actions all actions
+ * @param operands of the subcommand
+ * @throws {UsageError} If the first operand is neither an action nor a bus. The error names the actions.
+ */
+export function splitAction<Actions extends Words>(
+  actions: Actions,
+  operands: readonly string[],
+): [action: keyof Actions & string | undefined, rest: readonly string[]] {
+  const [first, ...rest] = operands;
+  const isAction = first !== undefined && (Object.hasOwn(actions, first) || !mayBeBus(first));
+  return isAction ? [parseWord(actions, first, "ACTION"), rest] : [undefined, operands];
+}
+
+/** Whether an operand has a scheme or a slash, or names a file. */
+export function mayBeBus(operand: string): boolean {
+  return !isPath(operand) || operand.includes("/") || existsSync(operand);
+}
