@@ -19,6 +19,7 @@ const LOOPBACK = "127.0.0.1";
  * Parses an address.
  *
  * @param address `unix:PATH`, `tcp:HOST:PORT` or `tcp:PORT`; with `!` in place of each `:`, as Plan 9 writes it, too
+ * @param hostname the host of an address that has none
  * @throws {BusError} If it has another form.
  *
  * @example
@@ -30,7 +31,7 @@ const LOOPBACK = "127.0.0.1";
  * assert.deepEqual(parseNinepAddress("tcp:[::1]:5640"), { transport: "tcp", hostname: "::1", port: 5640 });
  * ```
  */
-export function parseNinepAddress(address: string): NinepAddress {
+export function parseNinepAddress(address: string, hostname: string = LOOPBACK): NinepAddress {
   const [, path] = /^unix[:!](.+)$/s.exec(address) ?? [];
   if (path !== undefined) return { transport: "unix", path };
   const [, named, digits] = /^tcp[:!](?:(\[[^\]]+\]|[^:!]*)[:!])?(\d+)$/.exec(address) ?? [];
@@ -38,7 +39,7 @@ export function parseNinepAddress(address: string): NinepAddress {
   if (digits === undefined || port > 65_535) {
     throw new BusError(`${JSON.stringify(address)} is not a 9P address; write unix:PATH or tcp:HOST:PORT`);
   }
-  return { transport: "tcp", hostname: withoutBrackets(named ?? "") || LOOPBACK, port };
+  return { transport: "tcp", hostname: withoutBrackets(named ?? "") || hostname, port };
 }
 
 /**

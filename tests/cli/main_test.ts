@@ -196,7 +196,7 @@ Deno.test("clients and servers of 9P drop the permissions that they no longer ne
   const run = [Deno.execPath(), "run", "--quiet", "--no-check", "--unstable-worker-options", "-A", file];
   const server = new Running([...run, "serve9p", "--listen", socket, `${directory.path}/bus`]);
   await using _ = server;
-  assert.equal(await server.stderr.next(), `ollie serve9p: listening on ${socket}`);
+  assert.equal(await server.listening(), socket);
   for (const args of [["pub", socket], ["sub", "-W", "100ms", socket], ["9p", "-a", socket, "ls", "/"]]) {
     const [program, ...rest] = [...run, ...args];
     const { stderr } = await new Deno.Command(program, { args: rest, stdin: "null" }).output();
@@ -208,9 +208,7 @@ Deno.test("clients and servers of 9P drop the permissions that they no longer ne
 
   for (const args of [["serve9p", "--listen", "tcp:127.0.0.1:0"], ["hub", "--listen", "127.0.0.1:0"]]) {
     await using server = new Running([...run, ...args, `${directory.path}/bus`]);
-    const line = await server.stderr.next() ?? "";
-    // A hub first connects to its own port, to reserve it.
-    assert.match(line.startsWith("connect ") ? await server.stderr.next() ?? "" : line, /: listening on /);
+    await server.listening();
     server.signal("SIGTERM");
     assert.equal(await server.stderr.next(), "removeSignalListener ");
   }
@@ -245,7 +243,7 @@ Deno.test("a client of a hub keeps the permission for the network, and for files
   }
   const socket = `${directory.path}/s`;
   await using server = new Running([...OLLIE, "serve9p", "--listen", `unix:${socket}`, hub.url]);
-  assert.equal(await server.stderr.next(), `ollie serve9p: listening on unix:${socket}`);
+  assert.equal(await server.listening(), `unix:${socket}`);
   assert(exists(socket));
   server.signal("SIGTERM");
   assert.equal((await server.status).code, 0);

@@ -117,6 +117,16 @@ export class Running implements AsyncDisposable {
     throw new Error(`ollie link said ${line}`);
   }
 
+  /** Waits until a server listens, and returns its next address. Skips the lines before that. */
+  async listening(): Promise<string> {
+    const said = [];
+    for (let line; (line = await this.stderr.next()) !== undefined; said.push(line)) {
+      const [, address] = /^ollie \w+: listening on (.*?)( \((transport \w+|9P|MQTT|ntfy)\))?$/.exec(line) ?? [];
+      if (address !== undefined) return address;
+    }
+    throw new Error(`the server ended before it listened: ${said.join("\n")}`);
+  }
+
   /** Its process id. */
   get pid(): number {
     return this.#child.pid;
@@ -172,16 +182,12 @@ export async function startListening(
   args: readonly string[],
 ): Promise<{ running: Running; address: string }> {
   const running = new Running([...OLLIE, subcommand, ...args]);
-  const begins = `ollie ${subcommand}: listening on `;
-  const said = [];
-  for (let line; (line = await running.stderr.next()) !== undefined;) {
-    if (line.startsWith(begins)) {
-      return { running, address: line.slice(begins.length).replace(/ \(transport .*\)$/, "") };
-    }
-    said.push(line);
+  try {
+    return { running, address: await running.listening() };
+  } catch (error) {
+    await running[Symbol.asyncDispose]();
+    throw error;
   }
-  await running[Symbol.asyncDispose]();
-  throw new Error(`ollie ${subcommand} ended before it listened: ${said.join("\n")}`);
 }
 
 /** Starts `ollie serve9p` and waits until it listens. Also returns its address. */

@@ -15,6 +15,7 @@ import { execute, type Row } from "./measure.ts";
 import { nats } from "./nats.ts";
 import { ndjson } from "./ndjson.ts";
 import { ninep } from "./ninep.ts";
+import { oneProcess } from "./one_process.ts";
 import { redis } from "./redis.ts";
 import { REPORT, tableOf, withFigures } from "./report.ts";
 import { describeSetup } from "./setup.ts";
@@ -35,6 +36,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<Row[]>>> = {
   filters,
   ninep,
   hub,
+  oneProcess,
   restart,
   resume,
   fanout,

@@ -93,8 +93,14 @@ export const USES: readonly Use[] = [
     flags: { read: "lib,/tmp/a,/home/me", write: "/tmp/a", net: "127.0.0.1:8080" },
   },
   {
+    args: "hub --listen 8080 --9p 5640 --mqtt 1883 /tmp/a",
+    may: "nothing; its worker: read and write `/tmp/a`, and use these three ports of `127.0.0.1`",
+    flags: { read: "lib,/tmp/a", write: "/tmp/a", net: "127.0.0.1:8080,127.0.0.1:5640,127.0.0.1:1883" },
+  },
+  {
     args: "hub --iroh --listen 8080 /tmp/a",
-    may: "nothing; its worker: as above; the library of Iroh, outside the worker, uses the network all the same",
+    may:
+      "nothing; its worker: as without `--iroh`; the library of Iroh, outside the worker, uses the network all the same",
     flags: {
       read: "lib,/tmp/a,/usr/bin/ldd",
       write: "/tmp/a",

@@ -6,26 +6,53 @@
 import { UsageError } from "../errors.ts";
 import { type NinepAddress, parseNinepAddress } from "../../ninep/address.ts";
 import { messageOf } from "../../internal/errors.ts";
-import { withoutBrackets } from "../../internal/network/address.ts";
+
+/** A host and a port. An IPv6 address has no brackets. */
+export type TcpAddress = Extract<NinepAddress, { transport: "tcp" }>;
 
 /**
- * Parses the value of an option.
+ * Parses an address to listen at.
  *
  * @param option the option, such as `--listen`, for the error
- * @param text `HOST:PORT` or `PORT`
- * @returns the port, and the host if there is one; an IPv6 address has no brackets
- * @throws {UsageError} If it is neither.
+ * @param text `PORT`, `:PORT` or `HOST:PORT`, each also after `tcp:`; or `unix:PATH`
+ * @param hostname the host if the text has none; by default, 127.0.0.1
+ * @throws {UsageError} If it has another form.
  */
-export function parseListen(option: string, text: string): { readonly hostname?: string; readonly port: number } {
-  const [, hostname, digits] = /^(?:(\[[^\]]+\]|[^:]+):)?(\d+)$/.exec(text) ?? [];
-  const port = Number(digits);
-  if (digits === undefined || port > 65_535) {
+export function parseListen(option: string, text: string, hostname?: string): NinepAddress {
+  try {
+    return parseNinepAddress(/^(tcp|unix)[:!]/.test(text) ? text : `tcp:${text}`, hostname);
+  } catch {
     throw new UsageError(
       `${option} takes HOST:PORT or PORT (65535 at most), such as 8080, 0.0.0.0:8080 (every address) or [::1]:8080, ` +
-        `not ${JSON.stringify(text)}`,
+        `not ${JSON.stringify(text)}; 9P also takes unix:PATH`,
     );
   }
-  return { hostname: hostname && withoutBrackets(hostname), port };
+}
+
+/**
+ * Parses an address as {@linkcode parseListen} does, for another protocol than 9P.
+ *
+ * @throws {UsageError} If it is not an address, or is `unix:PATH`. Clients of Ollie speak 9P to such an address.
+ */
+export function parseListenPort(option: string, text: string, hostname?: string): TcpAddress {
+  const address = parseListen(option, text, hostname);
+  if (address.transport === "tcp") return address;
+  throw new UsageError(
+    `cannot use ${option} ${text}: only 9P is served at a Unix socket; ` +
+      `name a port, which only this machine can reach, or use ollie hub --9p ${text}`,
+  );
+}
+
+/**
+ * Parses the permissions of a Unix socket.
+ *
+ * @param option the option, for the error
+ * @param text such as `660`
+ * @throws {UsageError} If it is not three octal digits.
+ */
+export function parseMode(option: string, text: string): number {
+  if (/^0?[0-7]{3}$/.test(text)) return parseInt(text, 8);
+  throw new UsageError(`${option} takes three octal digits such as 600 or 660, not ${JSON.stringify(text)}`);
 }
 
 /**
@@ -43,16 +70,15 @@ export function parseOrigin(text: string): string {
 }
 
 /**
- * Parses an address.
+ * Parses the address of a 9P server, for a client.
  *
  * @param text the argument
- * @param who the start of the error, such as the option with the address
  * @throws {UsageError} If it is not such an address.
  */
-export function parseServerAddress(text: string, who = ""): NinepAddress {
+export function parseServerAddress(text: string): NinepAddress {
   try {
     return parseNinepAddress(text);
   } catch (error) {
-    throw new UsageError(`${who}${messageOf(error)}`);
+    throw new UsageError(messageOf(error));
   }
 }

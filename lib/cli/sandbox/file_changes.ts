@@ -4,44 +4,41 @@
  *
  * @module
  */
-import type { TokenVerifier } from "../../auth/access.ts";
+import { firstOf, type TokenVerifier } from "../../auth/access.ts";
 import { Tokens, TokensError } from "../../auth/tokens.ts";
 import { BusError } from "../../bus/errors.ts";
 import type { Certificate } from "../../internal/network/listener.ts";
 import { CommandError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
-import { reportNothingToReload } from "./reload.ts";
-import type { HubFiles } from "./server_files.ts";
+import type { ServerFiles } from "./server_files.ts";
 
-/** A server whose tokens and certificate can be replaced. */
+/** An interface whose tokens and certificate can be replaced. */
 export interface ReloadableServer {
   changeTokens(tokens: TokenVerifier): Promise<void>;
   changeCertificate(certificate: Certificate): void;
 }
 
-/** The files of a server. */
-export interface FollowedFiles {
+/** The files of a server, and the options for its tokens. */
+export interface TokenSettings {
   /** The contents with which it was started. */
-  readonly files: HubFiles;
+  readonly files: ServerFiles;
   /** Receives the contents again when they may have changed. */
   readonly changes: MessagePort;
+  /** Further certificates to trust at the URL of `--jwks`, PEM. */
+  readonly keysCa: string | undefined;
+  /** Whether to log connections, and what the server refuses. */
+  readonly verbose: boolean | undefined;
 }
 
 /**
  * Uses the new contents of files. If they have an error, logs it, and the server keeps the old contents.
  *
  * @param who the program and subcommand, for standard error
- * @param served the server
- * @param followed its files
- * @param readTokens parses the files of tokens
+ * @param interfaces those of the server
+ * @param settings its files
  */
-export function followChanges(
-  who: string,
-  served: ReloadableServer,
-  { files, changes }: FollowedFiles,
-  readTokens: (files: HubFiles) => Promise<TokenVerifier | undefined>,
-): void {
-  let { tls } = files;
+export function followChanges(who: string, interfaces: readonly ReloadableServer[], settings: TokenSettings): void {
+  let { tls } = settings.files;
   const attempt = async (use: () => void | Promise<void>, done: string) => {
     try {
       await use();
@@ -51,42 +48,60 @@ export function followChanges(
       logLine(who, `${error.message}; the server keeps the old contents`);
     }
   };
-  const change = async (files: HubFiles) => {
+  const change = async (files: ServerFiles) => {
     const tokens = [files.tokens, files.jwt].flatMap((source) => source === undefined ? [] : [source.file]);
     if (tokens.length > 0) {
       await attempt(async () => {
-        const changed = await readTokens(files);
-        if (changed !== undefined) await served.changeTokens(changed);
+        const changed = await readTokens(who, { ...settings, files });
+        if (changed !== undefined) await Promise.all(interfaces.map((served) => served.changeTokens(changed)));
       }, `reloaded ${tokens.join(" and ")}`);
     }
     const certificate = files.tls;
-    if (certificate === undefined && tokens.length === 0) reportNothingToReload(who);
+    if (certificate === undefined && tokens.length === 0) {
+      logLine(who, "there is nothing to read again: this server has neither tokens nor a certificate");
+    }
     if (certificate === undefined || (certificate.cert === tls?.cert && certificate.key === tls.key)) return;
     await attempt(() => {
-      served.changeCertificate(certificate);
+      for (const served of interfaces) served.changeCertificate(certificate);
       tls = certificate;
     }, "new connections get the new certificate");
   };
   // One after another: otherwise the older tokens could replace the newer ones.
   let changed = Promise.resolve();
-  changes.onmessage = ({ data }: MessageEvent<HubFiles>) => {
+  settings.changes.onmessage = ({ data }: MessageEvent<ServerFiles>) => {
     changed = changed.then(() => change(data));
   };
 }
 
 /**
- * Parses the file of `--tokens`. Logs if it has no token.
+ * Parses the file of `--tokens`, and the keys of `--jwks`. Logs if the file has no token.
  *
  * @param who the program and subcommand, for standard error
- * @param files the contents of the files
- * @returns `undefined` if the server has no such file
- * @throws {CommandError} If the file has an error.
+ * @param settings the contents of the files
+ * @returns `undefined` if the server asks for no token
+ * @throws {CommandError} If a file has an error.
  */
-export async function readTokenFile(who: string, { tokens }: HubFiles): Promise<Tokens | undefined> {
-  if (tokens === undefined) return undefined;
-  const parsed = await parseTokenSource(`--tokens ${tokens.file}`, () => Tokens.parse(tokens.text));
-  if (parsed.size === 0) logLine(who, `--tokens ${tokens.file} has no token; ollie token add writes one`);
-  return parsed;
+export async function readTokens(who: string, settings: TokenSettings): Promise<TokenVerifier | undefined> {
+  const { files: { tokens, jwt }, keysCa, verbose } = settings;
+  const verifiers: TokenVerifier[] = [];
+  if (tokens !== undefined) {
+    const parsed = await parseTokenSource(`--tokens ${tokens.file}`, () => Tokens.parse(tokens.text));
+    if (parsed.size === 0) logLine(who, `--tokens ${tokens.file} has no token; ollie token add writes one`);
+    verifiers.push(parsed);
+  }
+  if (jwt !== undefined) {
+    // Load the library only if it is needed. The worker may read no modules, so write the name as a literal: Deno then
+    // loads the module in advance.
+    const { JwtTokens } = await import("../../auth/jwt_tokens.ts");
+    const options = {
+      ...jwt.options,
+      ca: keysCa,
+      onRefused: verbose ? (reason: string) => logLine(who, `refused a request: ${reason}`) : undefined,
+      onKeysFailed: (reason: string) => logLine(who, `cannot read the keys of --jwks: ${reason}`, { level: "warning" }),
+    };
+    verifiers.push(await parseTokenSource(`--jwks ${jwt.file}`, () => new JwtTokens(options)));
+  }
+  return verifiers.length === 0 ? undefined : firstOf(verifiers);
 }
 
 /**
@@ -96,10 +111,7 @@ export async function readTokenFile(who: string, { tokens }: HubFiles): Promise<
  * @param parse parses the text of the file
  * @throws {CommandError} If the text has an error.
  */
-export async function parseTokenSource<Parsed>(
-  source: string,
-  parse: () => Parsed | Promise<Parsed>,
-): Promise<Parsed> {
+async function parseTokenSource<Parsed>(source: string, parse: () => Parsed | Promise<Parsed>): Promise<Parsed> {
   try {
     return await parse();
   } catch (error) {

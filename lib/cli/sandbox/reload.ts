@@ -56,15 +56,6 @@ export function reloadOnChange(who: string, paths: readonly string[], reload: ()
 }
 
 /**
- * Logs that a server has received SIGHUP and has no files.
- *
- * @param who the program and subcommand
- */
-export function reportNothingToReload(who: string): void {
-  logLine(who, "there is nothing to read again: this server has neither tokens nor a certificate");
-}
-
-/**
  * Describes the present versions of files. A replaced file has another inode number, and a changed file has another
  * time. The permissions count, too, since the server may have failed to read the file because of them.
  */

@@ -1,6 +1,6 @@
 /**
- * The files that a server reads at its start, and again when they change: its certificate, its tokens, and for
- * `ollie hub` the keys of JSON Web Tokens.
+ * The files that a server reads at its start, and again when they change: its certificate, its tokens, and the keys
+ * of JSON Web Tokens.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { readOptionFile } from "../options/file.ts";
 import { logLine } from "../output/failure.ts";
 import { reloadOnChange } from "./reload.ts";
 
-/** The options that name files, and those that say how the hub checks JSON Web Tokens. */
+/** The options that name files, and those that say how a server checks JSON Web Tokens. */
 export const FILE_OPTIONS = {
   cert: { value: "FILE", help: "speak TLS, with this certificate chain (PEM); goes with --key" },
   key: { value: "FILE", help: "use this private key of the certificate (PEM)" },
@@ -38,7 +38,7 @@ export const FILE_OPTIONS = {
 export type FileNames = { readonly [Name in keyof typeof FILE_OPTIONS]?: string };
 
 /** The contents of the files. */
-export interface HubFiles {
+export interface ServerFiles {
   /** A certificate chain and its private key, PEM, to speak TLS. */
   readonly tls: Certificate | undefined;
   /** The file of --tokens and the text in it. */
@@ -79,7 +79,7 @@ export function pathsOf({ cert, key, tokens, jwks }: FileNames): string[] {
   return [cert, key, tokens, jwks !== undefined && isUrl(jwks) ? undefined : jwks].filter((path) => path !== undefined);
 }
 
-/** Returns the URL from which the hub reads keys, if there is one. */
+/** Returns the URL from which the server reads keys, if there is one. */
 export function keysUrlOf({ jwks }: FileNames): URL | undefined {
   return jwks !== undefined && isUrl(jwks) ? new URL(jwks) : undefined;
 }
@@ -91,7 +91,7 @@ export function keysUrlOf({ jwks }: FileNames): URL | undefined {
  * @param names the files
  * @throws {CommandError} If a file cannot be read.
  */
-export async function readHubFiles(who: string, names: FileNames): Promise<HubFiles> {
+export async function readServerFiles(who: string, names: FileNames): Promise<ServerFiles> {
   const { cert, key, tokens, jwks } = names;
   return {
     tls: cert === undefined || key === undefined ? undefined : {
@@ -143,7 +143,7 @@ async function faultOf(chain: string): Promise<string | undefined> {
  * @param changes sends the contents to the worker, which passes them to `followChanges`
  */
 export function reloadFiles(who: string, names: FileNames, changes: MessagePort): Disposable {
-  return reloadOnChange(who, pathsOf(names), async () => changes.postMessage(await readHubFiles(who, names)));
+  return reloadOnChange(who, pathsOf(names), async () => changes.postMessage(await readServerFiles(who, names)));
 }
 
 /**

@@ -9,19 +9,15 @@ import { type BusOptions, findBackend } from "../../backends/registry.ts";
 import type { BusAccess } from "../../bus/backend.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { withoutPermission } from "../../internal/errors.ts";
-import { raiseFileLimit } from "../../internal/libc.ts";
 import { hostOfUrl } from "../../internal/network/address.ts";
 import { proxyVariables } from "../../internal/network/proxy.ts";
-import { serveShutDown } from "../../internal/network/shut_down.ts";
 import { CommandError } from "../errors.ts";
 import type { GivenOptions } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
 import { parseRetain } from "../options/limits.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
-import { firstSignal, INTERRUPTED } from "../signals.ts";
-import { keepPermissions, type PermissionKind } from "./permissions.ts";
-import { notifyReady, notifySocket } from "./sd_notify.ts";
+import { INTERRUPTED } from "../signals.ts";
 import type { Report, ServedBus } from "./worker.ts";
 
 /**
@@ -48,31 +44,8 @@ export async function readServedBus(
   return { address, options, retained: parseRetain(policy, address) };
 }
 
-/** The state of a process that begins to serve. */
-export interface ServerProcess {
-  /** Where the service manager listens, as `notifySocket` has it. */
-  readonly manager: string | undefined;
-  /** The port over which its worker closes TLS connections. */
-  readonly shutDown: MessagePort;
-  /** Resolves when the server must stop. */
-  readonly signal: Promise<Deno.Signal>;
-}
-
-/**
- * Begins to serve: drops the permissions that no server needs, and listens for signals. Call it before you create files
- * that must be removed at the end.
- */
-export function beginServer(): ServerProcess {
-  const manager = notifySocket();
-  raiseFileLimit();
-  const shutDown = serveShutDown();
-  // If this program was loaded over the network, so is the worker.
-  keepPermissions("read", "write", "net", "import");
-  return { manager, shutDown, signal: firstSignal() };
-}
-
 /** Options of a sandboxed worker. */
-export interface SandboxedWorker<Settings> {
+export interface SandboxedWorker<Settings, Ready> {
   /** The program and subcommand, such as `ollie hub`, for standard error. */
   readonly who: string;
   /** The worker's module, which calls `serveSandboxed`. */
@@ -80,62 +53,32 @@ export interface SandboxedWorker<Settings> {
   /** The bus. */
   readonly served: ServedBus;
   /** The resources that the worker may use besides the bus, such as the addresses where it listens. */
-  readonly access: BusAccess;
+  readonly access: readonly BusAccess[];
   /** Further settings of the worker. */
   readonly settings: Settings;
+  /** The ports in its settings. */
+  readonly transferred: readonly MessagePort[];
+  /** The port over which it closes TLS connections. */
+  readonly shutDown?: MessagePort;
   /** Resolves when the worker must stop. */
   readonly signal: Promise<Deno.Signal>;
   /** The format of its log. */
   readonly log?: LogFormat;
-}
-
-/** Options of a sandboxed server. */
-export interface SandboxedServer<Settings> extends ServerProcess, SandboxedWorker<Settings> {
-  /** Permissions that this process still needs once the server listens. */
-  readonly kept: readonly PermissionKind[];
-  /**
-   * Called when the worker listens, unless the server is ending by then. If it throws, the server ends.
-   *
-   * @returns the addresses that clients use
-   */
-  readonly listening: (addresses: readonly string[]) => readonly string[];
-  /** Returns what to log before an address is announced. */
-  readonly remark?: (address: string) => string | undefined;
-  /** Text to log after each address, in parentheses. */
-  readonly details?: string;
-}
-
-/**
- * Runs a server in a worker, until it ends or a signal ends it.
- *
- * @param server how it is started
- * @param transferred ports in its settings
- * @returns the exit status
- */
-export function runSandboxed<Settings>(
-  server: SandboxedServer<Settings>,
-  transferred: readonly MessagePort[] = [],
-): Promise<number> {
-  return runSandboxedWorker(server, transferred, (listened) => announce(server, listened));
+  /** Called when the worker reports that it is ready, unless it is ending by then. If this throws, the worker ends. */
+  readonly onReady: (report: Ready) => void | Promise<void>;
 }
 
 /**
  * Runs a worker, until it ends or a signal ends it.
  *
- * @param worker how it is started
- * @param transferred ports in its settings
- * @param onListening called when the worker reports that it listens, unless it is ending by then. If this throws, the
- * worker ends
+ * @param options how it is started
  * @returns the exit status
  */
-export async function runSandboxedWorker<Settings>(
-  { who, module, served, access, settings, signal, log, shutDown }: SandboxedWorker<Settings> & Partial<ServerProcess>,
-  transferred: readonly MessagePort[],
-  onListening: (addresses: readonly string[]) => void | Promise<void>,
-): Promise<number> {
+export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Settings, Ready>): Promise<number> {
+  const { who, module, served, access, settings, transferred, shutDown, signal, log, onReady } = options;
   const backend = findBackend(served.address);
   const others = { hosts: await backend.otherHosts?.(served.address, served.options) };
-  const worker = workerFor(module, await backend.access(served.address), others, access);
+  const worker = workerFor(module, await backend.access(served.address), others, ...access);
   let overdue: Timer | undefined;
   try {
     const ended = Promise.withResolvers<number>();
@@ -146,19 +89,19 @@ export async function runSandboxedWorker<Settings>(
     });
     const { port1: port, port2: remote } = new MessageChannel();
     let starting = true;
-    port.onmessage = async ({ data }: MessageEvent<Report>) => {
+    port.onmessage = async ({ data }: MessageEvent<Report<Ready>>) => {
       if ("ended" in data) return ended.resolve(data.ended);
-      // Accept only one report that the worker listens, since an attacker may control the worker. Accept none while it
-      // is stopping, since it may have closed its listener.
+      // Accept only one report that the worker is ready, since an attacker may control the worker. Accept none while
+      // it is stopping, since it may have closed its listener.
       if (!starting) return;
       starting = false;
       try {
-        await onListening(data.listening);
+        await onReady(data.ready);
       } catch (error) {
         ended.reject(error);
       }
     };
-    worker.postMessage([served, settings, proxyVariables(), log, shutDown], [
+    worker.postMessage([who, served, settings, proxyVariables(), log, shutDown], [
       remote,
       ...shutDown ? [shutDown] : [],
       ...transferred,
@@ -176,19 +119,6 @@ export async function runSandboxedWorker<Settings>(
   } finally {
     clearTimeout(overdue);
     worker.terminate();
-  }
-}
-
-/** Reports that the server listens, to the service manager and on standard error. */
-async function announce<Settings>(server: SandboxedServer<Settings>, listened: readonly string[]): Promise<void> {
-  const { who, manager, kept, listening, remark, details } = server;
-  const addresses = listening(listened);
-  await notifyReady(who, addresses, manager);
-  keepPermissions(...kept);
-  for (const address of addresses) {
-    const remarked = remark?.(address);
-    if (remarked !== undefined) logLine(who, remarked);
-    logLine(who, `listening on ${address}${details === undefined ? "" : ` (${details})`}`, { address });
   }
 }
 

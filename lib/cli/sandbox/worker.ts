@@ -5,7 +5,6 @@
  */
 import { type BusOptions, findBackend, pathOfBus } from "../../backends/registry.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
 import { DueSchedule } from "../../backends/directory/delayed/due_publisher.ts";
 import { makeBus } from "../../backends/directory/presence.ts";
 import { retain } from "../../backends/directory/prune/retention.ts";
@@ -13,15 +12,15 @@ import { openBus } from "../../backends/open.ts";
 import { tunnelProxyOf } from "../../hub/backend.ts";
 import { keepProxyVariables, type ProxyVariables } from "../../internal/network/proxy.ts";
 import { delegateShutDown } from "../../internal/network/shut_down.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { CommandError } from "../errors.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import type { Retained } from "../options/limits.ts";
 import { type LogFormat, useLogFormat } from "../output/log.ts";
-import { describePortOwner } from "./port_owner.ts";
 
-/** The reports of the worker: that it listens, and in the end its exit status. */
-export type Report = { readonly listening: readonly string[] } | { readonly ended: number };
+/** The reports of the worker: that it is ready, and in the end its exit status. */
+export type Report<Ready> = { readonly ready: Ready } | { readonly ended: number };
+
+/** The first message to the worker. */
+type Start<Settings> = [string, ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?];
 
 /** The bus that a server serves. */
 export interface ServedBus {
@@ -34,7 +33,9 @@ export interface ServedBus {
 }
 
 /** The process that has started the worker. */
-export interface Supervisor {
+export interface Supervisor<Ready> {
+  /** The program and subcommand, for standard error. */
+  readonly who: string;
   /** Resolves when the server must stop. */
   readonly stopped: Promise<void>;
 
@@ -45,30 +46,27 @@ export interface Supervisor {
    */
   openBus(): Promise<Bus>;
 
-  /** Reports where the server listens, once it does. */
-  listening(addresses: readonly string[]): void;
+  /** Reports that the worker is ready for its clients. */
+  ready(report: Ready): void;
 }
 
 /**
  * Serves in a worker that `runSandboxed` has started.
  *
- * @param who the program and subcommand, for standard error
  * @param serve runs the server, and returns when everything has stopped. Its errors are reported like those of a
  * subcommand
  */
-export function serveSandboxed<Settings>(
-  who: string,
-  serve: (settings: Settings, supervisor: Supervisor) => Promise<void>,
+export function serveSandboxed<Settings, Ready = void>(
+  serve: (settings: Settings, supervisor: Supervisor<Ready>) => Promise<void>,
 ): void {
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;
-    const [served, settings, proxies, log, shutDown]: [ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?] =
-      event.data;
+    const [who, served, settings, proxies, log, shutDown]: Start<Settings> = event.data;
     if (shutDown !== undefined) delegateShutDown(shutDown);
     keepProxyVariables(proxies);
     useLogFormat(log);
-    const report = (report: Report) => port.postMessage(report);
+    const report = (report: Report<Ready>) => port.postMessage(report);
     const fail = (error: unknown) => report({ ended: reportFailure(who, error) });
     const failed = (event: Event, error: unknown) => {
       event.preventDefault();
@@ -81,9 +79,10 @@ export function serveSandboxed<Settings>(
     try {
       await using held = new AsyncDisposableStack();
       await serve(settings, {
+        who,
         stopped: stopped.promise,
         openBus: () => openServedBus(served, held, (message) => logLine(who, message, { level: "warning" })),
-        listening: (addresses) => report({ listening: addresses }),
+        ready: (ready) => report({ ready }),
       });
     } catch (error) {
       return fail(error);
@@ -113,36 +112,6 @@ async function openServedBus(
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.
   if (path !== undefined) held.use(new DueSchedule(path));
-  // Connect now, since a bus with a stream publishes its delayed events only while it is connected. If this fails, the
-  // next client makes the bus connect.
-  else if (bus.later?.publishDue !== undefined) bus.identity().catch(() => {});
   if (retained !== undefined) held.use(retain(retained.path, { ...retained.limits, log }));
   return bus;
-}
-
-/**
- * Listens at an address. If the address is in use, the error describes the program that uses it.
- *
- * @param shown the address, for the error
- * @param at the host and the port; `undefined` where it is a file
- * @param listen begins to listen
- * @throws {CommandError} If the server cannot listen there.
- * @throws {BusError} If `listen` throws one for another reason.
- */
-export async function listenOrNameOwner<Listening>(
-  shown: string,
-  at: { readonly hostname: string; readonly port: number } | undefined,
-  listen: () => Listening | Promise<Listening>,
-): Promise<Listening> {
-  try {
-    return await listen();
-  } catch (error) {
-    const cause = error instanceof BusError ? error.cause : error;
-    const isInUse = cause instanceof Deno.errors.AddrInUse && at !== undefined;
-    if (error instanceof BusError && !isInUse) throw error;
-    const reason = isInUse
-      ? `the address is in use, ${await describePortOwner(at.hostname, at.port)}`
-      : reasonOf(error);
-    throw new CommandError(`cannot listen at ${shown}: ${reason}`, { cause: error });
-  }
 }

@@ -53,7 +53,7 @@ Deno.test("a wrong command line is refused with the reason", async () => {
   for (
     const [args, message] of [
       [["a", "b"], 'unexpected argument "b"'],
-      [["8080"], "8080 is a port, not a bus: write --listen 8080, or ./8080 for a directory with this name"],
+      [["8080"], "8080 is not a bus: to listen there, write --listen 8080"],
       [
         ["--listen", "localhost"],
         "--listen takes HOST:PORT or PORT (65535 at most), such as 8080, 0.0.0.0:8080 (every address) or [::1]:8080, " +
@@ -242,6 +242,7 @@ Deno.test("ollie hub names its transport, which is ws where strangers can reach 
   ];
   await Promise.all(cases.map(async ([transport, ...args]) => {
     await using hub = new Running([...OLLIE, "hub", ...args]);
+    await hub.stderr.next();
     const [, port, named] =
       /^ollie hub: listening on \S+:(\d+) \(transport (\w+)\)$/.exec(await hub.stderr.next() ?? "") ?? [];
     assert.equal(named, transport);

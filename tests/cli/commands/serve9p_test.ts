@@ -261,7 +261,7 @@ Deno.test("serve9p prints its addresses and warns if strangers can reach them", 
   await using _ = running;
   assert.match(address, /^tcp:127\.0\.0\.1:[1-9]\d*$/);
   await using open = new Running([...OLLIE, "serve9p", "--listen", "tcp:0.0.0.0:0"]);
-  assert.match(await open.stderr.next() ?? "", /warning: tcp:0\.0\.0\.0:\d+ can be reached from other machines/);
+  assert.match((await open.stderr.take(2))[1] ?? "", /warning: tcp:0\.0\.0\.0:\d+ can be reached from other machines/);
 });
 
 Deno.test("serve9p limits connections and fids", async () => {
@@ -301,8 +301,8 @@ Deno.test("a wrong command line is refused with the reason", async () => {
   for (
     const [args, message] of [
       [["serve9p"], "name an address to listen at: --listen unix:PATH or tcp:HOST:PORT"],
-      [["serve9p", "--listen", "localhost"], '--listen: "localhost" is not a 9P address'],
-      [["serve9p", "--listen", "tcp:localhost:99999"], '"tcp:localhost:99999" is not a 9P address'],
+      [["serve9p", "--listen", "localhost"], 'not "localhost"; 9P also takes unix:PATH'],
+      [["serve9p", "--listen", "tcp:localhost:99999"], "--listen takes HOST:PORT or PORT (65535 at most)"],
       [["serve9p", "--listen", "unix:s", "--mode", "9"], "--mode takes three octal digits such as 600 or 660"],
       [["serve9p", "--listen", "unix:s", "--max-fids", "0"], "--max-fids takes a whole number from 1"],
       [["9p"], "name an action: read, write, rdwr, rdwrs, ls or stat"],

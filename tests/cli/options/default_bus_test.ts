@@ -28,6 +28,6 @@ Deno.test("a hub does not serve itself when $OLLIE_BUS is its own address", asyn
   assert.equal(code, 2);
   assert.match(
     stderr,
-    /^ollie hub: cannot serve ws:\/\/localhost:8080: it is the address of this hub; name another bus /,
+    /^ollie hub: cannot serve ws:\/\/localhost:8080 at its own address: name another bus/,
   );
 });

@@ -15,8 +15,9 @@ async function next(server: Running): Promise<Record<string, unknown>> {
 
 Deno.test("ollie hub --log json writes each message as an object with what it is about", async () => {
   await using hub = new Running([...OLLIE, "hub", "-v", "--log", "json", "--listen", "127.0.0.1:0"]);
+  assert.equal((await next(hub)).bus, "mem:");
   const { address, message } = await next(hub);
-  assert.equal(message, `listening on ${address} (transport deno, serving mem:, which keeps nothing)`);
+  assert.equal(message, `listening on ${address} (transport deno)`);
   const spoke = new Spoke(`${address}`.replace("http", "ws"));
   assert.deepEqual(await next(hub), {
     level: "info",
@@ -32,7 +33,8 @@ for (const subcommand of ["mqtt", "ntfy"]) {
   Deno.test(`ollie ${subcommand} --log json writes each message as an object`, async () => {
     await using server = new Running([...OLLIE, subcommand, "-v", "--log", "json", "--listen", "127.0.0.1:0", "mem:"]);
     const program = `ollie ${subcommand}`;
-    assert.deepEqual(await next(server), { level: "info", program, message: "serving mem:, which keeps nothing" });
+    const { message: _, ...first } = await next(server);
+    assert.deepEqual(first, { level: "info", program, bus: "mem:" });
     const { address, message } = await next(server);
     assert.equal(message, `listening on ${address}`);
     // The worker of the other server reports that it cannot listen there.

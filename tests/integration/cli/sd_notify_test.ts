@@ -46,7 +46,7 @@ Deno.test("the hub's main process notifies its service manager when clients can 
   assert.equal(await manager.stdout.next(), `${hub.pid} READY=1`);
   const [, url] = /STATUS=Listening on (http:\S+)$/.exec(await manager.stdout.next() ?? "") ?? [];
   assert.equal(await (await fetch(`${url}/healthz`)).text(), "ok\n");
-  assert.equal(await hub.stderr.next(), `ollie hub: listening on ${url} (transport deno)`);
+  assert.equal(await hub.listening(), url);
   hub.signal("SIGTERM");
   assert.equal((await hub.status).code, 0);
   assert.deepEqual(await hub.stderr.rest(), []);
@@ -73,12 +73,22 @@ Deno.test("serve9p notifies its service manager when the last of its addresses a
   }
 });
 
+Deno.test("a hub notifies its service manager once, when all its interfaces accept clients", async () => {
+  using directory = temporaryDirectory();
+  const socket = `unix:${directory.path}/s`;
+  await using manager = await startManager(`${directory.path}/notify`);
+  await using hub = underManager(`${directory.path}/notify`, "hub", "-l0", "--9p", socket, "--mqtt=0", "--ntfy=0");
+  assert.equal(await manager.stdout.next(), `${hub.pid} READY=1`);
+  assert(Deno.lstatSync(`${directory.path}/s`).isSocket);
+  assert.match(await manager.stdout.next() ?? "", /Listening on http:\S+ and unix:\S+ and mqtt:\S+ and http:\S+$/);
+});
+
 Deno.test("a server notifies a manager with an abstract socket name, or reports that it cannot", async () => {
   const socket = `@ollie-${crypto.randomUUID()}`;
   await using manager = await startManager(socket);
   await using hub = underManager(socket, "hub", "--listen", "0");
   const said = await hub.stderr.next() ?? "";
-  assert.match(said, / listening on /);
+  assert.match(said, / serving mem:/);
   assert.match(await manager.stdout.next() ?? "", /^\d+ READY=1$/);
 });
 
@@ -89,7 +99,7 @@ Deno.test("a server reports a manager that it cannot notify, and continues", asy
     await hub.stderr.next(),
     `ollie hub: cannot notify the service manager at ${directory.path}/missing: no such file or directory`,
   );
-  const [, url] = /listening on (\S+)/.exec(await hub.stderr.next() ?? "") ?? [];
+  const url = await hub.listening();
   assert.equal(await (await fetch(`${url}/healthz`)).text(), "ok\n");
 });
 
@@ -106,7 +116,7 @@ Deno.test("a manager that reads nothing does not block a server, which leaves no
     await hub.stderr.next(),
     `ollie hub: cannot notify the service manager at ${socket}: it has read no message for 5 seconds`,
   );
-  assert.match(await hub.stderr.next() ?? "", /listening on http:/);
+  await hub.listening();
   assert.deepEqual([...Deno.readDirSync(`${directory.path}/tmp`)].filter(({ name }) => name.startsWith("ollie-")), []);
 });
 

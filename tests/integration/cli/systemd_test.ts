@@ -78,10 +78,10 @@ Deno.test("the units serve the bus to its group, as files that the group may rea
   using directory = temporaryDirectory();
   const root = directory.path;
   await using hub = startUnit("ollie-hub@.service", root, ["--listen", "0"]);
-  const [, url] = /^ollie hub: listening on (\S+)/.exec(await hub.stderr.next() ?? "") ?? [];
+  const url = await hub.listening();
   await using server = startUnit("ollie-serve9p@.service", root, []);
   const socket = `${root}/run/ollie/shop/9p`;
-  assert.equal(await server.stderr.next(), `ollie serve9p: listening on unix:${socket}`);
+  assert.equal(await server.listening(), `unix:${socket}`);
   assert.equal(modeOf(socket), "660");
 
   await using sub = await Running.sub("-m", "-f", "text", `unix:${socket}`);

@@ -131,7 +131,7 @@ Deno.test("ollie runs from a URL, with its dashboard and its workers", async () 
   await says([...ollie, "--version"], directory.path, [`ollie ${version}`]);
 
   await using hub = new Running(["env", "-C", directory.path, ...ollie, "hub", "--listen", "127.0.0.1:0", "bus"]);
-  const [, url] = /^ollie hub: listening on (\S+)/.exec(await hub.stderr.next() ?? "") ?? [];
+  const url = await hub.listening();
   const page = await (await fetch(`${url}/`)).text();
   for (const [, path] of page.matchAll(/(?:src|href)="(\/page\/[^"]+)"/g)) {
     const response = await fetch(`${url}${path}`);

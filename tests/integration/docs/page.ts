@@ -52,7 +52,7 @@ const STARTS = /\b(ollie (hub|serve9p|link|work)|nats-server|inotifywait) /g;
 
 /** What they report. */
 const READY =
-  /^ollie \w+: (listening on|copying from|there is no bus|working on|.* is missing)|Server is ready|Watches established/;
+  /^ollie \w+: (serving|copying from|there is no bus|working on|.* is missing)|Server is ready|Watches established/;
 
 /** Ports that pages name. The tests use free ones in their place. */
 const PORTS = /\b(808\d|3000|4222|1883|6379)\b/g;

@@ -76,7 +76,7 @@ async function attempt(flags: Use["flags"], args: readonly string[], address: st
     }
     await using running = new Running([Deno.execPath(), ...words]);
     const line = await running.stderr.next();
-    return / (listening on|copying from|working on) /.test(line ?? "") || `${line}\n`;
+    return / (serving|copying from|working on) /.test(line ?? "") || `${line}\n`;
   }
   // An attempt that resumes after another one must find an event.
   await publishRed(address);

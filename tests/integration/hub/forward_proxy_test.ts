@@ -133,7 +133,7 @@ Deno.test("a server in its sandbox reaches its bus through the proxy", async () 
   await using server = new Running(
     ["env", `HTTP_PROXY=${await hub.tinyproxy()}`, ...OLLIE, "hub", "--listen", `${port}`, hub.url],
   );
-  assert.match(await server.stderr.next() ?? "", /listening/);
+  await server.listening();
   assert.equal(await (await fetch(`http://127.0.0.1:${port}/last/color`)).text(), "red");
 });
 
@@ -141,7 +141,7 @@ Deno.test("ollie hub names the proxy through which it cannot read --jwks", async
   const port = await freePort();
   const keys = ["--jwks", `https://${HOST}:8443/keys?secret`, "--jwt-audience", "hub"];
   await using hub = new Running(["env", `ALL_PROXY=${DEAD}`, ...OLLIE, "hub", "--listen", `${port}`, ...keys]);
-  await hub.stderr.next();
+  await hub.listening();
   const token = `${btoa('{"alg":"ES256"}')}.e30.AA`;
   await (await fetch(`http://127.0.0.1:${port}/access`, { headers: { authorization: `Bearer ${token}` } })).text();
   assert.equal(

@@ -268,12 +268,22 @@ Deno.test("ollie logs in with a credentials file, named by an option or by the e
   }
 });
 
+Deno.test("the first line of a server reports that NATS keeps no events without a stream", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  const address = `nats://127.0.0.1:${server.port}/app`;
+  const withoutStream = ", which keeps no events to replay; add --create-stream to keep them";
+  for (const [remark, ...args] of [[withoutStream], ["", "--create-stream"]]) {
+    await using ntfy = new Running([...OLLIE, "ntfy", "--listen", "0", ...args, address]);
+    assert.equal(await ntfy.stderr.next(), `ollie ntfy: serving ${address}${remark}`);
+  }
+});
+
 /** Starts ollie and waits until it listens or has subscribed. */
 async function startWith(args: readonly string[], env: Record<string, string>): Promise<Running> {
   const words = Object.entries(env).map(([name, value]) => `${name}=${value}`);
   const running = new Running(["env", ...words, ...OLLIE, ...args]);
   const line = await running.stderr.next();
-  if (!/: (listening|subscribed)/.test(line ?? "")) throw new Error(`ollie ${args.join(" ")} said ${line}`);
+  if (!/: (serving|subscribed)/.test(line ?? "")) throw new Error(`ollie ${args.join(" ")} said ${line}`);
   return running;
 }
 

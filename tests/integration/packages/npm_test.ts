@@ -83,7 +83,7 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
     assert.equal((await run(project, ollie, "sub", "--format", "text", "bus")).stdout, "color red\n");
     assert.equal((await run(project, ollie, "sub", "--nothing")).code, 2);
     await using running = new Running([ollie, "hub", "--listen", "0"]);
-    assert.match(await running.stderr.next() ?? "", /listening/);
+    await running.listening();
     running.signal("SIGTERM");
     assert.equal((await running.status).code, 0);
   });

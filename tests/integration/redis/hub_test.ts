@@ -4,6 +4,7 @@ import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { take } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { OLLIE, Running } from "../../support/ollie.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { TestRedis } from "./redis_server.ts";
 
@@ -42,5 +43,14 @@ Deno.test("a hub with tokens names the publisher on a stream, and publishes with
     await client.publish("chat", "x", { headers: { "published-by": "bob" } });
     const [{ headers }] = await take(events, 1);
     assert.equal(headers?.["published-by"], name);
+  }
+});
+
+Deno.test("the first line of a server reports that the channels of Redis keep no events", async () => {
+  await using server = await TestRedis.start();
+  const channels = ", which keeps no events to replay; name a stream, as in redis://HOST/KEY, to keep them";
+  for (const [address, remark] of [[server.url(), ""], [server.url("0"), channels]]) {
+    await using hub = new Running([...OLLIE, "hub", "--listen", "0", address]);
+    assert.equal(await hub.stderr.next(), `ollie hub: serving ${address}${remark}`);
   }
 });

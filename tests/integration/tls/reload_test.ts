@@ -73,3 +73,22 @@ for (const subcommand of ["mqtt", "ntfy"] as const) {
     await assert.rejects(shakeHands(before), { message: /invalid peer certificate/ });
   });
 }
+
+Deno.test("the hub's MQTT and ntfy have its certificate, and get a new one with it", async () => {
+  using directory = temporaryDirectory();
+  const [cert, key] = await certificate(directory.path, "old");
+  const [newCert, newKey] = await certificate(directory.path, "new");
+  await using hub = await HubProcess.start("--mqtt", "0", "--ntfy", "0", "--cert", cert, "--key", key);
+  const urls = [hub.url, await hub.running.listening(), await hub.running.listening()];
+  const shakeHands = (caCert: string) =>
+    Promise.all(urls.map(async (url) => {
+      const port = Number(new URL(url).port);
+      using connection = await Deno.connectTls({ hostname: "localhost", port, caCerts: [caCert] });
+      await connection.handshake();
+    }));
+  await shakeHands(Deno.readTextFileSync(cert));
+  Deno.copyFileSync(newKey, key);
+  Deno.copyFileSync(newCert, cert);
+  const after = Deno.readTextFileSync(newCert);
+  await until("connections with the new certificate", () => shakeHands(after).then(() => true, () => false));
+});

@@ -9,7 +9,7 @@ import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { BUNDLE, bundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ATTEMPT_COUNT } from "./attack.ts";
-import { ollie, Running, subcommandNames } from "../../support/ollie.ts";
+import { end, ollie, Running, subcommandNames } from "../../support/ollie.ts";
 
 /** The functions that first get a message of a client: of 9P, a hub, MQTT and a worker. */
 const PARSERS = ["decodeMessage", "parseEnvelope", "parsePacket", "reply"];
@@ -37,9 +37,7 @@ async function attacked(
   touch: (address: string) => Promise<unknown>,
 ): Promise<string[]> {
   await using server = new Running([...program, ...args]);
-  const listening = await server.stderr.next();
-  const [, address] = / (?:listening|working) on (\S*)/.exec(listening ?? "") ?? [];
-  assert(address !== undefined, listening);
+  const address = args[0] === "work" ? await server.stderr.next() ?? "" : await server.listening();
   const touching = touch(address);
   const lines = [];
   while (lines.length < ATTEMPT_COUNT) {
@@ -131,6 +129,23 @@ Deno.test("only ollie work and ollie doctor can start a program", async () => {
   }
 });
 
+Deno.test("a server loads only the interfaces that its command line names", async () => {
+  using bundle = temporaryDirectory();
+  cpSync(BUNDLE, bundle.path, { recursive: true });
+  for (const path of globSync(`${bundle.path}/*.js`)) {
+    const start = /^(async )?function serve(Hub|Listening|Mqtt|Ntfy)\(/gm;
+    Deno.writeTextFileSync(path, Deno.readTextFileSync(path).replace(start, 'console.log("$2"); $&'));
+  }
+  const cases = { "hub": ["Hub"], "serve9p": ["Listening"], "ntfy": ["Ntfy"], "hub --mqtt 0": ["Hub", "Mqtt"] };
+  for (const [command, loaded] of Object.entries(cases)) {
+    const args = [...bundleArguments(bundle.path), ...command.split(" "), "--listen", "0"];
+    await using server = new Running([Deno.execPath(), "run", "--quiet", ...args]);
+    await server.listening();
+    await end(server);
+    assert.deepEqual(await server.stdout.rest(), loaded);
+  }
+});
+
 Deno.test("a blocked server exits on a signal and removes its socket", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/s`;
@@ -138,7 +153,7 @@ Deno.test("a blocked server exits on a signal and removes its socket", async () 
   const block = 'console.error("hanging"); Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);';
   const hanging = bundleWith(bundle.path, block, ["decodeMessage"]);
   await using server = new Running([...hanging, "serve9p", "--listen", `unix:${path}`]);
-  assert.match(await server.stderr.next() ?? "", / listening on /);
+  await server.listening();
   using connection = await Deno.connect({ transport: "unix", path });
   await connection.write(new Uint8Array([19, 0, 0, 0, 100, 255, 255, 0, 0, 1, 0, 6, 0, 57, 80, 50, 48, 48, 48]));
   assert.equal(await server.stderr.next(), "hanging");

@@ -95,7 +95,7 @@ Deno.test("events wait with a warning while a stopped process holds the lock, an
   await using subscriber = await Running.sub("-m", bus.path);
   assert.equal(await subscriber.stdout.next(), "1");
   await using hub = new Running([...OLLIE, "hub", "--listen", "127.0.0.1:0", bus.path]);
-  const [url] = /http:\S+/.exec(await hub.stderr.next() ?? "") ?? [];
+  const url = await hub.listening();
   const holder = new DatabaseSync(`${bus.path}/index/events.db`);
   holder.exec("PRAGMA busy_timeout = 60000; BEGIN IMMEDIATE");
   await succeed("pub", "-d", "2\n", bus.path, "n");

@@ -52,10 +52,7 @@ async function startWithFiles(
   ...args: readonly string[]
 ): Promise<{ running: Running; port: number }> {
   const running = new Running(["sh", "-c", `ulimit -n ${files}; exec "$@"`, "-", ...OLLIE, subcommand, ...args]);
-  const line = await running.stderr.next();
-  const port = Number(/listening on \S*:(\d+)/.exec(line ?? "")?.[1]);
-  assert(port > 0, line);
-  return { running, port };
+  return { running, port: Number((await running.listening()).split(":").pop()) };
 }
 
 Deno.test("a hub without free file descriptors reports it once, serves its clients, and accepts new ones", async () => {
@@ -178,7 +175,7 @@ Deno.test("unfinished TLS handshakes do not take all files that a hub can open, 
     await running.stderr.next() ?? "",
     /^ollie hub: this process cannot open enough files for \d+ connections, and accepts \d+:/,
   );
-  const port = Number(/:(\d+) /.exec(await running.stderr.next() ?? "")?.[1]);
+  const port = Number(new URL(await running.listening()).port);
   const connect = async () => {
     const caCerts = [Deno.readTextFileSync(cert)];
     // By its address, since "localhost" may resolve to another one first.
@@ -367,6 +364,6 @@ Deno.test("a hub stops reading from a client that does not read its pongs, and c
 Deno.test("a server raises its limit of open files as far as it may", async () => {
   const limits = 'ulimit -n 900; ulimit -S -n 100; exec "$@"';
   await using running = new Running(["sh", "-c", limits, "-", ...OLLIE, "hub", "--listen", "127.0.0.1:0"]);
-  assert.match(await running.stderr.next() ?? "", /listening on/);
+  await running.listening();
   assert.match(Deno.readTextFileSync(`/proc/${running.pid}/limits`), /^Max open files +900 +900 /m);
 });

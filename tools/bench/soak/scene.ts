@@ -38,7 +38,7 @@ export class Scene implements AsyncDisposable {
     for (const part of ["tmp", "events"]) Deno.mkdirSync(`${bus}/${part}`, { recursive: true });
     const ledger = this.ledger = new Ledger(bus);
     const [http, ws, ninep] = [`http://127.0.0.1:${port}`, `ws://127.0.0.1:${port}`, `unix:${directory}/9p.sock`];
-    const isListening = (line: string) => /listening/.test(line);
+    const isListening = (line: string) => /: (serving|listening on) /.test(line);
     const server = (name: string, ...args: string[]) => {
       return new Supervised({ name, command: () => [...OLLIE, ...args, bus], onComplaint: isListening });
     };

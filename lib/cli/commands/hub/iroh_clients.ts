@@ -8,8 +8,8 @@ import type { ServedIroh, ServeIrohOptions } from "../../../iroh/serve.ts";
 import type { DuplexStream } from "../../../internal/network/input.ts";
 import type { OptionTable } from "../../options/command.ts";
 import { UsageError } from "../../errors.ts";
-import { parseListen } from "../../options/network.ts";
-import { lendStream } from "./stream_port.ts";
+import { parseListenPort } from "../../options/network.ts";
+import { lendStream } from "../../sandbox/stream_port.ts";
 
 /** The options of `ollie hub` for Iroh. */
 export const IROH_OPTIONS = {
@@ -55,7 +55,9 @@ export function parseIrohOptions(values: IrohValues, port: number): ServeIrohOpt
   if (relay !== undefined && relay !== "default" && !(/^https?:/.test(relay) && URL.canParse(relay))) {
     throw new UsageError(`--iroh-relay takes a URL such as https://relay.example, or default; not ${relay}`);
   }
-  return { port, ...listen === undefined ? {} : parseListen("--iroh-listen", listen), keyFile, relay };
+  // Without a host, Iroh listens at every address.
+  const at = parseListenPort("--iroh-listen", listen ?? String(port), "");
+  return { hostname: at.hostname || undefined, port: at.port, keyFile, relay };
 }
 
 /**

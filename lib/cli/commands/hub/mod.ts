@@ -1,40 +1,29 @@
 /**
- * `ollie hub`: a bus for browsers and services, over WebSocket and HTTP.
+ * `ollie hub`: a bus for browsers and services, over WebSocket and HTTP. It can also serve 9P, MQTT and ntfy.
  *
  * @module
  */
-import { findBackend } from "../../../backends/registry.ts";
-import { withoutLogin } from "../../../bus/address.ts";
-import { defaultTransport, type HubTransport, SHORT_CONNECTIONS } from "../../../hub/options.ts";
+import { defaultTransport, type HubTransport, MAX_CONNECTIONS, SHORT_CONNECTIONS } from "../../../hub/options.ts";
 import { RESERVED_FILES } from "../../../internal/network/accept.ts";
-import { AddressRange, hostAndPort, isLoopback } from "../../../internal/network/address.ts";
+import { AddressRange, hostAndPort } from "../../../internal/network/address.ts";
 import { certificateProblem, isAnsweredWithoutTls } from "../../../internal/network/certificates.ts";
-import { hostsToReach, settleProxy } from "../../../internal/network/proxy.ts";
+import { formatNinepAddress } from "../../../ninep/address.ts";
 import { CommandError, UsageError } from "../../errors.ts";
-import { checkOperands, type GivenOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { type GivenOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
-import { busAddress } from "../../options/bus.ts";
-import type { Command } from "../../options/command.ts";
+import type { Command, OptionValues } from "../../options/command.ts";
 import { readOptionFile } from "../../options/file.ts";
 import { RETAIN_OPTION } from "../../options/limits.ts";
-import { parseListen, parseOrigin } from "../../options/network.ts";
+import { parseListen, parseListenPort, parseMode } from "../../options/network.ts";
 import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { logLine } from "../../output/failure.ts";
 import { LOG_OPTION, useLogFormat } from "../../output/log.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";
 import { askHealth } from "../../sandbox/port_owner.ts";
-import {
-  checkFileNames,
-  FILE_OPTIONS,
-  keysUrlOf,
-  pathsOf,
-  portToServe,
-  readHubFiles,
-  reloadFiles,
-} from "../../sandbox/server_files.ts";
-import { beginServer, readServedBus, runSandboxed } from "../../sandbox/supervisor.ts";
+import { ACCESS_OPTIONS, busOperand, prepareServer, runServer } from "../../sandbox/server.ts";
+import { portToServe } from "../../sandbox/server_files.ts";
+import type { Listener } from "../../sandbox/server_worker.ts";
 import { IROH_OPTIONS, parseIrohOptions, serveIrohTo } from "./iroh_clients.ts";
-import type { HubSettings } from "./worker.ts";
 
 const WHO = "ollie hub";
 
@@ -51,6 +40,15 @@ const TRANSPORTS = ["deno", "ws"] as const satisfies readonly HubTransport[];
 
 const options = {
   listen: { short: "l", value: "[HOST:]PORT", help: "listen at this address (default: 127.0.0.1:8080)" },
+  "9p": {
+    value: "ADDRESS",
+    backends: ["9p"],
+    many: true,
+    help: "also serve 9P, at unix:PATH or [HOST:]PORT; repeat it to listen at several addresses",
+  },
+  mqtt: { value: "[HOST:]PORT", help: "also serve MQTT, at this address; its usual port is 1883" },
+  ntfy: { value: "[HOST:]PORT", help: "also serve ntfy clients, at this address; their usual port is 2586" },
+  ...ACCESS_OPTIONS,
   check: {
     help:
       "exit with 0 if a hub answers at --listen, else with 1; this starts no hub; add --cert or --ca if the hub speaks TLS",
@@ -65,12 +63,13 @@ const options = {
     help:
       "serve with deno, which has HTTP/2, or with ws, which withstands hostile clients (default: ws beyond loopback or with --trust-proxy, else deno)",
   },
-  ...FILE_OPTIONS,
-  anonymous: { help: "also accept clients without a token" },
-  "allow-origin": {
-    value: "ORIGIN",
-    many: true,
-    help: "accept pages of ORIGIN, such as https://example.com; repeat it for several",
+  "9p-mode": {
+    value: "MODE",
+    suggestions: ["600", "660", "666"],
+    help: "set the permissions of unix:PATH (default: 600); MODE is as for chmod",
+  },
+  "9p-anonymous": {
+    help: "serve 9P on TCP in spite of --tokens or --jwks; every client that can connect there may do everything",
   },
   "trust-proxy": {
     value: "ADDRESS",
@@ -105,13 +104,17 @@ address, or mem:, a bus in memory that ends with the hub (default: $OLLIE_BUS, o
 
 A client sends {"type":"__subscribe","payload":{"topic":FILTER}} and receives the events that match; it publishes by
 sending {"type":TOPIC,"payload":...}. There are POST /pub/TOPIC, GET /sub/FILTER (Server-Sent Events),
-GET /last/TOPIC, /healthz and /metrics, too, and at / a page that shows the events.`,
+GET /last/TOPIC, /healthz and /metrics, too, and at / a page that shows the events.
+
+With --9p, --mqtt and --ntfy, this process also does the work of ollie serve9p, ollie mqtt and ollie ntfy, on the same
+bus. MQTT and ntfy use the hub's tokens, certificate and origins. 9P has neither tokens nor TLS.`,
   options,
   examples: [
     ["ollie hub /tmp/a", "serve the directory /tmp/a to this machine"],
-    ["ollie hub --iroh --iroh-key k /tmp/a", "serve other machines, even if this one has no public address"],
+    ["ollie hub --9p unix:/run/ollie --mqtt 1883 /tmp/a", "serve 9P and MQTT, too"],
     ["curl -d red http://127.0.0.1:8080/pub/color", "publish an event"],
     ["curl -N http://127.0.0.1:8080/sub/color", "print the events of the topic color"],
+    ["ollie hub --iroh --iroh-key k /tmp/a", "serve other machines, even if this one has no public address"],
     [
       "ollie hub -l 0.0.0.0:443 --cert c.pem --key k.pem --tokens t /tmp/a",
       "serve other machines, to clients with a token",
@@ -126,88 +129,68 @@ GET /last/TOPIC, /healthz and /metrics, too, and at / a page that shows the even
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  const parsed = parseArgs(options, args, BACKEND_OPTIONS);
+  const { values } = parsed;
   if (values.help) return await printHelp(command);
   useLogFormat(values.log);
-  checkOperands(operands, 1);
-  const bus = busAddress(operands[0], { otherwise: "mem:" });
-  if (/^\d+$/.test(bus)) {
-    throw new UsageError(
-      `${bus} is a port, not a bus: write --listen ${bus}, or ./${bus} for a directory with this name`,
-    );
+  const { hostname, port: asked } = parseListenPort("--listen", values.listen ?? "8080");
+  if (values.check) {
+    // `--check 9000` must not report on port 8080.
+    busOperand(parsed.operands);
+    return await checkHealth(hostname, asked, values.cert, parsed.given);
   }
-  const { hostname = "127.0.0.1", port: asked } = parseListen("--listen", values.listen ?? "8080");
-  if (values.check) return await checkHealth(hostname, asked, values.cert, given);
-  checkFileNames(values);
-  const port = await portToServe(hostname, asked);
-  if (isAddressOf(bus, port)) {
-    throw new UsageError(`cannot serve ${withoutLogin(bus)}: it is the address of this hub; name another bus`);
-  }
-  const loopback = isLoopback(hostname);
-  if (!loopback && values.tokens === undefined && values.jwks === undefined && !values.anonymous) {
-    throw new UsageError(
-      `other machines can reach ${hostname}: name the tokens of its clients with --tokens FILE, or accept all with --anonymous`,
-    );
-  }
-  const maxMessage = parseBytes(values["max-message"] ?? "1M", "--max-message");
-  const maxBuffer = parseBytes(values["max-buffer"] ?? "1M", "--max-buffer");
-  const maxConnections = parseCount(values["max-connections"] ?? "10000", "--max-connections");
-  const maxSubscriptions = parseCount(values["max-subscriptions"] ?? "10000", "--max-subscriptions");
-  const allowedOrigins = values["allow-origin"].map(parseOrigin);
-  const irohOptions = parseIrohOptions(values, port);
+  const others = parseOtherListeners(values);
+  const mode = parseMode("--9p-mode", values["9p-mode"] ?? "600");
+  const maxQueueBytes = parseBytes(values["max-buffer"] ?? "1M", "--max-buffer");
+  const { "max-subscriptions": filters } = values;
+  const maxSubscriptions = filters === undefined ? undefined : parseCount(filters, "--max-subscriptions");
   const trustedProxies = values["trust-proxy"].map(checkProxy);
   const transport = parseTransport(values.transport ?? defaultTransport(hostname, trustedProxies));
-  const keysUrl = keysUrlOf(values);
-  const keysCa = keysUrl && await readCa(given);
-  if (keysUrl !== undefined) settleProxy(keysUrl);
-  // The server of the keys may be the only one that needs --ca.
-  const { ca: _ca, ...withoutCa } = given;
-  const isCaOfKeys = keysUrl !== undefined && findBackend(bus).options.ca === undefined;
-  const served = await readServedBus(bus, isCaOfKeys ? withoutCa : given, values.retain);
+  // Iroh takes the same port, so choose it here.
+  const port = await portToServe(hostname, asked);
+  const irohOptions = parseIrohOptions(values, port);
+  const server = await prepareServer(WHO, parsed, [{ protocol: "hub", transport: "tcp", hostname, port }, ...others]);
+  const { maxConnections = MAX_CONNECTIONS } = server.options;
+  const maxTcpConnections = connectionsToOpen(maxConnections, transport === "ws" ? values.cert : undefined);
+  const reusePort = values["reuse-port"];
   const clients = new MessageChannel();
   // The library of Iroh can be loaded only before the process drops its permissions, and not in the worker.
   await using iroh = irohOptions && await serveIrohTo(clients.port1, irohOptions);
-  const process = beginServer();
+  return await runServer(server, {
+    options: { transport, reusePort, trustedProxies, maxQueueBytes, maxSubscriptions, maxTcpConnections },
+    mode,
+    clients: clients.port2,
+    // The address contains a secret, so do not print it on standard error.
+    onListening: () => iroh && console.log(iroh.address),
+  });
+}
 
-  const changes = new MessageChannel();
-  using _ = reloadFiles(WHO, values, changes.port1);
-  return await runSandboxed<HubSettings>({
-    ...process,
-    who: WHO,
-    log: values.log,
-    module: new URL("./worker.ts", import.meta.url),
-    served,
-    access: { hosts: [hostAndPort(hostname, port), ...keysUrl === undefined ? [] : hostsToReach(keysUrl)] },
-    settings: {
-      hostname,
-      port,
-      transport,
-      reusePort: values["reuse-port"],
-      files: await readHubFiles(WHO, values),
-      keysCa,
-      changes: changes.port2,
-      anonymous: values.anonymous,
-      allowedOrigins,
-      trustedProxies,
-      maxBuffer,
-      maxConnections,
-      openConnections: connectionsToOpen(maxConnections, transport === "ws" ? values.cert : undefined),
-      maxMessage,
-      maxSubscriptions,
-      verbose: values.verbose,
-      clients: clients.port2,
-    },
-    kept: pathsOf(values).length === 0 ? [] : ["read"],
-    listening: (addresses) => {
-      // The address contains a secret, so do not print it on standard error.
-      if (iroh !== undefined) console.log(iroh.address);
-      return addresses;
-    },
-    details: [
-      `transport ${transport}`,
-      ...values.verbose ? [`serving ${bus === "mem:" ? "mem:, which keeps nothing" : withoutLogin(bus)}`] : [],
-    ].join(", "),
-  }, [clients.port2, changes.port2]);
+/**
+ * Parses `--9p`, `--mqtt` and `--ntfy`.
+ *
+ * @throws {UsageError} If one is not an address, or does not go with another option.
+ */
+function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
+  const listeners = values["9p"].map((text): Listener => ({ protocol: "9P", ...parseListen("--9p", text) }));
+  const onTcp = listeners.find(({ transport }) => transport === "tcp");
+  const guard = (["tokens", "jwks"] as const).find((name) => values[name] !== undefined);
+  if (onTcp !== undefined && guard !== undefined && !values["9p-anonymous"]) {
+    throw new UsageError(
+      `cannot serve 9P at ${formatNinepAddress(onTcp)} beside --${guard}: 9P has no tokens, so every client that ` +
+        "can connect could read and publish everything; use --9p unix:PATH, or accept that with --9p-anonymous",
+    );
+  }
+  if (values["9p-anonymous"] && listeners.length === 0) throw new UsageError("--9p-anonymous needs --9p");
+  if (values["9p-mode"] !== undefined && listeners.length === 0) throw new UsageError("--9p-mode needs --9p");
+  if (values.mqtt !== undefined) listeners.push({ protocol: "MQTT", ...parseListenPort("--mqtt", values.mqtt) });
+  if (values.ntfy !== undefined) listeners.push({ protocol: "ntfy", ...parseListenPort("--ntfy", values.ntfy) });
+  if (values["reuse-port"] && listeners.length > 0) {
+    throw new UsageError(
+      `cannot use --reuse-port with --${listeners[0].protocol.toLowerCase()}: two hubs can share only the port of ` +
+        "--listen; serve the other protocols in a process of their own",
+    );
+  }
+  return listeners;
 }
 
 /**
@@ -264,16 +247,6 @@ function checkProxy(text: string): string {
   throw new UsageError(
     `--trust-proxy takes an IP address, or a range such as 10.0.0.0/8, not ${JSON.stringify(text)}`,
   );
-}
-
-/**
- * Whether a bus is the hub on this machine at a port. Without an operand, the bus comes from `$OLLIE_BUS`, which may
- * name this hub for its clients.
- */
-function isAddressOf(bus: string, port: number): boolean {
-  if (!/^wss?:/i.test(bus) || !URL.canParse(bus)) return false;
-  const url = new URL(bus);
-  return isLoopback(url.hostname) && Number(url.port || (url.protocol === "wss:" ? 443 : 80)) === port;
 }
 
 /**

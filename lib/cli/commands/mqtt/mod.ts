@@ -3,8 +3,12 @@
  *
  * @module
  */
+import { parseArgs, printHelp } from "../../options/args.ts";
+import { BACKEND_OPTIONS } from "../../options/backend.ts";
 import type { Command } from "../../options/command.ts";
-import { NETWORK_OPTIONS, runNetworkServer } from "../../sandbox/network_server.ts";
+import { parseListenPort } from "../../options/network.ts";
+import { useLogFormat } from "../../output/log.ts";
+import { prepareServer, runServer, SERVER_OPTIONS } from "../../sandbox/server.ts";
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
@@ -16,7 +20,7 @@ memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing direc
 
 The event color.wall is a message with the topic color/wall. A new subscriber first gets the retained message
 of each topic, as from mosquitto_pub -r or ollie pub --retain. With --tokens, a client's password is its token.`,
-  options: NETWORK_OPTIONS,
+  options: SERVER_OPTIONS,
   examples: [
     ["ollie mqtt /tmp/a", "serve the directory /tmp/a to this machine"],
     ["mosquitto_pub -r -t color/wall -m red", "publish an event there, and retain it"],
@@ -32,6 +36,9 @@ of each topic, as from mosquitto_pub -r or ollie pub --retain. With --tokens, a 
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const module = new URL("./worker.ts", import.meta.url);
-  return await runNetworkServer({ command, module, port: 1883 }, args);
+  const parsed = parseArgs(SERVER_OPTIONS, args, BACKEND_OPTIONS);
+  if (parsed.values.help) return await printHelp(command);
+  useLogFormat(parsed.values.log);
+  const address = parseListenPort("--listen", parsed.values.listen ?? "1883");
+  return await runServer(await prepareServer("ollie mqtt", parsed, [{ protocol: "MQTT", ...address }]));
 }

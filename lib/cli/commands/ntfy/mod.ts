@@ -3,8 +3,12 @@
  *
  * @module
  */
+import { parseArgs, printHelp } from "../../options/args.ts";
+import { BACKEND_OPTIONS } from "../../options/backend.ts";
 import type { Command } from "../../options/command.ts";
-import { NETWORK_OPTIONS, runNetworkServer } from "../../sandbox/network_server.ts";
+import { parseListenPort } from "../../options/network.ts";
+import { useLogFormat } from "../../output/log.ts";
+import { prepareServer, runServer, SERVER_OPTIONS } from "../../sandbox/server.ts";
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
@@ -17,7 +21,7 @@ A missing directory is created.
 
 Clients publish with POST /TOPIC, and subscribe with GET /TOPIC/json, /TOPIC/sse, /TOPIC/raw or /TOPIC/ws. The title, the
 priority and the tags of a message are headers of the event.`,
-  options: NETWORK_OPTIONS,
+  options: SERVER_OPTIONS,
   examples: [
     ["ollie ntfy /tmp/a", "serve the directory /tmp/a to this machine"],
     ["curl -H 'Title: Backup' -d done http://127.0.0.1:2586/backup", "publish a message there"],
@@ -32,6 +36,9 @@ priority and the tags of a message are headers of the event.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const module = new URL("./worker.ts", import.meta.url);
-  return await runNetworkServer({ command, module, port: 2586 }, args);
+  const parsed = parseArgs(SERVER_OPTIONS, args, BACKEND_OPTIONS);
+  if (parsed.values.help) return await printHelp(command);
+  useLogFormat(parsed.values.log);
+  const address = parseListenPort("--listen", parsed.values.listen ?? "2586");
+  return await runServer(await prepareServer("ollie ntfy", parsed, [{ protocol: "ntfy", ...address }]));
 }

@@ -3,24 +3,15 @@
  *
  * @module
  */
-import { findBackend } from "../../../backends/registry.ts";
-import { hostAndPort, isLoopback } from "../../../internal/network/address.ts";
-import { formatNinepAddress, type NinepAddress, parseNinepAddress } from "../../../ninep/address.ts";
-import { SocketFile } from "../../../ninep/server/socket_file.ts";
 import { UsageError } from "../../errors.ts";
-import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS } from "../../options/backend.ts";
-import { busAddress } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
 import { RETAIN_OPTION } from "../../options/limits.ts";
-import { parseServerAddress } from "../../options/network.ts";
+import { parseListen, parseMode } from "../../options/network.ts";
 import { parseCount } from "../../options/quantity.ts";
 import { LOG_OPTION, useLogFormat } from "../../output/log.ts";
-import { reloadOnChange, reportNothingToReload } from "../../sandbox/reload.ts";
-import { beginServer, readServedBus, runSandboxed } from "../../sandbox/supervisor.ts";
-import type { NinepSettings } from "./worker.ts";
-
-const WHO = "ollie serve9p";
+import { prepareServer, runServer } from "../../sandbox/server.ts";
 
 const options = {
   listen: {
@@ -28,7 +19,7 @@ const options = {
     value: "ADDRESS",
     backends: ["9p"],
     many: true,
-    help: "listen at unix:PATH or tcp:[HOST:]PORT; without HOST, only this machine can connect; repeat it to " +
+    help: "listen at unix:PATH or [HOST:]PORT; without HOST, only this machine can connect; repeat it to " +
       "listen at several addresses",
   },
   mode: {
@@ -74,75 +65,17 @@ change work groups.`,
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
+  const parsed = parseArgs(options, args, BACKEND_OPTIONS);
+  const { values } = parsed;
   if (values.help) return await printHelp(command);
   useLogFormat(values.log);
-  checkOperands(operands, 1);
   if (values.debug && values.log === "json") throw new UsageError("--debug prints text: leave out --log json");
-  const bus = busAddress(operands[0], { otherwise: "mem:" });
   if (values.listen.length === 0) {
     throw new UsageError("name an address to listen at: --listen unix:PATH or tcp:HOST:PORT");
   }
-  const addresses = values.listen.map((address) => parseServerAddress(address, "--listen: "));
-  if (
-    findBackend(bus).name === "9p" &&
-    addresses.map(formatNinepAddress).includes(formatNinepAddress(parseNinepAddress(bus)))
-  ) {
-    throw new UsageError(`cannot serve ${bus} at its own address: name another bus, or listen elsewhere`);
-  }
-  const mode = parseMode(values.mode ?? "600");
-  const maxConnections = parseCount(values["max-connections"] ?? "1000", "--max-connections");
+  const listeners = values.listen.map((text) => ({ protocol: "9P", ...parseListen("--listen", text) } as const));
+  const mode = parseMode("--mode", values.mode ?? "600");
   const maxFids = parseCount(values["max-fids"] ?? "16384", "--max-fids");
-  const served = await readServedBus(bus, given, values.retain);
-  const process = beginServer();
-  // Without a listener, SIGHUP would end the server.
-  using _ = reloadOnChange(WHO, [], () => reportNothingToReload(WHO));
-
-  using sockets = new DisposableStack();
-  const places: SocketFile[] = [];
-  const listen: NinepAddress[] = [];
-  for (const address of addresses) {
-    if (address.transport === "tcp") {
-      listen.push(address);
-    } else {
-      const place = sockets.use(await SocketFile.prepare(address.path, mode));
-      places.push(place);
-      listen.push({ transport: "unix", path: place.path });
-    }
-  }
-  return await runSandboxed<NinepSettings>({
-    ...process,
-    who: WHO,
-    log: values.log,
-    module: new URL("./worker.ts", import.meta.url),
-    served,
-    access: {
-      directories: places.map(({ directory }) => directory),
-      sockets: places.map(({ path }) => path),
-      hosts: listen.flatMap((address) =>
-        address.transport === "tcp" ? [hostAndPort(address.hostname, address.port)] : []
-      ),
-    },
-    settings: { listen, maxConnections, maxFids, debug: values.debug },
-    // At its end, this process removes the sockets.
-    kept: places.length > 0 ? ["read", "write"] : [],
-    listening: (listened) => {
-      for (const place of places) place.put();
-      return addresses.map((address, i) => address.transport === "unix" ? formatNinepAddress(address) : listened[i]);
-    },
-    remark: warningFor,
-  });
-}
-
-function warningFor(address: string): string | undefined {
-  const parsed = parseNinepAddress(address);
-  if (parsed.transport === "unix" || isLoopback(parsed.hostname)) return undefined;
-  return `warning: ${address} can be reached from other machines, and 9P has no authentication here`;
-}
-
-function parseMode(text: string): number {
-  if (!/^0?[0-7]{3}$/.test(text)) {
-    throw new UsageError(`--mode takes three octal digits such as 600 or 660, not ${JSON.stringify(text)}`);
-  }
-  return parseInt(text, 8);
+  const server = await prepareServer("ollie serve9p", parsed, listeners);
+  return await runServer(server, { options: { maxFids }, mode, debug: values.debug });
 }

@@ -209,10 +209,10 @@ async function begin(bus: Bus, worker: NewWorker): Promise<void> {
   }
 }
 
-serveSandboxed<MessagePort>("ollie work", async (port, supervisor) => {
+serveSandboxed<MessagePort>(async (port, supervisor) => {
   const bus = await supervisor.openBus();
   port.onmessage = ({ data }: MessageEvent<NewWorker>) => begin(bus, data);
-  supervisor.listening([]);
+  supervisor.ready();
   await supervisor.stopped;
   port.close();
 });

@@ -13,7 +13,7 @@ import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
 import { requireBus } from "../../options/missing_bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
-import { readServedBus, runSandboxedWorker } from "../../sandbox/supervisor.ts";
+import { readServedBus, runSandboxed } from "../../sandbox/supervisor.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { logLine, reportFailure } from "../../output/failure.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";
@@ -120,18 +120,16 @@ export async function run(args: readonly string[]): Promise<number> {
   });
   // Do not wait for longer: a bus that is away takes no jobs back.
   cancelled.addEventListener("abort", () => setTimeout(finish, GIVE_BACK_MS));
-  const status = await runSandboxedWorker(
-    {
-      who: WHO,
-      module: new URL("./bus_thread.ts", import.meta.url),
-      served,
-      access: {},
-      settings: remote,
-      signal: finished.promise,
-    },
-    [remote],
-    () => void work(),
-  );
+  const status = await runSandboxed({
+    who: WHO,
+    module: new URL("./bus_thread.ts", import.meta.url),
+    served,
+    access: [],
+    settings: remote,
+    transferred: [remote],
+    signal: finished.promise,
+    onReady: () => void work(),
+  });
   thread.close();
   return failure || status;
 }

@@ -1,0 +1,264 @@
+/**
+ * Runs a server: one process that serves one bus at a list of listeners. `ollie hub`, `serve9p`, `mqtt` and `ntfy` are
+ * command lines for it. This thread reads the files and owns the sockets' paths. `server_worker.ts` serves the clients.
+ *
+ * @module
+ */
+import { findBackend } from "../../backends/registry.ts";
+import { withoutLogin } from "../../bus/address.ts";
+import type { BusAccess } from "../../bus/backend.ts";
+import { raiseFileLimit } from "../../internal/libc.ts";
+import { hostAndPort, hostOfUrl, isLoopback } from "../../internal/network/address.ts";
+import { hostsToReach, settleProxy } from "../../internal/network/proxy.ts";
+import { serveShutDown } from "../../internal/network/shut_down.ts";
+import { formatNinepAddress, parseNinepAddress } from "../../ninep/address.ts";
+import { SocketFile } from "../../ninep/server/socket_file.ts";
+import { UsageError } from "../errors.ts";
+import { checkOperands, type GivenOptions, HELP_OPTION } from "../options/args.ts";
+import { readCa } from "../options/backend.ts";
+import { busAddress } from "../options/bus.ts";
+import type { OptionTable, OptionValues } from "../options/command.ts";
+import { RETAIN_OPTION } from "../options/limits.ts";
+import { parseOrigin } from "../options/network.ts";
+import { parseBytes, parseCount } from "../options/quantity.ts";
+import { logLine } from "../output/failure.ts";
+import { LOG_OPTION } from "../output/log.ts";
+import { firstSignal } from "../signals.ts";
+import { keepPermissions } from "./permissions.ts";
+import { notifyReady, notifySocket } from "./sd_notify.ts";
+import {
+  checkFileNames,
+  FILE_OPTIONS,
+  keysUrlOf,
+  pathsOf,
+  portToServe,
+  readServerFiles,
+  reloadFiles,
+} from "./server_files.ts";
+import type { Listener, ServerOptions, ServerSettings, Serving } from "./server_worker.ts";
+import { readServedBus, runSandboxed } from "./supervisor.ts";
+import type { ServedBus } from "./worker.ts";
+
+/** The options of the servers whose clients have tokens. */
+export const ACCESS_OPTIONS = {
+  ...FILE_OPTIONS,
+  anonymous: { help: "also accept clients without a token" },
+  "allow-origin": {
+    value: "ORIGIN",
+    many: true,
+    help: "accept pages of ORIGIN, such as https://example.com; repeat it for several",
+  },
+} as const satisfies OptionTable;
+
+/** The options of `ollie mqtt` and `ollie ntfy`. The other servers have some of them. */
+export const SERVER_OPTIONS = {
+  listen: {
+    short: "l",
+    value: "[HOST:]PORT",
+    help: "listen at this address; without HOST, only this machine can connect",
+  },
+  ...ACCESS_OPTIONS,
+  "max-connections": { value: "N", help: "accept at most N connections (default: 10000)" },
+  "max-message": { value: "BYTES", help: "refuse messages longer than BYTES (default: 1M)" },
+  ...RETAIN_OPTION,
+  ...LOG_OPTION,
+  verbose: { short: "v", help: "report on standard error what the server refuses" },
+  ...HELP_OPTION,
+} as const satisfies OptionTable;
+
+/** The parsed command line of a server. */
+export interface ServerArgs {
+  readonly values: Partial<Omit<OptionValues<typeof SERVER_OPTIONS>, "listen">>;
+  readonly given: GivenOptions;
+  readonly operands: readonly string[];
+}
+
+/** A server whose command line is valid. */
+export interface Server extends Pick<ServerSettings, "listeners" | "options" | "keysCa"> {
+  /** The program and subcommand, such as `ollie hub`, for standard error. */
+  readonly who: string;
+  readonly values: ServerArgs["values"];
+  readonly bus: ServedBus;
+}
+
+/**
+ * Checks the command line of a server, chooses its ports, and raises the limit of open files.
+ *
+ * @param who the program and subcommand
+ * @param args its command line
+ * @param asked where it must listen
+ * @throws {UsageError} If the command line is wrong.
+ * @throws {CommandError} If a file that an option of the bus names cannot be read.
+ */
+export async function prepareServer(who: string, args: ServerArgs, asked: readonly Listener[]): Promise<Server> {
+  const { values, given, operands } = args;
+  const address = busOperand(operands);
+  checkFileNames(values);
+  checkListeners(asked, address, values);
+  const { "max-connections": connections, "max-message": message } = values;
+  const options: ServerOptions = {
+    anonymous: values.anonymous,
+    allowedOrigins: values["allow-origin"]?.map(parseOrigin),
+    maxConnections: connections === undefined ? undefined : parseCount(connections, "--max-connections"),
+    maxMessageBytes: message === undefined ? undefined : parseBytes(message, "--max-message"),
+  };
+  const keysUrl = keysUrlOf(values);
+  const keysCa = keysUrl && await readCa(given);
+  if (keysUrl !== undefined) settleProxy(keysUrl);
+  // The server of the keys may be the only one that needs --ca.
+  const { ca: _ca, ...withoutCa } = given;
+  const isCaOfKeys = keysUrl !== undefined && findBackend(address).options.ca === undefined;
+  const bus = await readServedBus(address, isCaOfKeys ? withoutCa : given, values.retain);
+  const listeners: Listener[] = [];
+  for (const listener of asked) {
+    const isFixed = listener.protocol === "9P";
+    listeners.push(isFixed ? listener : { ...listener, port: await portToServe(listener.hostname, listener.port) });
+  }
+  raiseFileLimit();
+  return { who, values, bus, listeners, options, keysCa };
+}
+
+/**
+ * Returns the address of a server's bus.
+ *
+ * @throws {UsageError} If there are several operands, or the operand is not a bus.
+ */
+export function busOperand(operands: readonly string[]): string {
+  checkOperands(operands, 1);
+  const [operand] = operands;
+  if (operand !== undefined && /^(?:(?:localhost|[\d.]*|\[.*\]):)?\d+$/.test(operand)) {
+    throw new UsageError(`${operand} is not a bus: to listen there, write --listen ${operand}`);
+  }
+  return busAddress(operand, { otherwise: "mem:" });
+}
+
+function checkListeners(listeners: readonly Listener[], bus: string, values: ServerArgs["values"]): void {
+  const isOpen = values.tokens === undefined && values.jwks === undefined && !values.anonymous;
+  const taken = new Set<string>();
+  for (const listener of listeners) {
+    if (isOpen && listener.protocol !== "9P" && !isLoopback(listener.hostname)) {
+      throw new UsageError(
+        `other machines can reach ${listener.hostname}: name the tokens of its clients with --tokens FILE, or accept all with --anonymous`,
+      );
+    }
+    if (isAddressOf(bus, listener)) {
+      throw new UsageError(
+        `cannot serve ${withoutLogin(bus)} at its own address: name another bus, or listen elsewhere`,
+      );
+    }
+    const address = formatNinepAddress(listener);
+    if (taken.has(address)) throw new UsageError(`cannot listen at ${address} twice: name another address`);
+    if (listener.transport === "unix" || listener.port !== 0) taken.add(address);
+  }
+}
+
+/** Whether a bus is at a listener. Without an operand, the bus is `$OLLIE_BUS`, which may name this server. */
+function isAddressOf(bus: string, listener: Listener): boolean {
+  if (findBackend(bus).name === "9p") {
+    return formatNinepAddress(parseNinepAddress(bus)) === formatNinepAddress(listener);
+  }
+  if (!/^wss?:/i.test(bus) || !URL.canParse(bus) || listener.transport === "unix") return false;
+  const url = new URL(bus);
+  return isLoopback(url.hostname) && hostOfUrl(url).endsWith(`:${listener.port}`);
+}
+
+/** Options of {@linkcode runServer}, which only some command lines have. */
+export interface RunOptions extends Pick<ServerSettings, "debug" | "clients"> {
+  /** Options of the interfaces, besides those that {@linkcode prepareServer} has read. */
+  readonly options?: ServerOptions;
+  /** Permissions of Unix sockets, as `chmod` takes them. `@default {0o600}` */
+  readonly mode?: number;
+  /** Called once clients can connect to all listeners. */
+  readonly onListening?: () => void;
+}
+
+/**
+ * Runs a server, until it fails or a signal stops it. It first drops the permissions that no server needs.
+ *
+ * @returns the exit status
+ * @throws {CommandError} If a file cannot be read, or the worker cannot be started.
+ * @throws {BusError} If a Unix socket cannot be made.
+ */
+export async function runServer(server: Server, run: RunOptions = {}): Promise<number> {
+  const { who, values, bus, keysCa } = server;
+  const { debug, clients, mode = 0o600 } = run;
+  const manager = notifySocket();
+  const shutDown = serveShutDown();
+  // If this program was loaded over the network, so is the worker.
+  keepPermissions("read", "write", "net", "import");
+  // Listen for signals before there are sockets to remove.
+  const signal = firstSignal();
+  const changes = new MessageChannel();
+  using held = new DisposableStack();
+  held.use(reloadFiles(who, values, changes.port1));
+
+  const keysUrl = keysUrlOf(values);
+  const access: BusAccess[] = [{ hosts: keysUrl && hostsToReach(keysUrl) }];
+  const sockets: SocketFile[] = [];
+  const listeners: Listener[] = [];
+  for (const listener of server.listeners) {
+    if (listener.transport === "tcp") {
+      access.push({ hosts: [hostAndPort(listener.hostname, listener.port)] });
+      listeners.push(listener);
+    } else {
+      const socket = held.use(await SocketFile.prepare(listener.path, mode));
+      sockets.push(socket);
+      access.push({ directories: [socket.directory], sockets: [socket.path] });
+      listeners.push({ ...listener, path: socket.path });
+    }
+  }
+
+  const options = { ...server.options, ...run.options };
+  const files = await readServerFiles(who, values);
+  return await runSandboxed<ServerSettings, Serving>({
+    who,
+    log: values.log,
+    module: new URL("./server_worker.ts", import.meta.url),
+    served: bus,
+    access,
+    settings: { listeners, options, files, changes: changes.port2, keysCa, verbose: values.verbose, debug, clients },
+    transferred: clients === undefined ? [changes.port2] : [changes.port2, clients],
+    shutDown,
+    signal,
+    async onReady({ keepsEvents, addresses: bound }) {
+      for (const socket of sockets) socket.put();
+      run.onListening?.();
+      const addresses = server.listeners.map((at, i) => at.transport === "unix" ? formatNinepAddress(at) : bound[i]);
+      await notifyReady(who, addresses, manager);
+      // This thread still removes the sockets at the end, and reads the files when they change.
+      if (sockets.length > 0) keepPermissions("read", "write");
+      else if (pathsOf(values).length > 0) keepPermissions("read");
+      else keepPermissions();
+      logBus(who, bus.address, keepsEvents);
+      logListeners({ ...server, options }, addresses);
+    },
+  });
+}
+
+/** What the operator can do about a bus that keeps no events, by backend. */
+const REMEDIES: Readonly<Record<string, string>> = {
+  memory: ", and loses retained events and jobs at exit; name a directory to keep them",
+  redis: "; name a stream, as in redis://HOST/KEY, to keep them",
+  nats: "; add --create-stream to keep them",
+};
+
+function logBus(who: string, address: string, keepsEvents: boolean | undefined): void {
+  const bus = withoutLogin(address);
+  const remedy = REMEDIES[findBackend(address).name] ?? "";
+  logLine(who, `serving ${bus}${keepsEvents === false ? `, which keeps no events to replay${remedy}` : ""}`, { bus });
+}
+
+function logListeners({ who, listeners, options }: Server, addresses: readonly string[]): void {
+  const isHub = listeners[0].protocol === "hub";
+  for (const [i, listener] of listeners.entries()) {
+    const { protocol } = listener;
+    const address = addresses[i];
+    if (protocol === "9P" && listener.transport === "tcp" && !isLoopback(listener.hostname)) {
+      logLine(who, `warning: ${address} can be reached from other machines, and 9P has no authentication here`, {
+        level: "warning",
+      });
+    }
+    const details = protocol === "hub" ? `transport ${options.transport}` : protocol;
+    logLine(who, `listening on ${address}${isHub ? ` (${details})` : ""}`, { address, protocol });
+  }
+}

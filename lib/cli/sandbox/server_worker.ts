@@ -1,0 +1,201 @@
+/**
+ * The part of a server that parses clients' messages. It opens the bus once, and starts an interface for each listener.
+ * It runs in a worker that may use only the bus and the addresses of the listeners.
+ *
+ * The worker may read no modules. So the names of the interfaces' modules are literals: Deno then reads the modules in
+ * advance, and runs only those that the worker imports.
+ *
+ * @module
+ */
+import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
+import { BusError } from "../../bus/errors.ts";
+import { timeAt } from "../../bus/event/time.ts";
+import type { ServeHubOptions } from "../../hub/serve.ts";
+import { hostAndPort } from "../../internal/network/address.ts";
+import { printable } from "../../internal/text/printable.ts";
+import { formatNinepAddress, type NinepAddress } from "../../ninep/address.ts";
+import { listen, type Listening } from "../../ninep/server/listen.ts";
+import type { NinepServerOptions } from "../../ninep/server/server.ts";
+import { CommandError } from "../errors.ts";
+import type { TcpAddress } from "../options/network.ts";
+import { logLine, printError } from "../output/failure.ts";
+import { followChanges, readTokens, type ReloadableServer, type TokenSettings } from "./file_changes.ts";
+import { describePortOwner } from "./port_owner.ts";
+import { LentStream } from "./stream_port.ts";
+import { serveSandboxed } from "./worker.ts";
+
+/** An address of a server, and the protocol that it speaks there. */
+export type Listener =
+  | { readonly protocol: "9P" } & NinepAddress
+  | { readonly protocol: "hub" | "MQTT" | "ntfy" } & TcpAddress;
+
+/** Options of the interfaces. Each takes those that it knows, and has its own defaults. They include no function. */
+export type ServerOptions = ServeHubOptions & Pick<NinepServerOptions, "maxFids">;
+
+/** Settings of a server, beside its bus. */
+export interface ServerSettings extends TokenSettings {
+  /** Where to listen. The first has the protocol of the subcommand. */
+  readonly listeners: readonly Listener[];
+  readonly options: ServerOptions;
+  /** Whether to print each message of 9P on standard error. */
+  readonly debug?: boolean;
+  /** Receives a port for each client over Iroh, with the time that the client may be silent, in milliseconds. */
+  readonly clients?: MessagePort;
+}
+
+/** The report of a server that listens. */
+export interface Serving {
+  /** The address of each listener, as its clients write it. */
+  readonly addresses: readonly string[];
+  /** Whether the bus can replay events; `undefined` if the server may not ask. */
+  readonly keepsEvents: boolean | undefined;
+}
+
+/** The topic of the trial subscriptions. They work with or without events. */
+const TRIAL_TOPIC = "ollie";
+
+serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
+  const { who } = supervisor;
+  const tokens = await readTokens(who, settings);
+  const bus = await supervisor.openBus();
+  await using interfaces = new Interfaces(who, bus, settings, { ...settings.options, tls: settings.files.tls, tokens });
+  const start = async () => ({ keepsEvents: await keepsEvents(bus), addresses: await interfaces.start() });
+  // Do not wait for the bus once the server is stopped, since the bus may be away for long.
+  const serving = await Promise.race([start(), supervisor.stopped]);
+  if (serving === undefined) return;
+  followChanges(who, interfaces.reloadable, settings);
+  supervisor.ready(serving);
+  await supervisor.stopped;
+});
+
+/**
+ * Connects to a bus, and finds out whether it keeps events.
+ *
+ * @throws {BusError} If the bus cannot be reached.
+ */
+async function keepsEvents(bus: Bus): Promise<boolean | undefined> {
+  if (bus.catalog !== undefined) return true;
+  const refusalOf = async (options: SubscribeOptions) => {
+    try {
+      await using trial = bus.subscribe(TRIAL_TOPIC, options);
+      await trial.ready;
+    } catch (error) {
+      if (error instanceof BusError) return error;
+      throw error;
+    }
+  };
+  const refusal = await refusalOf({});
+  if (refusal === undefined) return await refusalOf({ from: { since: timeAt(Date.now()) } }) === undefined;
+  // A bus that reports its identity can be reached. The server's login there then allows only other topics.
+  await bus.identity().catch(() => Promise.reject(refusal));
+}
+
+/** The interfaces of a server. Disposing of this stops those that have started. */
+class Interfaces implements AsyncDisposable {
+  /** Those with tokens and a certificate. */
+  readonly reloadable: ReloadableServer[] = [];
+  readonly #started: AsyncDisposable[] = [];
+  readonly #who: string;
+  readonly #bus: Bus;
+  readonly #settings: ServerSettings;
+  readonly #options: ServerOptions;
+
+  constructor(who: string, bus: Bus, settings: ServerSettings, options: ServerOptions) {
+    this.#who = who;
+    this.#bus = bus;
+    this.#settings = settings;
+    this.#options = options;
+  }
+
+  /** Starts them, and returns the address of each listener. */
+  async start(): Promise<string[]> {
+    const addresses: string[] = [];
+    const ninep: Listening[] = [];
+    for (const listener of this.#settings.listeners) {
+      try {
+        if (listener.protocol === "9P") {
+          const listening = listen(listener);
+          ninep.push(listening);
+          addresses.push(formatNinepAddress(listening.address));
+        } else {
+          const served = await this.#serve(listener);
+          this.#started.push(served);
+          this.reloadable.push(served);
+          addresses.push(served.url);
+        }
+      } catch (error) {
+        throw await listenFailure(listener, error);
+      }
+    }
+    // One server has all listeners of 9P, so that they share its limits and its counts.
+    if (ninep.length > 0) {
+      const { serveListening } = await import("../../ninep/serve.ts");
+      const trace = this.#settings.debug ? await traceOnStandardError() : undefined;
+      this.#started.push(serveListening(this.#bus, ninep, { ...this.#optionsOf("9P"), trace }));
+    }
+    return addresses;
+  }
+
+  async #serve({ protocol, hostname, port }: Exclude<Listener, { protocol: "9P" }>) {
+    const options = { ...this.#optionsOf(protocol), hostname, port };
+    if (protocol === "MQTT") return (await import("../../mqtt/serve.ts")).serveMqtt(this.#bus, options);
+    if (protocol === "ntfy") return (await import("../../ntfy/serve.ts")).serveNtfy(this.#bus, options);
+    const { verbose, clients } = this.#settings;
+    const { serveHub } = await import("../../hub/serve.ts");
+    const hub = await serveHub(this.#bus, { ...options, ...hubLog(this.#who, verbose) });
+    if (clients !== undefined) clients.onmessage = ({ data, ports: [port] }) => hub.accept(new LentStream(port, data));
+    return hub;
+  }
+
+  #optionsOf(protocol: Listener["protocol"]) {
+    const { listeners: [own], verbose } = this.#settings;
+    const prefix = protocol === own.protocol ? "" : `${protocol}: `;
+    return {
+      ...this.#options,
+      log: (message: string) => logLine(this.#who, prefix + message, { level: "warning" }),
+      onReport: verbose ? (message: string) => logLine(this.#who, prefix + message) : undefined,
+    };
+  }
+
+  /** Stops all at once, so that the time for slow clients does not add up. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#started.map((served) => served[Symbol.asyncDispose]()));
+  }
+}
+
+/** Returns the error of an interface that has not started. If its port is in use, the error describes the owner. */
+async function listenFailure(listener: Listener, error: unknown): Promise<unknown> {
+  if (listener.transport === "unix") return error;
+  const { protocol, hostname, port } = listener;
+  if (!(error instanceof BusError && error.cause instanceof Deno.errors.AddrInUse)) return error;
+  const shown = protocol === "9P" ? formatNinepAddress(listener) : hostAndPort(hostname, port);
+  const owner = await describePortOwner(hostname, port);
+  return new CommandError(`cannot listen at ${shown}: the address is in use, ${owner}`, { cause: error });
+}
+
+function hubLog(who: string, verbose = false): ServeHubOptions {
+  const log = ({ id, name }: { id: number; name?: string }, what: string, details = {}) => {
+    const named = name === undefined ? "" : ` (${JSON.stringify(name)})`;
+    logLine(who, `connection ${id}${named} ${what}`, { connection: id, client: name, ...details });
+  };
+  return {
+    onBackpressure: (client, queuedBytes) =>
+      log(client, `reads too slowly and was ended: ${queuedBytes} bytes waited for it`, {
+        level: "warning",
+        queuedBytes,
+      }),
+    ...verbose && {
+      onConnect: (client) => log(client, "has come"),
+      onDisconnect: (client) => log(client, "has gone"),
+      onRefused: (reason) => logLine(who, `refused a request: ${reason}`),
+    },
+  };
+}
+
+async function traceOnStandardError(): Promise<NinepServerOptions["trace"]> {
+  const { formatMessage } = await import("../../ninep/protocol/text.ts");
+  return (connection, direction, message) => {
+    const marked = direction === "<-" ? `<-${connection}-` : `-${connection}->`;
+    printError(`${marked} ${printable(formatMessage(message))}`);
+  };
+}
