@@ -23,7 +23,7 @@ const SUBCOMMANDS: Subcommands = {
   sub: { summary: "print events", load: () => import(beside("./lib/cli/commands/sub.ts")) },
   serve9p: {
     summary: "serve a bus as files, over 9P",
-    load: () => import(beside("./lib/cli/commands/serve9p/mod.ts")),
+    load: () => import(beside("./lib/cli/commands/serve9p.ts")),
   },
   hub: {
     summary: "serve a bus to browsers and services, over WebSocket and HTTP",
@@ -55,9 +55,9 @@ const SUBCOMMANDS: Subcommands = {
   mqtt: {
     heading: "Other protocols and buses",
     summary: "serve a bus to MQTT clients",
-    load: () => import(beside("./lib/cli/commands/mqtt/mod.ts")),
+    load: () => import(beside("./lib/cli/commands/mqtt.ts")),
   },
-  ntfy: { summary: "serve a bus to ntfy clients", load: () => import(beside("./lib/cli/commands/ntfy/mod.ts")) },
+  ntfy: { summary: "serve a bus to ntfy clients", load: () => import(beside("./lib/cli/commands/ntfy.ts")) },
   "9p": { summary: "read and write files of a 9P server", load: () => import(beside("./lib/cli/commands/ninep.ts")) },
   link: { summary: "copy events from one bus to another", load: () => import(beside("./lib/cli/commands/link.ts")) },
 

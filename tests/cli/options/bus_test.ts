@@ -5,7 +5,7 @@ import { UsageError } from "../../../lib/cli/errors.ts";
 import { command as hub } from "../../../lib/cli/commands/hub/mod.ts";
 import { command as link } from "../../../lib/cli/commands/link.ts";
 import { command as pub } from "../../../lib/cli/commands/pub/mod.ts";
-import { command as serve9p } from "../../../lib/cli/commands/serve9p/mod.ts";
+import { command as serve9p } from "../../../lib/cli/commands/serve9p.ts";
 import { command as sub } from "../../../lib/cli/commands/sub.ts";
 import { HubBus } from "../../../lib/hub/client/hub_bus.ts";
 import { NinepBus } from "../../../lib/ninep/client/ninep_bus.ts";

@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { UsageError } from "../../errors.ts";
-import { HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
-import { BACKEND_OPTIONS } from "../../options/backend.ts";
-import type { Command } from "../../options/command.ts";
-import { RETAIN_OPTION } from "../../options/limits.ts";
-import { parseListen, parseMode } from "../../options/network.ts";
-import { parseCount } from "../../options/quantity.ts";
-import { LOG_OPTION, useLogFormat } from "../../output/log.ts";
-import { prepareServer, runServer } from "../../sandbox/server.ts";
+import { UsageError } from "../errors.ts";
+import { HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { BACKEND_OPTIONS } from "../options/backend.ts";
+import type { Command } from "../options/command.ts";
+import { RETAIN_OPTION } from "../options/limits.ts";
+import { parseListen, parseMode } from "../options/network.ts";
+import { parseCount } from "../options/quantity.ts";
+import { LOG_OPTION, useLogFormat } from "../output/log.ts";
+import { prepareServer, runServer } from "../sandbox/server.ts";
 
 const options = {
   listen: {

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { parseArgs, printHelp } from "../../options/args.ts";
-import { BACKEND_OPTIONS } from "../../options/backend.ts";
-import type { Command } from "../../options/command.ts";
-import { parseListenPort } from "../../options/network.ts";
-import { useLogFormat } from "../../output/log.ts";
-import { prepareServer, runServer, SERVER_OPTIONS } from "../../sandbox/server.ts";
+import { parseArgs, printHelp } from "../options/args.ts";
+import { BACKEND_OPTIONS } from "../options/backend.ts";
+import type { Command } from "../options/command.ts";
+import { parseListenPort } from "../options/network.ts";
+import { useLogFormat } from "../output/log.ts";
+import { prepareServer, runServer, SERVER_OPTIONS } from "../sandbox/server.ts";
 
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
