@@ -4,7 +4,7 @@
  * @module
  */
 import { BACKENDS, type BusOptions, findBackend, prefixesOf } from "./registry.ts";
-import { withoutLogin } from "../bus/address.ts";
+import { withoutSecrets } from "../bus/address.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../bus/errors.ts";
 import { caProblem } from "../internal/network/certificates.ts";
@@ -47,12 +47,12 @@ export async function openBus(address: string, options: BusOptions = {}): Promis
   if (backend.needsDeno && !("Deno" in globalThis)) {
     const others = BACKENDS.filter(({ needsDeno }) => !needsDeno).flatMap(prefixesOf);
     throw new BusError(
-      `cannot open ${JSON.stringify(withoutLogin(address))}: such a bus needs Deno; other runtimes have ${
+      `cannot open ${JSON.stringify(withoutSecrets(address))}: such a bus needs Deno; other runtimes have ${
         others.join(", ")
       }`,
     );
   }
   const problem = options.ca === undefined ? undefined : caProblem(options.ca);
-  if (problem !== undefined) throw new BusError(`cannot use the option ca for ${withoutLogin(address)}: ${problem}`);
+  if (problem !== undefined) throw new BusError(`cannot use the option ca for ${withoutSecrets(address)}: ${problem}`);
   return await backend.open(address, options);
 }

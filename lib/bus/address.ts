@@ -19,7 +19,7 @@ export function isPath(address: string): boolean {
  *
  * @param text an address, or a text that may contain some. It may be from a client, and long
  */
-export function withoutLogin(text: string): string {
+export function withoutSecrets(text: string): string {
   return text.replace(/\S+/g, (word) => {
     const start = word.indexOf("://") + 3;
     if (start <= 3) return word;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { quoteAddress, withoutLogin } from "../bus/address.ts";
+import { quoteAddress, withoutSecrets } from "../bus/address.ts";
 import type { Backend } from "../bus/backend.ts";
 import { CA_OPTION } from "../bus/ca_option.ts";
 import { BusError } from "../bus/errors.ts";
@@ -53,6 +53,6 @@ export function tunnelProxyOf(address: string): URL | undefined {
 
 function checkScheme(address: string): void {
   if (!/^http/i.test(address)) return;
-  const meant = withoutLogin(address).replace(/^http/i, "ws");
+  const meant = withoutSecrets(address).replace(/^http/i, "ws");
   throw new BusError(`${quoteAddress(address)} is not the address of a hub: write ${meant}`);
 }

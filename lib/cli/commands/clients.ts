@@ -4,7 +4,7 @@
  * @module
  */
 import { findBackend } from "../../backends/registry.ts";
-import { withoutLogin } from "../../bus/address.ts";
+import { withoutSecrets } from "../../bus/address.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
 import { BusError } from "../../bus/errors.ts";
 import { type HubAddress, parseHubAddress } from "../../hub/client/address.ts";
@@ -71,7 +71,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const backend = findBackend(address);
   if (backend.name !== "hub") {
     throw new UsageError(
-      `cannot list the clients of ${withoutLogin(address)}: only a hub knows them; write ws://HOST:PORT`,
+      `cannot list the clients of ${withoutSecrets(address)}: only a hub knows them; write ws://HOST:PORT`,
     );
   }
   if (values.watch && (values.json || !Deno.stdout.isTerminal())) {

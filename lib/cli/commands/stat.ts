@@ -4,7 +4,7 @@
  * @module
  */
 import { findBackend } from "../../backends/registry.ts";
-import { withoutLogin } from "../../bus/address.ts";
+import { withoutSecrets } from "../../bus/address.ts";
 import { BusError } from "../../bus/errors.ts";
 import { directoryIdentity, hasIdentity } from "../../backends/directory/identity.ts";
 import { type KnownCursor, knownCursors } from "../../backends/directory/known_cursors.ts";
@@ -72,7 +72,7 @@ export async function run(args: readonly string[]): Promise<number> {
     return undefined;
   };
   const description: Description = {
-    bus: withoutLogin(address),
+    bus: withoutSecrets(address),
     kind: findBackend(address).name,
     ...found.path !== undefined ? await describeDirectory(found.path) : {
       identity: await found.bus.identity(),

@@ -6,7 +6,7 @@
 import { BusError } from "../../bus/errors.ts";
 import { TopicError } from "../../bus/event/topic.ts";
 import { FilterError } from "../../filter/filter_error.ts";
-import { withoutLogin } from "../../bus/address.ts";
+import { withoutSecrets } from "../../bus/address.ts";
 import { missingPermission } from "../../internal/errors.ts";
 import { printable } from "../../internal/text/printable.ts";
 import { CommandError, UsageError } from "../errors.ts";
@@ -58,7 +58,7 @@ export function logWith(writer: LogWriter): void {
 }
 
 /**
- * Writes a message on standard error. Removes the logins in its addresses, and escapes control characters for a
+ * Writes a message on standard error. Removes the secrets in its addresses, and escapes control characters for a
  * terminal.
  *
  * @param who the program and subcommand
@@ -71,7 +71,7 @@ export function logLine(who: string, message: string, details: LogDetails = {}):
 
 function writeLine(who: string, message: string): void {
   const marked = Deno.stderr.isTerminal() && !Deno.noColor ? `\x1b[31m${who}:\x1b[0m` : `${who}:`;
-  printError(`${marked} ${printable(withoutLogin(message))}`);
+  printError(`${marked} ${printable(withoutSecrets(message))}`);
 }
 
 /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { withoutLogin } from "../../bus/address.ts";
+import { withoutSecrets } from "../../bus/address.ts";
 import { safeJson } from "../../bus/event/json.ts";
 import { timeAt } from "../../bus/event/time.ts";
 import type { OptionTable } from "../options/command.ts";
@@ -36,6 +36,6 @@ export function useLogFormat(format: LogFormat | undefined): void {
 }
 
 function writeJson(program: string, message: string, { level = "info", ...details }: LogDetails): void {
-  const entry = { time: timeAt(Date.now()), level, program, message: withoutLogin(message), ...details };
+  const entry = { time: timeAt(Date.now()), level, program, message: withoutSecrets(message), ...details };
   printError(new TextDecoder().decode(safeJson(JSON.stringify(entry))));
 }

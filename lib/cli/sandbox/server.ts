@@ -5,7 +5,7 @@
  * @module
  */
 import { findBackend } from "../../backends/registry.ts";
-import { withoutLogin } from "../../bus/address.ts";
+import { withoutSecrets } from "../../bus/address.ts";
 import type { BusAccess } from "../../bus/backend.ts";
 import { raiseFileLimit } from "../../internal/libc.ts";
 import { hostAndPort, hostOfUrl, isLoopback } from "../../internal/network/address.ts";
@@ -143,7 +143,7 @@ function checkListeners(listeners: readonly Listener[], bus: string, values: Ser
     }
     if (isAddressOf(bus, listener)) {
       throw new UsageError(
-        `cannot serve ${withoutLogin(bus)} at its own address: name another bus, or listen elsewhere`,
+        `cannot serve ${withoutSecrets(bus)} at its own address: name another bus, or listen elsewhere`,
       );
     }
     const address = formatNinepAddress(listener);
@@ -243,7 +243,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 function logBus(who: string, address: string, keepsEvents: boolean | undefined): void {
-  const bus = withoutLogin(address);
+  const bus = withoutSecrets(address);
   const remedy = REMEDIES[findBackend(address).name] ?? "";
   logLine(who, `serving ${bus}${keepsEvents === false ? `, which keeps no events to replay${remedy}` : ""}`, { bus });
 }

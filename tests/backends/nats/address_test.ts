@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { BusError, openBus } from "../../../mod.ts";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
-import { withoutLogin } from "../../../lib/bus/address.ts";
+import { withoutSecrets } from "../../../lib/bus/address.ts";
 
 Deno.test("an address is parsed into servers, prefix and login", () => {
   for (
@@ -62,5 +62,5 @@ Deno.test("a login is removed from any text that contains an address", () => {
       // A server may log what a client has sent.
       ["a".repeat(65_000), "a".repeat(65_000)],
     ]
-  ) assert.equal(withoutLogin(text), shown);
+  ) assert.equal(withoutSecrets(text), shown);
 });

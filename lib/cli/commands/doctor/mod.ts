@@ -4,7 +4,7 @@
  * @module
  */
 import { findBackend, pathOfBus } from "../../../backends/registry.ts";
-import { withoutLogin } from "../../../bus/address.ts";
+import { withoutSecrets } from "../../../bus/address.ts";
 import { printable } from "../../../internal/text/printable.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../../options/backend.ts";
@@ -74,7 +74,7 @@ async function examine(address: string, given: Parameters<typeof findAnyBus>[1])
   await using bus = found.bus;
   return await (findBackend(address).name === "hub"
     ? checkHub(address, bus, found.options.ca)
-    : checkServer(withoutLogin(address), bus));
+    : checkServer(withoutSecrets(address), bus));
 }
 
 function lineOf({ check, level, found, remedy }: Finding): string {
