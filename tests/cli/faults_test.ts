@@ -72,7 +72,7 @@ Deno.test("ollie pub reports that a relative BUS is gone when the working direct
   using directory = temporaryDirectory();
   const { stdout, stderr } = await shell(
     `mkdir gone; cd gone; mkfifo ../lines
-     ollie pub -l -v bus < ../lines & exec 3> ../lines
+     ollie pub -l -v ./bus < ../lines & exec 3> ../lines
      echo one >&3; until ls bus/events/*_event > ../published 2>/dev/null; do sleep 0.01; done
      rm -r ../gone; echo two >&3; exec 3>&-; wait $!; echo "status $?"`,
     { cwd: directory.path },
@@ -80,7 +80,7 @@ Deno.test("ollie pub reports that a relative BUS is gone when the working direct
   assert.match(stdout, /^\S+_event\nstatus 1\n$/);
   assert.equal(
     stderr,
-    "ollie pub: line 2: cannot publish to bus: the working directory has been removed; change to another one\n",
+    "ollie pub: line 2: cannot publish to ./bus: the working directory has been removed; change to another one\n",
   );
 });
 

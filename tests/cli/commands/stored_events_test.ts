@@ -155,14 +155,14 @@ Deno.test("sub --ready-fd writes a line and closes the descriptor once no event 
   using directory = temporaryDirectory();
   const { stdout, stderr } = await shell(
     `mkfifo ready
-       ${OLLIE_IN_SHELL} sub -n --ready-fd 7 bus 7> ready > printed &
+       ${OLLIE_IN_SHELL} sub -n --ready-fd 7 ./bus 7> ready > printed &
        cat ready
-       ollie pub -d red bus
+       ollie pub -d red ./bus
        wait $!
        cat printed`,
     { cwd: directory.path },
   );
-  assert.deepEqual([stdout, stderr], ["ready\nred", "ollie sub: there is no bus at bus yet: waiting for one\n"]);
+  assert.deepEqual([stdout, stderr], ["ready\nred", "ollie sub: there is no bus at ./bus yet: waiting for one\n"]);
 });
 
 Deno.test("sub --ready-fd refuses a descriptor that is not open", async () => {
@@ -174,7 +174,7 @@ Deno.test("sub --ready-fd refuses a descriptor that is not open", async () => {
     assert(stderr.startsWith(message), stderr);
   }
   // Deno has opened these for itself.
-  const { stderr } = await shell("for n in 3 4 6; do ollie sub -n --ready-fd $n bus 3>&- 4>&- 6>&-; done", {
+  const { stderr } = await shell("for n in 3 4 6; do ollie sub -n --ready-fd $n ./bus 3>&- 4>&- 6>&-; done", {
     cwd: directory.path,
   });
   assert.equal(stderr.split(message).length, 4, stderr);

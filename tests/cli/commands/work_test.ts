@@ -308,7 +308,7 @@ Deno.test("ollie work exits if a command cannot be started, and returns the job"
 Deno.test("ollie work fails at once if its program does not exist, and creates nothing", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const { code, stderr } = await ollie(["work", "-g", "g", "bus", "--", "./missing"], { cwd: path });
+  const { code, stderr } = await ollie(["work", "-g", "g", "./bus", "--", "./missing"], { cwd: path });
   assert.deepEqual([code, stderr], [1, `ollie work: cannot run ./missing: there is no such program in ${path}\n`]);
   assert.deepEqual([...Deno.readDirSync(path)], []);
 });

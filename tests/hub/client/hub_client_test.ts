@@ -77,7 +77,7 @@ Deno.test("parseHubAddress rejects an invalid address with a reason that hides t
     );
   }
   assert.throws(() => parseHubAddress("ws://a", ""), /must have one or more letters/);
-  assert.deepEqual(parseHubAddress("wss://:a%2Bb%25@h/x?y"), { url: "wss://h/x?y", token: "a+b%" });
+  assert.deepEqual(parseHubAddress("wss://:a%2Bb%25@h/x?y"), { url: "wss://h/x", query: "?y", token: "a+b%" });
   assert.deepEqual(parseHubAddress("ws://:sec%ret@a").token, "sec%ret");
 });
 
