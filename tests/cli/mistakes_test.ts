@@ -18,6 +18,7 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
     ["pub color dark red", "write ollie pub -d 'dark red' \"$OLLIE_BUS\" color;", { OLLIE_BUS: "BUS" }],
     ["pub -t color red", "write ollie pub -d red /tmp/a color;"],
     ["pub -d red color BUS", "write ollie pub -d red BUS color;"],
+    ["pub -d red a color", "no such directory; for a new directory, write ./a"],
     ["pub -d red -t color", 'cannot use "a" of $OLLIE_BUS as a bus', { OLLIE_BUS: "a" }],
     ["request double 21", "write ollie request -d 21 /tmp/a double;"],
     ["sub color", "for a topic, write -t color;"],

@@ -126,7 +126,7 @@ Deno.test("ollie runs from a URL, with its dashboard and its workers", async () 
   await using server = new PackageServer();
   const permissions = ["--no-prompt", "--allow-read", "--allow-write", "--allow-net", "--unstable-worker-options"];
   const ollie = deno("run", server, ...permissions, `${server.url}cli.ts`);
-  await says([...ollie, "pub", "--data", "red\n", "bus", "color"], directory.path, []);
+  await says([...ollie, "pub", "--data", "red\n", "./bus", "color"], directory.path, []);
   await says([...ollie, "sub", "bus"], directory.path, ["red"]);
   await says([...ollie, "--version"], directory.path, [`ollie ${version}`]);
 

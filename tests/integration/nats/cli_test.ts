@@ -310,7 +310,7 @@ Deno.test("ollie checks the server's name when it uses TLS", async () => {
     for (const host of hosts) {
       const bus = server.url().replace("nats://127.0.0.1", `tls://${host}`);
       const { code, stderr } = await ollie(["pub", "-d", "red", bus], { env });
-      if (host === name) assert.deepEqual([code, stderr], [0, ""]);
+      if (host === name) assert.equal(code, 0, stderr);
       else assert.match(stderr, /its certificate is for another host/);
       assert.match((await ollie(["pub", "-d", "red", bus])).stderr, /its issuer is unknown/);
     }

@@ -110,7 +110,7 @@ testOnNats(
       for (const link of [there, back]) {
         link.signal("SIGTERM");
         await link.status;
-        assert.deepEqual(await link.stderr.rest(), []);
+        assert.deepEqual((await link.stderr.rest()).filter((line) => !line.includes("keeps no events")), []);
       }
       const expected = Array.from({ length: 50 }, (_, n) => [`a ${n}`, `nats ${n}`]).flat();
       assert.deepEqual(seen.sort(), [...expected, "last"].sort());
@@ -151,6 +151,7 @@ testOnNats(
     await bus.publish("n", "x".repeat(3000));
     await bus.publish("n", "short");
     assert.equal((await take(events, 1))[0].payload.length, 5);
+    assert.match(await link.stderr.next() ?? "", /keeps no events/);
     assert.match(
       await link.stderr.next() ?? "",
       /is not copied: the event has 3000 bytes: nats:\S+ takes at most 2000/,

@@ -11,7 +11,7 @@ Deno.test("the install script of a signed release installs an executable that ru
   const bin = `${directory.path}/bin`;
   const { stdout, stderr } = await within(
     new Deno.Command("sh", {
-      args: ["-ec", 'sh "$0/install.sh"; ollie --version; ollie pub -d red bus color; ollie sub -f text bus', files],
+      args: ["-ec", 'sh "$0/install.sh"; ollie --version; ollie pub -d red ./bus color; ollie sub -f text bus', files],
       cwd: directory.path,
       env: { BIN_DIR: bin, PATH: `${bin}:${Deno.env.get("PATH")}` },
       stdin: "null",

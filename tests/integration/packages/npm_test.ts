@@ -68,7 +68,7 @@ Deno.test("npm installs the executable for this machine without scripts, and npx
     const linked = Deno.realPathSync(`${project}/node_modules/.bin/ollie`);
     assert.equal(linked, Deno.realPathSync(`${project}/node_modules/@ollie/${installed[0]}/ollie`));
     assert.deepEqual(await run(project, "npx", "ollie", "--version"), version);
-    assert.equal((await run(project, "npx", "ollie", "pub", "--data", "red", "bus", "color")).code, 0);
+    assert.equal((await run(project, "npx", "ollie", "pub", "--data", "red", "./bus", "color")).code, 0);
     assert.equal((await run(project, "npx", "ollie", "sub", "--format", "text", "bus")).stdout, "color red\n");
   });
 

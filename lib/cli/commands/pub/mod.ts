@@ -174,25 +174,27 @@ export function targetOf(
   operands: readonly string[],
   { topic, data }: { readonly topic?: string; readonly data?: string },
 ): string {
-  const line = (bus: string, [topic = "", ...payload]: readonly string[]) => {
-    const text = [...data === undefined ? [] : [data], ...payload];
-    return [who, ...text.length > 0 ? ["-d", shellWord(text.join(" "))] : [], bus, shellWord(topic)].join(" ");
+  /** Returns the remedy for words that are a topic and then a payload. */
+  const remedy = (bus: string, [topic, ...payload]: readonly string[]) => {
+    const text = data === undefined ? payload : [data, ...payload];
+    return `write ${who}${text.length > 0 ? ` -d ${shellWord(text.join(" "))}` : ""} ${bus} ${shellWord(topic)}`;
   };
-  const [first, ...others] = operands;
   const named = topic === undefined ? [] : [topic];
+  const [first, ...others] = operands;
+  if (first === undefined) return busAddress(undefined);
+
+  const lastBus = others.findLast(looksLikeBus);
+  const words = [...named, ...operands.filter((operand) => operand !== lastBus)];
   const anyBus = optionalVariable(BUS_VARIABLE) === undefined ? "/tmp/a" : `"$${BUS_VARIABLE}"`;
-  const last = others.at(-1) ?? "";
-  const meant = looksLikeBus(last)
-    ? line(shellWord(last), [...named, ...operands.slice(0, -1)])
-    : line(anyBus, [...named, ...operands]);
-  const address = busAddress(first, { instead: `write ${meant}` });
+  // If there is a topic and a payload besides it, the first operand is meant as a bus.
+  const mayBeOther = words.length === 1 || (words.length > 1 && data === undefined);
+  const address = busAddress(first, {
+    instead: mayBeOther ? remedy(lastBus === undefined ? anyBus : shellWord(lastBus), words) : undefined,
+  });
   const [, payload] = [...named, ...others];
   if (payload === undefined) return address;
-  throw new UsageError(
-    `unexpected argument ${JSON.stringify(payload)}: a payload needs -d; write ${
-      line(shellWord(address), [...named, ...others])
-    }`,
-  );
+  const meant = remedy(shellWord(address), [...named, ...others]);
+  throw new UsageError(`unexpected argument ${JSON.stringify(payload)}: a payload needs -d; ${meant}`);
 }
 
 /** Refuses options that contradict each other. */
