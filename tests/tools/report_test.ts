@@ -1,32 +1,32 @@
-/** `deno task bench NAME --write` replaces one part of docs/benchmarks.md. */
+/** `deno task bench --write` turns rows into the tables of docs/benchmarks.md. */
 import assert from "node:assert/strict";
-import { REPORT, withFigures } from "../../tools/bench/report.ts";
+import { tableOf, withSection } from "../../tools/bench/report.ts";
 
-const ROWS = [{ what: "one event", target: "under 1 ms", measured: "0.5 ms" }];
-const FIGURES = `<!-- filters -->
+Deno.test("a ratio is above 1 when Ollie has the higher rate or the shorter time", () => {
+  const table = tableOf([
+    { what: "events", unit: "/s", value: 30_012, against: ["Bun", 15_000] },
+    { what: "one event", unit: "ms", value: 0.5, against: ["Bun", 2] },
+    { what: "memory", unit: "MB", value: 80 },
+  ]);
+  assert.deepEqual(table.split("\n").slice(2), [
+    "| events | 30,000/s | Bun: 15,000/s | 2.00 × |",
+    "| one event | 0.5 ms | Bun: 2 ms | 4.00 × |",
+    "| memory | 80 MB |  |  |",
+  ]);
+});
 
-| what | target | measured |
-| --- | --- | --- |
-| one event | under 1 ms | 0.5 ms |
+Deno.test("a table is refused when a peer has printed no number", () => {
+  assert.throws(() => tableOf([{ what: "jobs", unit: "/s", value: 1, against: ["huey", NaN] }]), /"jobs".*NaN/);
+});
 
-Deno 2.9.6.
-
-<!-- end -->`;
-
-Deno.test("new figures of a benchmark replace the old ones, and leave the text around them", () => {
-  const report = "# Figures\n\n<!-- filters -->\nold\n<!-- end -->\n\nA note.\n\n<!-- hub -->\nolder\n<!-- end -->\n";
+Deno.test("a new text replaces only its own section of the page", () => {
+  const rest = "\n\nA note.\n\n<!-- hub -->\nolder\n<!-- end -->\n";
   assert.equal(
-    withFigures(report, "filters", "Deno 2.9.6", ROWS),
-    `# Figures\n\n${FIGURES}\n\nA note.\n\n<!-- hub -->\nolder\n<!-- end -->\n`,
+    withSection(`# Figures\n\n<!-- filters -->\nold\n<!-- end -->${rest}`, "filters", "new"),
+    `# Figures\n\n<!-- filters -->\n\nnew\n\n<!-- end -->${rest}`,
   );
 });
 
-Deno.test("the figures of a new benchmark get a heading at the end of the page", () => {
-  assert.equal(withFigures("# Figures\n", "filters", "Deno 2.9.6", ROWS), `# Figures\n\n## filters\n\n${FIGURES}\n`);
-});
-
-Deno.test("each part of docs/benchmarks.md has an end", () => {
-  const marks = Array.from(Deno.readTextFileSync(REPORT).matchAll(/^<!-- (\w+) -->$/gm), ([, name]) => name);
-  assert(marks.length > 10);
-  assert(marks.every((name, i) => (name === "end") === (i % 2 === 1)));
+Deno.test("a text is refused when the page lacks its section", () => {
+  assert.throws(() => withSection("# Figures\n", "filters", "new"), /add <!-- filters -->/);
 });

@@ -3,9 +3,9 @@
  * with the same hub on `mem:`.
  */
 import type { Bus } from "../../mod.ts";
-import { CLI, median, type Row, RUN, thousands } from "./measure.ts";
-import { Server } from "./server.ts";
-import { buildWsload, wsload } from "./wsload.ts";
+import { inTurn, type Row } from "./measure.ts";
+import { type Server, startOllie } from "./server.ts";
+import { HUB_LOAD, type Wsload } from "./wsload.ts";
 
 /** Number of rounds; the result is their median. */
 export const ROUNDS = 7;
@@ -16,32 +16,18 @@ export const AT_ONCE = 1000;
 /** Their payload. */
 export const PAYLOAD = new Uint8Array(100).fill(120);
 
-/** Two functions that do the same work, each of which returns its time in milliseconds. */
+/** Events of 100 bytes to 1,000 subscribers, 50 at a time. */
+export const FAN_OUT = { conns: 1000, window: 50, messages: 400 };
+
+/** Two functions that handle the events of a round, each of which returns its time in milliseconds. */
 export type Contest = readonly [what: string, ours: () => Promise<number>, bare: () => Promise<number>];
 
 /** Compares a bus with the client library alone. */
-export async function againstLibrary(contests: readonly Contest[]): Promise<Row[]> {
-  const rows = [];
-  for (const [what, ours, bare] of contests) {
-    const [rate, bareRate] = await compare(ours, bare);
-    rows.push({
-      what,
-      target: "at least 0.7 × the client library by itself",
-      measured: `${(rate / bareRate).toFixed(2)} × (${thousands(rate)}/s to ${thousands(bareRate)}/s)`,
-    });
-  }
-  return rows;
-}
-
-/** Returns the events a second of two contenders. They run in turn, so that the load of the machine affects both. */
-async function compare(ours: () => Promise<number>, bare: () => Promise<number>): Promise<[number, number]> {
-  const rates: [number[], number[]] = [[], []];
-  for (let round = 0; round <= ROUNDS; round++) {
-    const pair = [await ours(), await bare()];
-    // The first round of each only warms up the compiler.
-    if (round > 0) pair.forEach((milliseconds, which) => rates[which].push(EVENTS / milliseconds * 1000));
-  }
-  return [median(rates[0]), median(rates[1])];
+export function againstLibrary(contests: readonly Contest[]): Promise<Row[]> {
+  return Array.fromAsync(contests, async ([what, ours, bare]): Promise<Row> => {
+    const [value, bareRate] = (await inTurn(ROUNDS, ours, bare)).map((milliseconds) => EVENTS / milliseconds * 1000);
+    return { what, unit: "/s", value, against: ["client library", bareRate] };
+  });
 }
 
 /** Publishes the events of a round. */
@@ -59,52 +45,16 @@ export async function receiveAll(events: AsyncIterable<unknown>): Promise<void> 
   }
 }
 
-/** Events of 100 bytes to 1,000 subscribers, 50 at a time. */
-export const FAN_OUT = { conns: 1000, window: 50, messages: 400 };
-
-/** The messages of the load to a hub. */
-export const HUB_LOAD = {
-  publish: '{"type":"color","id":"","payload":"%s"}',
-  subscribe: JSON.stringify({ type: "__subscribe", payload: { topic: "color" } }),
-};
-
 /** Starts a hub on a bus. The arguments are those of its command line. */
 export function startHub(...bus: readonly string[]): Promise<Server> {
-  const hub = ["hub", "--listen", "127.0.0.1:0", "--transport", "ws"];
-  return Server.start([...RUN, "--allow-net", CLI, ...hub, ...bus], "stderr");
+  return startOllie("hub", "--listen", "127.0.0.1:0", "--transport", "ws", ...bus);
 }
 
-/**
- * Compares a hub on a backend with the same hub on `mem:`.
- *
- * @param backend the name of the backend, with its storage
- * @param bus the bus in the hub's command line
- * @param directory a directory for the program that loads the hubs
- */
-export async function hubOn(backend: string, bus: readonly string[], directory: string): Promise<Row[]> {
-  const load = await buildWsload(directory);
-  if (load === undefined) {
-    console.error(`skipped the hub on ${backend}: it needs a C compiler`);
-    return [];
-  }
-  await using onMemory = await startHub();
+/** Compares a hub on a backend with the same hub on `mem:`. The arguments name the bus as a command line does. */
+export async function againstMemory(wsload: Wsload, ...bus: readonly string[]): Promise<Row> {
   await using onBackend = await startHub(...bus);
-  const rates: [number[], number[]] = [[], []];
-  // Other processes change how fast a hub is, but hardly its processor time.
-  const costs: [number[], number[]] = [[], []];
-  for (let round = 0; round < ROUNDS; round++) {
-    for (const [which, hub] of [onBackend, onMemory].entries()) {
-      const before = hub.cpu;
-      rates[which].push((await wsload(load, hub.port, { ...HUB_LOAD, ...FAN_OUT })).rate);
-      costs[which].push((hub.cpu - before) * 1000 / FAN_OUT.messages / FAN_OUT.conns);
-    }
-  }
-  const [ours, memory] = rates.map(median);
-  const [cost, memoryCost] = costs.map(median);
-  const cpu = `${cost.toFixed(1)} µs CPU a delivery to ${memoryCost.toFixed(1)} µs`;
-  return [{
-    what: `hub on ${backend}: events of 100 bytes to 1,000 subscribers, 50 at a time`,
-    target: "at least 0.8 × the same hub on `mem:`",
-    measured: `${(ours / memory).toFixed(2)} × (${thousands(ours)}/s to ${thousands(memory)}/s; ${cpu})`,
-  }];
+  await using onMemory = await startHub("mem:");
+  const rate = ({ port }: Server) => async () => (await wsload(port, { ...HUB_LOAD, ...FAN_OUT })).rate;
+  const [value, memory] = await inTurn(ROUNDS, rate(onBackend), rate(onMemory));
+  return { what: "a hub: deliveries to 1,000 subscribers", unit: "/s", value, against: ["hub on `mem:`", memory] };
 }

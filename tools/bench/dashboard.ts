@@ -5,7 +5,7 @@
  * other programs use the processor. So an empty page receives the same events in turn with the dashboard.
  */
 import type { Browser, Page } from "playwright-core";
-import { browserPath, connected, startBrowser } from "../../tests/integration/browser/browser.ts";
+import { connected, startBrowser } from "../../tests/integration/browser/browser.ts";
 import { CLI, median, type Row, RUN, thousands } from "./measure.ts";
 import { Server } from "./server.ts";
 
@@ -53,10 +53,6 @@ interface Frames {
 
 /** Runs the benchmark. */
 export async function dashboard(): Promise<Row[]> {
-  if (browserPath === undefined) {
-    console.error("skipped the dashboard: it needs chromium");
-    return [];
-  }
   await using stack = new AsyncDisposableStack();
   const measureEmpty = await openPage(stack, "healthz", (page) => page.evaluate(receive));
   const measureDashboard = await openPage(stack, "", connected);
@@ -67,25 +63,16 @@ export async function dashboard(): Promise<Row[]> {
     empty.push(await measureEmpty());
     busy.push(await measureDashboard());
   }
-  const slow = [busy, empty].map((rounds) => thousands(sum(rounds.map(({ slow }) => slow))));
-  const longest = [busy, empty].map((rounds) => median(rounds.map(({ longest }) => longest)).toFixed(1));
+  const longest = (rounds: readonly Frames[]) => median(rounds.map(({ longest }) => longest));
   return [
     {
-      what: `dashboard: frames that Chromium draws in time while the page receives ${thousands(RATE)} events a second`,
-      target: "as many as for an empty page that receives them",
-      measured: `${(shareOfDrawn(busy) / shareOfDrawn(empty)).toFixed(3)} × as many; dropped: ${dropped(busy)}, and ` +
-        `${dropped(empty)} of the empty page`,
+      what: `drawn in time at ${thousands(RATE)} events a second`,
+      unit: "% of frames",
+      value: shareOfDrawn(busy) * 100,
+      against: ["empty page", shareOfDrawn(empty) * 100],
     },
-    {
-      what: "dashboard: dropped frames for which the page needed over 16.7 ms of processor time",
-      target: "none",
-      measured: `${slow[0]}; the empty page: ${slow[1]}`,
-    },
-    {
-      what: "dashboard: longest processor time of the page between two frames",
-      target: "under 16.7 ms",
-      measured: `${longest[0]} ms; the empty page: ${longest[1]} ms`,
-    },
+    { what: "dropped because the page was too slow", unit: "frames", value: sum(busy.map(({ slow }) => slow)) },
+    { what: "longest CPU time for a frame", unit: "ms", value: longest(busy), against: ["empty page", longest(empty)] },
   ];
 }
 
@@ -193,11 +180,6 @@ function worksOf(tasks: readonly Entry[], frames: readonly Entry[]): Work[] {
     took = 0;
   }
   return works;
-}
-
-function dropped(rounds: readonly Frames[]): string {
-  const count = sum(rounds.map(({ dropped }) => dropped));
-  return `${thousands(count)} of ${thousands(count + sum(rounds.map(({ drawn }) => drawn)))}`;
 }
 
 function shareOfDrawn(rounds: readonly Frames[]): number {

@@ -1,1 +1,1 @@
-/** An empty program, the baseline for `ollie pub`. It is in this folder so that it uses the same deno.json. */
+/** An empty program, the baseline for `ollie pub`. */

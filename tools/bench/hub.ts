@@ -1,32 +1,19 @@
 /**
- * The hub: its throughput to many WebSockets, compared with Bun's `publish` and with nats-server, and the
- * costs of connections and topics.
+ * The hub: its throughput to many WebSockets, compared with Bun's `publish` and with nats-server, and the costs of
+ * connections and topics.
  */
-import { CLI, median, type Row, RUN, temporaryDirectory, thousands } from "./measure.ts";
-import { installPeers, PEERS } from "./peers.ts";
-import { has, Server } from "./server.ts";
-import { buildWsload, type Load, wsload } from "./wsload.ts";
-import { HEAP } from "../release/program.ts";
 import type { HubTransport } from "../../lib/hub/mod.ts";
+import { inTurn, type Row, thousands, timed } from "./measure.ts";
+import { oneProcess } from "./one_process.ts";
+import { installNpmPackages, need, PEERS } from "./peers.ts";
+import { Server, startOllie } from "./server.ts";
+import { buildWsload, HUB_LOAD, type LoadOptions } from "./wsload.ts";
 
-/** The package that the hub is compared with. */
-export const BUN = "bun@1.4.5";
+const ROUNDS = 5;
 
-const ROUNDS = 7;
+const BUN_LOAD = { ...HUB_LOAD, subscribe: "s" };
 
-/** The message that each contender receives and forwards: an envelope with 100 bytes. */
-const EVENT = '{"type":"color","id":"","payload":"%s"}';
-const SUBSCRIBE = JSON.stringify({ type: "__subscribe", payload: { topic: "color" } });
-const SUBSCRIBE_TO_PEER = "s";
-const BATCH = "ollie.batch.v1";
-
-/** Runs all benchmarks of the hub. */
-export async function hub(): Promise<Row[]> {
-  using directory = temporaryDirectory();
-  return [...await againstPeers(directory.path), await memory("ws"), await memory("deno"), await topics()];
-}
-
-/** The same for nats-server, which speaks its own protocol in the frames. */
+/** nats-server speaks its own protocol in the frames. */
 const CONNECT = 'CONNECT {"verbose":false}\r\n';
 const NATS_LOAD = {
   join: CONNECT,
@@ -35,92 +22,73 @@ const NATS_LOAD = {
   mark: "~",
 };
 
+/** Runs all benchmarks of the hub. */
+export async function hub(scratch: string): Promise<Row[]> {
+  return [
+    ...await againstPeers(scratch),
+    await memory("ws"),
+    await memory("deno"),
+    await topics(),
+    ...await oneProcess(scratch),
+  ];
+}
+
 function startHub(transport: HubTransport): Promise<Server> {
-  const args = ["hub", "--listen", "127.0.0.1:0", "--transport", transport];
-  return Server.start([...RUN, HEAP, "--allow-net", CLI, ...args], "stderr");
+  return startOllie("hub", "--listen", "127.0.0.1:0", "--transport", transport, "mem:");
 }
 
 /** Starts nats-server. The first address that it reports is that of its WebSockets. */
-function startNats(directory: string): Promise<Server> {
-  const configuration = `${directory}/nats.conf`;
+function startNats(scratch: string): Promise<Server> {
+  need("nats-server");
+  const configuration = `${scratch}/nats.conf`;
   Deno.writeTextFileSync(configuration, "listen: 127.0.0.1:-1\nwebsocket { listen: 127.0.0.1:-1, no_tls: true }\n");
   return Server.start(["nats-server", "--config", configuration], "stderr");
 }
 
-// Compared with others.
-
-async function againstPeers(directory: string): Promise<Row[]> {
-  const load = await buildWsload(directory);
-  const peers = await installPeers(BUN);
-  if (load === undefined || peers === undefined || !has("nats-server")) {
-    console.error("skipped the comparison of hubs: it needs a C compiler, nats-server, and npm, which installs Bun");
-    return [];
-  }
+async function againstPeers(scratch: string): Promise<Row[]> {
+  const wsload = await buildWsload(scratch);
+  const packages = await installNpmPackages();
   await using onWs = await startHub("ws");
   await using onDeno = await startHub("deno");
-  await using bun = await Server.start([`${peers}/node_modules/.bin/bun`, `${PEERS}/bun.js`], "stdout");
-  await using nats = await startNats(directory);
+  await using bun = await Server.start([`${packages}/node_modules/.bin/bun`, `${PEERS}/bun.js`], "stdout");
+  await using nats = await startNats(scratch);
 
-  const many = { conns: 1000, window: 50, messages: 4000 };
-  const single = { conns: 100, window: 1, messages: 2000 };
-  const contenders = {
-    bun: [bun, { ...many, subscribe: SUBSCRIBE_TO_PEER }],
-    ws: [onWs, many],
-    wsBatches: [onWs, { ...many, protocol: BATCH }],
-    deno: [onDeno, { ...many, messages: 200 }],
-    denoBatches: [onDeno, { ...many, protocol: BATCH }],
-    nats: [nats, { ...many, ...NATS_LOAD }],
-    bunSingle: [bun, { ...single, subscribe: SUBSCRIBE_TO_PEER }],
-    wsSingle: [onWs, single],
-    denoSingle: [onDeno, single],
-  } as const;
-  type Name = keyof typeof contenders;
-  const loads = new Map<string, Load[]>();
-  // In turn, so that the load of the machine affects all.
-  for (let round = 0; round < ROUNDS; round++) {
-    for (const [name, [{ port }, options]] of Object.entries(contenders)) {
-      const measured = await wsload(load, port, { publish: EVENT, subscribe: SUBSCRIBE, ...options });
-      loads.set(name, [...loads.get(name) ?? [], measured]);
-    }
-  }
-  const middle = (name: Name, of: keyof Load) => median(loads.get(name)?.map((load) => load[of]) ?? []);
-  const rates = (name: Name, peer: Name = "bun") => {
-    const [ours, theirs] = [middle(name, "rate"), middle(peer, "rate")];
-    return `${(ours / theirs).toFixed(2)} × (${thousands(ours)}/s to ${thousands(theirs)}/s)`;
-  };
-  const times = (name: Name) => {
-    const [ours, theirs] = [middle(name, "time"), middle("bunSingle", "time")];
-    return `${(ours / theirs).toFixed(2)} × (${ours} ms to ${theirs} ms)`;
-  };
-  const target = "at least 1 × Bun's `publish`";
-  const one = "one event to 100 subscribers, until the last of them has it";
+  const rate = ({ port }: Server, options: LoadOptions) => async () =>
+    (await wsload(port, { conns: 1000, window: 50, messages: 4000, ...options })).rate;
+  const [ws, denoBatches, deno, bunRate, natsRate] = await inTurn(
+    ROUNDS,
+    rate(onWs, HUB_LOAD),
+    rate(onDeno, { ...HUB_LOAD, protocol: "ollie.batch.v1" }),
+    rate(onDeno, { ...HUB_LOAD, messages: 200 }),
+    rate(bun, BUN_LOAD),
+    rate(nats, NATS_LOAD),
+  );
+  const time = ({ port }: Server, options: LoadOptions) => async () =>
+    (await wsload(port, { conns: 100, window: 1, messages: 1000, ...options })).time;
+  const [wsTime, denoTime, bunTime] = await inTurn(
+    ROUNDS,
+    time(onWs, HUB_LOAD),
+    time(onDeno, HUB_LOAD),
+    time(bun, BUN_LOAD),
+  );
+  const many = "deliveries to 1,000 subscribers";
+  const one = "one event to 100 subscribers";
   return [
-    { what: "hub on `ws`: events of 100 bytes to 1,000 subscribers, 50 at a time", target, measured: rates("ws") },
-    { what: "hub on `ws`: the same in batches", target, measured: rates("wsBatches") },
-    { what: "hub on `deno`: the same in batches", target, measured: rates("denoBatches") },
-    {
-      what: "hub on `deno`: the same without batches",
-      target: "none; against Bun's `publish`",
-      measured: rates("deno"),
-    },
-    {
-      what: "hub on `ws`: the same without batches",
-      target: "none; against nats-server's WebSocket",
-      measured: rates("ws", "nats"),
-    },
-    { what: `hub on \`ws\`: ${one}`, target: "at most 1.3 × Bun's `publish`", measured: times("wsSingle") },
-    { what: `hub on \`deno\`: ${one}`, target: "at most 1.3 × Bun's `publish`", measured: times("denoSingle") },
+    { what: `\`ws\`: ${many}`, unit: "/s", value: ws, against: ["Bun", bunRate] },
+    { what: `\`ws\`: ${many}`, unit: "/s", value: ws, against: ["nats-server", natsRate] },
+    { what: `\`deno\`: ${many}`, unit: "/s", value: deno, against: ["Bun", bunRate] },
+    { what: "`deno`: the same in batches", unit: "/s", value: denoBatches, against: ["Bun", bunRate] },
+    { what: `\`ws\`: ${one}`, unit: "ms", value: wsTime, against: ["Bun", bunTime] },
+    { what: `\`deno\`: ${one}`, unit: "ms", value: denoTime, against: ["Bun", bunTime] },
   ];
 }
-
-// The hub alone.
 
 /** Returns a client whose subscriptions the hub has accepted. */
 async function connect(port: number, topics: readonly string[]): Promise<WebSocket> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}/`);
   await new Promise((resolve, reject) => {
     socket.onopen = resolve;
-    socket.onerror = () => reject(new Error("the hub cannot be reached"));
+    socket.onerror = () => reject(new Error(`cannot connect to the hub at port ${port}`));
   });
   if (topics.length > 0) socket.send(JSON.stringify({ type: "__subscribe", payload: { topic: topics } }));
   socket.send(JSON.stringify({ type: "__ping", payload: null }));
@@ -138,68 +106,29 @@ async function memory(transport: HubTransport): Promise<Row> {
     const some = Array.from({ length: atOnce }, (_, i) => connect(server.port, [`user:${sockets.length + i}`]));
     sockets.push(...await Promise.all(some));
   }
-  const each = (server.memory - before) * 1024 / count;
+  const value = (server.memory - before) * 1024 / count;
   for (const socket of sockets) socket.close();
-  return {
-    what: `hub on \`${transport}\`: memory for each of ${thousands(count)} connections with one subscription`,
-    target: transport === "ws" ? "at most 25 KB" : "none",
-    measured: `${Math.round(each)} KB`,
-  };
-}
-
-/** A hub with a number of topics. One of ten connections is subscribed to each. */
-class Topics implements AsyncDisposable {
-  readonly times: number[] = [];
-  readonly #server: Server;
-  readonly #publisher: WebSocket;
-  readonly #subscribers: readonly WebSocket[];
-  readonly #topics: number;
-
-  private constructor(server: Server, publisher: WebSocket, subscribers: readonly WebSocket[], topics: number) {
-    this.#server = server;
-    this.#publisher = publisher;
-    this.#subscribers = subscribers;
-    this.#topics = topics;
-  }
-
-  static async start(topics: number): Promise<Topics> {
-    const server = await startHub("ws");
-    const subscribers: WebSocket[] = [];
-    for (let i = 0; i < 10; i++) {
-      subscribers.push(
-        await connect(server.port, Array.from({ length: topics / 10 }, (_, n) => `user:${n * 10 + i}`)),
-      );
-    }
-    return new Topics(server, await connect(server.port, []), subscribers, topics);
-  }
-
-  /** Publishes one event and measures the time until its subscriber has received it. */
-  async measure(which: number): Promise<void> {
-    const topic = which % this.#topics;
-    const received = new Promise((resolve) => this.#subscribers[topic % 10].onmessage = resolve);
-    const began = performance.now();
-    this.#publisher.send(JSON.stringify({ type: "user", id: `${topic}`, payload: "x".repeat(100) }));
-    await received;
-    this.times.push(performance.now() - began);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    for (const socket of [this.#publisher, ...this.#subscribers]) socket.close();
-    await this.#server[Symbol.asyncDispose]();
-  }
+  return { what: `\`${transport}\`: memory for each of ${thousands(count)} clients`, unit: "KB", value };
 }
 
 async function topics(): Promise<Row> {
-  await using few = await Topics.start(10);
-  await using many = await Topics.start(100_000);
-  for (let i = 0; i < 3000; i++) {
-    await few.measure(i * 7919);
-    await many.measure(i * 7919);
-  }
-  const [fewTime, manyTime] = [few, many].map(({ times }) => median(times));
-  return {
-    what: "hub: 100,000 topics with one subscriber each, one event to one of them",
-    target: "at most 1.5 × the time with 10 topics",
-    measured: `${(manyTime / fewTime).toFixed(2)} × (${manyTime.toFixed(2)} ms to ${fewTime.toFixed(2)} ms)`,
-  };
+  await using large = await startHub("ws");
+  await using small = await startHub("ws");
+  const [value, few] = await inTurn(3000, await amongTopics(large, 100_000), await amongTopics(small, 10));
+  return { what: "`ws`: one event among 100,000 topics", unit: "ms", value, against: ["10 topics", few] };
+}
+
+/** Subscribes ten clients to a tenth of some topics each. Returns a function that times one event to one of them. */
+async function amongTopics({ port }: Server, topics: number): Promise<(round: number) => Promise<number>> {
+  const subscribers = await Array.fromAsync(
+    { length: 10 },
+    (_, i) => connect(port, Array.from({ length: topics / 10 }, (_, n) => `user:${n * 10 + i}`)),
+  );
+  const publisher = await connect(port, []);
+  return (round) =>
+    timed(() => {
+      const topic = round * 7919 % topics;
+      publisher.send(JSON.stringify({ type: "user", id: `${topic}`, payload: "x".repeat(100) }));
+      return new Promise((resolve) => subscribers[topic % 10].onmessage = resolve);
+    });
 }

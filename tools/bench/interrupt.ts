@@ -1,7 +1,7 @@
 /** Handles Ctrl-C in a benchmark: waiting promises reject, so that each block cleans up before the process exits. */
 
 /** A signal stopped the benchmark. */
-export class Interrupted extends Error {
+class Interrupted extends Error {
   /** `"Interrupted"`. */
   override name = "Interrupted";
 }

@@ -1,66 +1,86 @@
 /**
- * Measures what docs/benchmarks.md shows: `deno task bench`, or `deno task bench startup filters` for some of it. With
- * `--write`, the figures replace those of the page. Each figure is compared with a fixed limit, or is a ratio of two
- * values from the same run. A busy machine affects both values of a ratio.
+ * Runs the benchmarks. `deno task bench hub redis` prints the tables of some parts, and `deno task bench` those of all.
+ * `deno task bench --write` also writes them into docs/benchmarks.md.
  */
-import { dashboard } from "./dashboard.ts";
-import { latency, million, publishing, replay } from "./directory.ts";
-import { fanout } from "./fanout.ts";
-import { filters } from "./filter.ts";
-import { hub } from "./hub.ts";
-import { index } from "./index.ts";
-import { lateness } from "./lateness.ts";
-import { link } from "./link.ts";
-import { execute, type Row } from "./measure.ts";
-import { nats } from "./nats.ts";
-import { ndjson } from "./ndjson.ts";
-import { ninep } from "./ninep.ts";
-import { oneProcess } from "./one_process.ts";
-import { redis } from "./redis.ts";
-import { REPORT, tableOf, withFigures } from "./report.ts";
+import { interrupted, runInterruptibly, sleep } from "./interrupt.ts";
+import { execute, temporaryDirectory } from "./measure.ts";
+import { PARTS } from "./parts.ts";
+import { PAGE, withSection } from "./report.ts";
 import { describeSetup } from "./setup.ts";
-import { restart, resume } from "./restart.ts";
-import { retention } from "./retention.ts";
-import { startup } from "./startup.ts";
-import { work } from "./work.ts";
 
-const BENCHMARKS: Readonly<Record<string, () => Promise<Row[]>>> = {
-  startup,
-  publishing,
-  replay,
-  latency,
-  million,
-  index,
-  lateness,
-  retention,
-  filters,
-  ninep,
-  hub,
-  oneProcess,
-  restart,
-  resume,
-  fanout,
-  dashboard,
-  ndjson,
-  nats,
-  redis,
-  link,
-  work,
-};
+/** Time after which a part has failed, in minutes. A part that waits for a lost event would never exit. */
+const PATIENCE = 10;
 
-const write = Deno.args.includes("--write");
-const names = Deno.args.filter((word) => word !== "--write");
-const unknown = names.find((name) => !Object.hasOwn(BENCHMARKS, name));
-if (unknown !== undefined) {
-  console.error(`there is no benchmark ${unknown}: there are ${Object.keys(BENCHMARKS).join(", ")}`);
-  Deno.exit(2);
+const PART = new URL("parts.ts", import.meta.url).pathname;
+
+async function main(): Promise<number> {
+  const all = Object.keys(PARTS);
+  const writes = Deno.args.join(" ") === "--write";
+  const names = writes || Deno.args.length === 0 ? all : Deno.args;
+  if (names.some((name) => !all.includes(name))) {
+    console.error(`cannot run "${names.join(" ")}": give --write alone, or some of these parts: ${all.join(", ")}`);
+    return 2;
+  }
+  const report = async (section: string, text: string) => {
+    console.log(`${section}\n\n${text}\n`);
+    if (writes) await writeSections([section], text);
+  };
+  // The page must never mix two runs, even if this one is interrupted.
+  if (writes) await writeSections(all, "The run has no figures for this part.");
+  await report("setup", await describeSetup());
+  const failed: string[] = [];
+  for (const name of names) {
+    const began = performance.now();
+    const table = await measure(name);
+    const seconds = Math.round((performance.now() - began) / 1000);
+    console.error(`${name}: ${table === undefined ? "FAILED after " : ""}${seconds} s`);
+    if (table === undefined) failed.push(name);
+    else await report(name, table);
+  }
+  if (failed.length > 0) console.error(`cannot measure ${failed.join(", ")}: see the errors above`);
+  return failed.length > 0 ? 1 : 0;
 }
-for (const name of names.length > 0 ? names : Object.keys(BENCHMARKS)) {
-  const rows = await BENCHMARKS[name]();
-  // Without its peers, a benchmark measures nothing, and has said so.
-  if (rows.length === 0) continue;
-  const setup = await describeSetup(name);
-  console.log(`${tableOf(rows)}\n\n${setup}.\n`);
-  if (write) Deno.writeTextFileSync(REPORT, withFigures(Deno.readTextFileSync(REPORT), name, setup, rows));
+
+async function writeSections(sections: readonly string[], text: string): Promise<void> {
+  const page = sections.reduce((page, section) => withSection(page, section, text), Deno.readTextFileSync(PAGE));
+  Deno.writeTextFileSync(PAGE, page);
+  await execute([Deno.execPath(), "fmt", "--quiet", PAGE]);
 }
-if (write) await execute([Deno.execPath(), "fmt", "--quiet", REPORT.pathname]);
+
+/**
+ * Runs a part in its own process group and directory, so that even a crash leaves nothing that disturbs the next part.
+ *
+ * @returns its table; `undefined` if it failed
+ */
+async function measure(name: string): Promise<string | undefined> {
+  interrupted.throwIfAborted();
+  using directory = temporaryDirectory();
+  const patience = AbortSignal.timeout(PATIENCE * 60_000);
+  const child = new Deno.Command(Deno.execPath(), {
+    args: ["run", "--quiet", "--allow-all", PART, name, directory.path],
+    stdin: "null",
+    stdout: "piped",
+    detached: true,
+    signal: AbortSignal.any([interrupted, patience]),
+  }).spawn();
+  const table = new Response(child.stdout).text();
+  const { success } = await child.status;
+  await killGroup(child.pid);
+  interrupted.throwIfAborted();
+  if (patience.aborted) console.error(`cannot measure ${name}: it took more than ${PATIENCE} minutes`);
+  return success ? (await table).trim() : undefined;
+}
+
+/** Kills the processes that a part has left. */
+async function killGroup(group: number): Promise<void> {
+  try {
+    Deno.kill(-group, "SIGKILL");
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return;
+    throw error;
+  }
+  // A publisher may still create a file, which would prevent the removal of its directory.
+  await sleep(1000);
+}
+
+await runInterruptibly(main);

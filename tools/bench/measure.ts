@@ -1,4 +1,4 @@
-/** Functions for all benchmarks: they run processes in turn and summarise the results. */
+/** Functions for all benchmarks: they run contenders in turn and summarise the results. */
 
 /** The source of the executable. */
 export const CLI = new URL("../../cli.ts", import.meta.url).pathname;
@@ -6,11 +6,17 @@ export const CLI = new URL("../../cli.ts", import.meta.url).pathname;
 /** The command with which the tasks of deno.json run a program. */
 export const RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
 
-/** A line of the table of docs/benchmarks.md. */
+/** The unit of a figure. */
+export type Unit = "/s" | "ms" | "µs" | "MB" | "KB" | "% of a core" | "% of frames" | "frames" | "events";
+
+/** A line of a table of docs/benchmarks.md. */
 export interface Row {
   readonly what: string;
-  readonly target: string;
-  readonly measured: string;
+  readonly unit: Unit;
+  /** Ollie's figure. */
+  readonly value: number;
+  /** The name and the figure of a peer in the same run. */
+  readonly against?: readonly [peer: string, value: number];
 }
 
 /** Returns the median. */
@@ -36,50 +42,43 @@ export async function timed(work: () => unknown): Promise<number> {
   return performance.now() - began;
 }
 
-/** Runs a command without input until it exits. */
-export async function execute([program, ...args]: readonly string[]): Promise<void> {
-  const { success } = await new Deno.Command(program, { args, stdin: "null", stdout: "null", stderr: "inherit" })
-    .output();
-  if (!success) throw new Error(`${program} ${args.join(" ")} failed`);
+/** Runs a function that handles `count` items, and returns the items a second. */
+export async function perSecond(count: number, work: () => unknown): Promise<number> {
+  return count / await timed(work) * 1000;
 }
 
 /**
- * Runs commands in turn, so that the load of the machine affects all. Returns the medians of their times in
- * milliseconds. Their order changes, so that no command always runs after the same other one.
+ * Runs a command without input until it exits, and returns its output.
+ *
+ * @throws {Error} If it fails.
  */
-export async function inTurn(times: number, commands: readonly (readonly string[])[]): Promise<number[]> {
-  const runs = commands.map((command) => ({ command, took: new Array<number>() }));
-  // The first run of each fills the caches.
-  for (const { command } of runs) await execute(command);
-  for (let i = 0; i < times; i++) {
-    for (const { command, took } of shuffled(runs)) took.push(await timed(() => execute(command)));
-  }
-  return runs.map(({ took }) => median(took));
+export async function execute([program, ...args]: readonly string[], options?: Deno.CommandOptions): Promise<string> {
+  const command = new Deno.Command(program, { args, stdin: "null", stderr: "inherit", ...options });
+  const { code, stdout } = await command.output();
+  if (code !== 0) throw new Error(`cannot run ${program} ${args.join(" ")}: it exited with ${code}`);
+  return new TextDecoder().decode(stdout);
 }
 
-function shuffled<T>(items: readonly T[]): T[] {
-  return items.map((item) => ({ item, place: Math.random() })).sort((a, b) => a.place - b.place).map(({ item }) =>
-    item
-  );
+/**
+ * Runs contenders in turn, so that the load of the machine affects all.
+ *
+ * @param rounds how often each one runs
+ * @param contenders each returns one figure
+ * @returns the median of each one's figures
+ */
+export async function inTurn(
+  rounds: number,
+  ...contenders: readonly ((round: number) => Promise<number>)[]
+): Promise<number[]> {
+  const figures = contenders.map(() => new Array<number>());
+  for (let round = 0; round < rounds; round++) {
+    for (const [i, contender] of contenders.entries()) figures[i].push(await contender(round));
+  }
+  return figures.map(median);
 }
 
 /** Creates a temporary directory, in another one if that is given. It is removed at the end of the block. */
 export function temporaryDirectory(dir?: string): Disposable & { readonly path: string } {
   const path = Deno.makeTempDirSync({ prefix: "ollie-bench-", dir });
   return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
-}
-
-/** Starts `ollie sub` and waits until it has subscribed. */
-export async function startSub(...args: string[]): Promise<Deno.ChildProcess> {
-  const child = new Deno.Command(RUN[0], {
-    args: [...RUN.slice(1), CLI, "sub", "-v", ...args],
-    stdout: "piped",
-    stderr: "piped",
-  }).spawn();
-  let said = "";
-  const reader = child.stderr.getReader();
-  while (!said.includes("subscribed")) said += new TextDecoder().decode((await reader.read()).value);
-  reader.releaseLock();
-  child.stderr.pipeTo(new WritableStream()).catch(() => {});
-  return child;
 }

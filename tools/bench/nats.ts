@@ -1,33 +1,50 @@
 /**
  * NATS as a backend. Compares a bus with the client library alone, which sends and receives the same messages, and a
- * hub on NATS with the same hub on `mem:`.
+ * hub on NATS with the same hub on `mem:`. Also measures a link from a directory to a stream.
  */
 import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
-import { againstLibrary, AT_ONCE, EVENTS, hubOn, PAYLOAD, publishAll, receiveAll } from "./backend.ts";
-import { type Row, temporaryDirectory, timed } from "./measure.ts";
+import { Running } from "../../tests/support/ollie.ts";
+import { againstLibrary, againstMemory, AT_ONCE, EVENTS, PAYLOAD, publishAll, receiveAll } from "./backend.ts";
+import { sleep } from "./interrupt.ts";
+import { inTurn, perSecond, type Row, timed } from "./measure.ts";
 import { NatsServer } from "./nats_server.ts";
-import { has } from "./server.ts";
+import { need } from "./peers.ts";
+import { fill } from "./publisher.ts";
+import { buildWsload } from "./wsload.ts";
 
 const STREAM = "BENCH";
 
 /** Runs all benchmarks of NATS. */
-export async function nats(): Promise<Row[]> {
-  if (!has("nats-server")) {
-    console.error("skipped NATS: it needs nats-server");
-    return [];
-  }
-  using directory = temporaryDirectory();
-  await using server = await NatsServer.start(directory.path);
+export async function nats(scratch: string): Promise<Row[]> {
+  need("nats-server");
+  const wsload = await buildWsload(scratch);
+  await using server = await NatsServer.start(scratch);
   return [
     ...await buses(server.address),
-    ...await hubOn(
-      "NATS, with a stream",
-      ["--stream", "HUB", "--create-stream", `nats://${server.address}/hub`],
-      directory.path,
-    ),
+    await againstMemory(wsload, "--stream", "HUB", "--create-stream", `nats://${server.address}/hub`),
+    await link(server.address, scratch),
   ];
+}
+
+/** Measures `ollie link --cursor` from a directory of stored events. */
+async function link(address: string, scratch: string): Promise<Row> {
+  const source = `${scratch}/bus`;
+  await fill(source, EVENTS);
+  const connection = await connect({ servers: address });
+  const { streams } = await jetstreamManager(connection);
+  const [value] = await inTurn(3, async (round) => {
+    const name = `link${round}`;
+    await streams.add({ name, subjects: [`${name}.>`] });
+    const args = ["--cursor", `${scratch}/${name}`, "--stream", name, source, `nats://${address}/${name}`];
+    return await perSecond(EVENTS, async () => {
+      await using _ = await Running.link(...args);
+      while ((await streams.info(name)).state.messages < EVENTS) await sleep(20);
+    });
+  });
+  await connection.close();
+  return { what: "`ollie link` from a directory to a stream", unit: "/s", value };
 }
 
 async function buses(address: string): Promise<Row[]> {
@@ -83,9 +100,9 @@ async function buses(address: string): Promise<Row[]> {
     });
   };
   const rows = await againstLibrary([
-    ["NATS: events of 100 bytes from one program to another", throughBus, throughLibrary],
-    ["NATS: the same into a stream, each acknowledged, 1,000 at a time", keptByBus, keptByLibrary],
-    ["NATS: replay of a stream", replayed, replayedByLibrary],
+    ["events from publisher to subscriber", throughBus, throughLibrary],
+    ["events into a stream, each acknowledged", keptByBus, keptByLibrary],
+    ["replay of a stream", replayed, replayedByLibrary],
   ]);
   await manager.streams.delete(STREAM);
   await Promise.all([one.close(), other.close()]);

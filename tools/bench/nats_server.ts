@@ -104,7 +104,7 @@ export class NatsServer implements AsyncDisposable {
  * @param prefix the prefix of its subjects
  * @param replicas the number of servers that store it
  */
-export async function makeStream(
+async function makeStream(
   client: NatsConnection,
   name: string,
   prefix: string,

@@ -1,7 +1,7 @@
 /**
- * The command that benchmarks run as `ollie`: the environment variable OLLIE, or the source with the Deno that runs the benchmark.
+ * The command that the soak runs as `ollie`: the environment variable OLLIE, or the source with the Deno that runs the soak.
  *
- * Set OLLIE to compare executables or releases of Deno in the same benchmark: `OLLIE=dist/ollie`, or
+ * Set OLLIE to compare executables or releases of Deno: `OLLIE=dist/ollie`, or
  * `OLLIE="PATH/deno run --no-prompt --allow-all --unstable-net --unstable-worker-options cli.ts"`.
  */
 import { ENTRY, PERMISSIONS, ROOT, UNSTABLE } from "../release/program.ts";

@@ -1,24 +1,50 @@
-/** The other programs with which the benchmarks compare Ollie. */
+/** The other programs with which the benchmarks compare Ollie. All runs share their packages, since some are large. */
+import { existsSync } from "node:fs";
+import { homedir } from "node:os";
 import { execute } from "./measure.ts";
 import { has } from "./server.ts";
 
 /** The directory of the scripts that run these programs. */
 export const PEERS = new URL("peers", import.meta.url).pathname;
 
+/** The peers from npm, and the clients of Redis that they use. */
+export const NPM_PACKAGES = [
+  "bun@1.4.5",
+  "bullmq@6.9.0",
+  "ioredis@5.6.0",
+  "socket.io@4.8.4",
+  "@socket.io/redis-streams-adapter@0.3.1",
+  "@redis/client@6.4.0",
+];
+
+/** The peer from PyPI. */
+export const HUEY = "huey==3.5.5";
+
+const CACHE = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/ollie-bench`;
+
 /**
- * Installs npm packages. All runs share them, since some are large.
+ * Checks that programs are installed.
  *
- * @param packages names with versions, such as `bun@1.4.5`
- * @returns the directory; `undefined` if Node or npm is missing or fails
+ * @throws {Error} If one is missing.
  */
-export async function installPeers(...packages: readonly string[]): Promise<string | undefined> {
-  if (!has("node") || !has("npm")) return undefined;
-  const caches = Deno.env.get("XDG_CACHE_HOME") ?? `${Deno.env.get("HOME")}/.cache`;
-  const path = `${caches}/ollie-bench`;
-  try {
-    await execute(["npm", "install", "--silent", "--no-fund", "--no-audit", "--prefix", path, ...packages]);
-  } catch {
-    return undefined;
-  }
+export function need(...programs: readonly string[]): void {
+  const missing = programs.find((program) => !has(program));
+  if (missing !== undefined) throw new Error(`cannot run ${missing}: it is not in PATH; install it`);
+}
+
+/** Installs {@linkcode NPM_PACKAGES} if they are missing. Returns the directory that has their `node_modules`. */
+export async function installNpmPackages(): Promise<string> {
+  need("node", "npm");
+  const options = ["--silent", "--no-fund", "--no-audit", "--prefer-offline", "--prefix", CACHE];
+  await execute(["npm", "install", ...options, ...NPM_PACKAGES]);
+  return CACHE;
+}
+
+/** Installs {@linkcode HUEY} if it is missing. Returns the directory for `PYTHONPATH`. */
+export async function installHuey(): Promise<string> {
+  need("python3");
+  const path = `${CACHE}/${HUEY}`;
+  const options = ["--quiet", "--root-user-action=ignore", "--target", path];
+  if (!existsSync(path)) await execute(["python3", "-m", "pip", "install", ...options, HUEY]);
   return path;
 }

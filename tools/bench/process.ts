@@ -1,4 +1,5 @@
 /** The processor time and the memory of a running process, from Linux. */
+import { timed } from "./measure.ts";
 
 /** Length of a tick of the kernel's counters in milliseconds. It is the same on every platform that Deno supports. */
 const TICK_MS = 10;
@@ -14,6 +15,17 @@ export function cpuOf(pid: number): number {
   // it.
   const fields = status.slice(status.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
+}
+
+/**
+ * Runs a function, and returns the percent of a core that a process has used meanwhile.
+ *
+ * @param pid the id of a running process
+ */
+export async function coreShareDuring(pid: number, work: () => unknown): Promise<number> {
+  const before = cpuOf(pid);
+  const milliseconds = await timed(work);
+  return (cpuOf(pid) - before) / milliseconds * 100;
 }
 
 /**

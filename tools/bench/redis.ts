@@ -8,23 +8,18 @@ import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { freePort } from "../../tests/support/ports.ts";
 import {
   againstLibrary,
+  againstMemory,
   AT_ONCE,
   EVENTS,
   FAN_OUT,
-  HUB_LOAD,
-  hubOn,
   publishAll,
   receiveAll,
-  ROUNDS,
   startHub,
 } from "./backend.ts";
-import { median, type Row, temporaryDirectory, thousands, timed } from "./measure.ts";
-import { installPeers, PEERS } from "./peers.ts";
-import { has, LOAD_CORE, on, Server } from "./server.ts";
-import { buildWsload, wsload } from "./wsload.ts";
-
-/** The packages that two hubs on Redis are compared with. */
-export const SOCKET_IO = ["socket.io@4.8.4", "@socket.io/redis-streams-adapter@0.3.1", "@redis/client@6.4.0"];
+import { inTurn, type Row, timed } from "./measure.ts";
+import { installNpmPackages, need, PEERS } from "./peers.ts";
+import { LOAD_CORE, on, Server } from "./server.ts";
+import { buildWsload, HUB_LOAD, type LoadOptions, type Wsload } from "./wsload.ts";
 
 /** The messages of the load to a Socket.IO server, which greets each subscriber with two frames. */
 const SOCKET_IO_LOAD = {
@@ -39,23 +34,16 @@ const SOCKET_IO_LOAD = {
 const TEXT = "x".repeat(100);
 
 /** Runs all benchmarks of Redis. */
-export async function redis(): Promise<Row[]> {
-  if (!has("redis-server")) {
-    console.error("skipped Redis: it needs redis-server");
-    return [];
-  }
-  using directory = temporaryDirectory();
-  await using server = await startRedis(directory.path);
+export async function redis(scratch: string): Promise<Row[]> {
+  const wsload = await buildWsload(scratch);
+  await using server = await startRedis(scratch);
   const url = `redis://127.0.0.1:${server.port}`;
-  return [
-    ...await buses(url),
-    ...await hubOn("Redis", [`${url}/hub`], directory.path),
-    ...await againstSocketIo(url, directory.path),
-  ];
+  return [...await buses(url), await againstMemory(wsload, `${url}/hub`), await againstSocketIo(wsload, url)];
 }
 
 /** Starts a server that logs its changes to a directory. It runs until the end of the block. */
 export async function startRedis(directory: string): Promise<AsyncDisposable & { readonly port: number }> {
+  need("redis-server");
   const port = await freePort();
   const options = ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", directory, "--save", "", "--appendonly", "yes"];
   const [program, ...args] = on(LOAD_CORE, ["redis-server", ...options]);
@@ -94,7 +82,7 @@ async function buses(url: string): Promise<Row[]> {
   };
   const rows = await againstLibrary([
     [
-      "Redis: events of 100 bytes from one program to another",
+      "events from publisher to subscriber",
       async () => {
         await using events = subscriber.subscribe("color.*");
         await events.ready;
@@ -106,12 +94,12 @@ async function buses(url: string): Promise<Row[]> {
       },
     ],
     [
-      "Redis: the same into a stream, each acknowledged, 1,000 at a time",
+      "events into a stream, each acknowledged",
       () => timed(() => publishAll(publisher)),
       () => timed(publishByLibrary),
     ],
     [
-      "Redis: replay of a stream",
+      "replay of a stream",
       async () => {
         await using events = subscriber.subscribe("color.*", { from: "start" });
         return await timed(() => receiveAll(events));
@@ -127,29 +115,15 @@ async function buses(url: string): Promise<Row[]> {
  * Compares hubs with Socket.IO servers. A client of one server publishes events, and clients of another one receive
  * them.
  */
-async function againstSocketIo(url: string, directory: string): Promise<Row[]> {
-  const load = await buildWsload(directory);
-  const peers = await installPeers(...SOCKET_IO);
-  if (load === undefined || peers === undefined) {
-    console.error("skipped the comparison with Socket.IO: it needs a C compiler, node and npm");
-    return [];
-  }
-  const startPeer = () => Server.start(["node", `${PEERS}/socket_io.js`, peers, url], "stdout");
+async function againstSocketIo(wsload: Wsload, url: string): Promise<Row> {
+  const packages = await installNpmPackages();
+  const startPeer = () => Server.start(["node", `${PEERS}/socket_io.js`, packages, url], "stdout");
   await using hub = await startHub(`${url}/joined`);
   await using otherHub = await startHub(`${url}/joined`);
   await using peer = await startPeer();
   await using otherPeer = await startPeer();
-  const contenders = [[hub, otherHub, HUB_LOAD], [peer, otherPeer, SOCKET_IO_LOAD]] as const;
-  const rates: [number[], number[]] = [[], []];
-  for (let round = 0; round < ROUNDS; round++) {
-    for (const [which, [server, { port }, messages]] of contenders.entries()) {
-      rates[which].push((await wsload(load, server.port, { ...messages, ...FAN_OUT, publisher: port })).rate);
-    }
-  }
-  const [ours, theirs] = rates.map(median);
-  return [{
-    what: "two hubs on Redis: events of 100 bytes from one hub to 1,000 subscribers of the other, 50 at a time",
-    target: "at least 1 × Socket.IO with its Redis streams adapter",
-    measured: `${(ours / theirs).toFixed(2)} × (${thousands(ours)}/s to ${thousands(theirs)}/s)`,
-  }];
+  const rate = (from: Server, to: Server, options: LoadOptions) => async () =>
+    (await wsload(to.port, { ...options, ...FAN_OUT, publisher: from.port })).rate;
+  const [value, theirs] = await inTurn(5, rate(otherHub, hub, HUB_LOAD), rate(otherPeer, peer, SOCKET_IO_LOAD));
+  return { what: "the same, published at another hub", unit: "/s", value, against: ["Socket.IO", theirs] };
 }

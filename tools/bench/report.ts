@@ -1,31 +1,46 @@
 /**
- * The page of figures, `docs/benchmarks.md`. Each benchmark has a part there between two comments: `<!-- NAME -->` and
- * `<!-- end -->`. A new run replaces only this part.
+ * The page of figures, docs/benchmarks.md. A run replaces its sections, each of which lies between two comments:
+ * `<!-- NAME -->` and `<!-- end -->`.
  */
-import type { Row } from "./measure.ts";
+import type { Row, Unit } from "./measure.ts";
 
 /** The path of the page. */
-export const REPORT = new URL("../../docs/benchmarks.md", import.meta.url);
+export const PAGE = new URL("../../docs/benchmarks.md", import.meta.url).pathname;
 
-/** Returns rows as a table in Markdown. */
+/** The units of which more is better. */
+const GAINS: readonly Unit[] = ["/s", "% of frames"];
+
+/**
+ * Returns rows as a table in Markdown. A ratio above 1 is in Ollie's favour, whatever the unit.
+ *
+ * @throws {RangeError} If a figure is not a finite number.
+ */
 export function tableOf(rows: readonly Row[]): string {
-  const lines = rows.map(({ what, target, measured }) => `| ${what} | ${target} | ${measured} |`);
-  return ["| what | target | measured |", "| --- | --- | --- |", ...lines].join("\n");
+  const lines = rows.some(({ against }) => against !== undefined)
+    ? [["what", "Ollie", "against", "ratio"], ["---", "--:", "---", "--:"], ...rows.map(cellsOf)]
+    : [["what", "Ollie"], ["---", "--:"], ...rows.map((row) => cellsOf(row).slice(0, 2))];
+  return lines.map((cells) => `| ${cells.join(" | ")} |`).join("\n");
+}
+
+function cellsOf({ what, unit, value, against }: Row): string[] {
+  const shown = (figure: number) => {
+    if (!Number.isFinite(figure)) throw new RangeError(`cannot report "${what}": a figure is ${figure}`);
+    return `${figure.toLocaleString("en", { maximumSignificantDigits: 3 })}${unit === "/s" ? "" : " "}${unit}`;
+  };
+  if (against === undefined) return [what, shown(value), "", ""];
+  const [peer, theirs] = against;
+  const ratio = GAINS.includes(unit) ? value / theirs : theirs / value;
+  return [what, shown(value), `${peer}: ${shown(theirs)}`, `${ratio.toFixed(ratio < 10 ? 2 : 0)} ×`];
 }
 
 /**
- * Replaces the figures of a benchmark, or adds them at the end.
+ * Returns a page with a new text in one section.
  *
- * @param report the text of the page
- * @param name the benchmark
- * @param setup what it ran on
- * @param rows what it measured
- * @returns the new text
+ * @throws {Error} If the page lacks the section.
  */
-export function withFigures(report: string, name: string, setup: string, rows: readonly Row[]): string {
-  const part = `<!-- ${name} -->\n\n${tableOf(rows)}\n\n${setup}.\n\n<!-- end -->`;
-  const start = report.indexOf(`<!-- ${name} -->`);
-  if (start === -1) return `${report}\n## ${name}\n\n${part}\n`;
-  const end = "<!-- end -->";
-  return report.slice(0, start) + part + report.slice(report.indexOf(end, start) + end.length);
+export function withSection(page: string, section: string, text: string): string {
+  const [begin, end] = [`<!-- ${section} -->`, "<!-- end -->"];
+  const old = new RegExp(`${begin}.*?${end}`, "s");
+  if (!old.test(page)) throw new Error(`cannot write ${section}: the page has no place for it; add ${begin} ${end}`);
+  return page.replace(old, () => `${begin}\n\n${text}\n\n${end}`);
 }

@@ -1,10 +1,8 @@
-/** The return of thousands of clients to a restarted hub: the time that it takes, and whether all come at once. */
+/** The time in which thousands of clients return to a restarted hub, against the time in which they first connected. */
 import { DirectoryPublisher } from "../../lib/backends/directory/publish/publisher.ts";
-import { OldEvents } from "./lateness/old_events.ts";
-import { type Row, RUN, temporaryDirectory, thousands } from "./measure.ts";
-import type { Return } from "./returning_clients.ts";
-import { startHub } from "./scale/client.ts";
-import { LOAD_CORE, on } from "./server.ts";
+import { type Row, RUN, thousands } from "./measure.ts";
+import { OldEvents } from "./old_events.ts";
+import { LOAD_CORE, on, type Server, startOllie } from "./server.ts";
 
 const COUNT = 10_000;
 
@@ -17,51 +15,39 @@ const TICK_MS = 20;
 /** The topic of the event that all clients of the busy hub must receive after the restart. */
 const MARKER = "all";
 
-/** Attempts within this time count as simultaneous, in milliseconds. */
-const MOMENT_MS = 100;
-
-/** Restarts a hub with `--reuse-port`, and one without. */
-export async function restart(): Promise<Row[]> {
-  return [...await measure("with `--reuse-port`", ["--reuse-port"]), ...await measure("without it", [])];
+/** Restarts a hub with `--reuse-port`, one without, and a busy one. */
+export async function restart(scratch: string): Promise<Row[]> {
+  return [
+    await reconnect(`${thousands(COUNT)} clients reconnect`, `${scratch}/plain`),
+    await reconnect("the same with `--reuse-port`", `${scratch}/reused`, "--reuse-port"),
+    await resume(`${scratch}/busy`),
+  ];
 }
 
-async function measure(how: string, options: readonly string[]): Promise<Row[]> {
-  using directory = temporaryDirectory();
-  const first = await startHub(...options, directory.path);
+function startHub(port: number, ...args: readonly string[]): Promise<Server> {
+  return startOllie("hub", "--listen", `127.0.0.1:${port}`, "--transport=ws", "--max-connections=100000", ...args);
+}
+
+async function reconnect(what: string, bus: string, ...options: readonly string[]): Promise<Row> {
+  const first = await startHub(0, ...options, bus);
   await using stack = new AsyncDisposableStack();
-  const startSecond = async () =>
-    stack.use(await startHub("--listen", `127.0.0.1:${first.port}`, ...options, directory.path));
+  const startSecond = async () => stack.use(await startHub(first.port, ...options, bus));
   await using clients = new Clients(first.port, COUNT);
-  const connecting: number = JSON.parse(await clients.line());
+  const connecting = Number(await clients.line());
   // With the option, the second hub takes over. Otherwise it has to wait for the end of the first one.
   if (options.length > 0) await startSecond();
   const began = Date.now();
   await first[Symbol.asyncDispose]();
   if (options.length === 0) await startSecond();
-  const { attempts, end }: Return = JSON.parse(await clients.line());
-  const returning = end - began;
-  const times = `${thousands(returning)} ms to ${thousands(connecting)} ms`;
-  return [
-    {
-      what: `hub: ${thousands(COUNT)} clients return after a restart ${how}, until all have subscribed again`,
-      target: `at most 2 × the time in which they first came, 100 at a time`,
-      measured: `${(returning / connecting).toFixed(2)} × (${times})`,
-    },
-    {
-      what: "the same: attempts to connect, and their largest number in a tenth of a second",
-      target: "at most 3 a client, 20 % of the clients",
-      measured: `${(attempts.length / COUNT).toFixed(2)}, ${(100 * mostAtOnce(attempts) / COUNT).toFixed(1)} %`,
-    },
-  ];
+  return { what, unit: "ms", value: Number(await clients.line()) - began, against: ["first connection", connecting] };
 }
 
 /** Restarts a hub while events for its clients arrive. Each client then resumes at its position. */
-export async function resume(): Promise<Row[]> {
-  using directory = temporaryDirectory();
-  await new OldEvents(directory.path).growTo(BUSY.old);
+async function resume(bus: string): Promise<Row> {
+  await new OldEvents(bus).growTo(BUSY.old);
   await using stack = new AsyncDisposableStack();
-  const publisher = new DirectoryPublisher(directory.path);
-  const first = await startHub(directory.path);
+  const publisher = new DirectoryPublisher(bus);
+  const first = await startHub(0, bus);
   let published = 0;
   const ticks = setInterval(() => {
     for (let i = 0; i < BUSY.rate * TICK_MS / 1000; i++) {
@@ -70,32 +56,18 @@ export async function resume(): Promise<Row[]> {
   }, TICK_MS);
   stack.defer(() => clearInterval(ticks));
   await using clients = new Clients(first.port, BUSY.clients, MARKER);
-  const connecting: number = JSON.parse(await clients.line());
+  const connecting = Number(await clients.line());
   const began = Date.now();
   await first[Symbol.asyncDispose]();
-  stack.use(await startHub("--listen", `127.0.0.1:${first.port}`, directory.path));
+  stack.use(await startHub(first.port, bus));
   // A client receives this event after those that it has missed.
   await publisher.publish(MARKER, "");
-  const { end }: Return = JSON.parse(await clients.line());
-  const returning = end - began;
-  return [{
-    what:
-      `hub on a directory, ${BUSY.rate} events a second: ${thousands(BUSY.clients)} clients resume after a restart, ` +
-      "until all have the events that they missed",
-    target: "at most 2 × the time in which they first subscribed, 100 at a time",
-    measured: `${(returning / connecting).toFixed(2)} × (${thousands(returning)} ms to ${thousands(connecting)} ms)`,
-  }];
-}
-
-/** Returns the largest number of moments that lie within {@linkcode MOMENT_MS}. */
-function mostAtOnce(moments: readonly number[]): number {
-  const sorted = moments.toSorted((a, b) => a - b);
-  let most = 0;
-  for (let first = 0, last = 0; last < sorted.length; last++) {
-    while (sorted[last] - sorted[first] >= MOMENT_MS) first++;
-    most = Math.max(most, last - first + 1);
-  }
-  return most;
+  return {
+    what: `${thousands(BUSY.clients)} clients resume, at ${BUSY.rate} events a second`,
+    unit: "ms",
+    value: Number(await clients.line()) - began,
+    against: ["first connection", connecting],
+  };
 }
 
 /** The clients, in a process of their own. */

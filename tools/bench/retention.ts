@@ -1,50 +1,34 @@
 /** How many events a directory has at most while a server keeps it within a limit, and what that costs. */
-import { sleep } from "./interrupt.ts";
-import { Publisher } from "./lateness/publisher.ts";
-import { type Row, temporaryDirectory, thousands } from "./measure.ts";
-import { OLLIE } from "./ollie.ts";
+import { readdirSync } from "node:fs";
+import { OLLIE } from "../../tests/support/ollie.ts";
+import type { Row } from "./measure.ts";
+import { coreShareDuring } from "./process.ts";
+import { type Bursts, publishBursts } from "./publisher.ts";
 import { Server } from "./server.ts";
 
 const KEEP = 1000;
 
-/** Duration of a measurement, and the time between two counts of the events, in milliseconds. */
-const DURATION_MS = 40_000;
-const TICK_MS = 40;
+/** A thousand events a second, for twenty seconds. */
+const BURSTS: Bursts = { count: 500, size: 40, intervalMs: 40 };
 
-/** Returns the rows for docs/benchmarks.md. */
-export async function retention(): Promise<Row[]> {
-  const rows: Row[] = [];
-  for (const [subcommand, address] of [["hub", "127.0.0.1:0"], ["serve9p", "tcp:127.0.0.1:0"]]) {
-    for (const [rate, target] of [[1000, 2], [50, 1.1]]) {
-      const { most, share } = await measure([subcommand, "--listen", address], rate);
-      rows.push({
-        what: `\`ollie ${subcommand} --retain keep=${KEEP}\` at ${
-          thousands(rate)
-        } events/s: most events, CPU of the server`,
-        target: `at most ${target} × the limit`,
-        measured: `${(most / KEEP).toFixed(2)} ×, ${(share * 100).toFixed(0)} % of a core`,
-      });
-    }
-  }
-  return rows;
+/** Measures a hub, and a 9P server. */
+export async function retention(scratch: string): Promise<Row[]> {
+  return [
+    ...await measure("hub", "127.0.0.1:0", `${scratch}/hub`),
+    ...await measure("serve9p", "tcp:127.0.0.1:0", `${scratch}/serve9p`),
+  ];
 }
 
-async function measure(args: readonly string[], rate: number): Promise<{ most: number; share: number }> {
-  using directory = temporaryDirectory();
-  const { path } = directory;
-  await using server = await Server.start(
-    [...OLLIE, ...args, "--retain", `keep=${KEEP}`, path],
-    "stderr",
-    {},
-    "any core",
-  );
-  await using publisher = new Publisher("ollie pub", path, "n");
-  const [began, cpu] = [performance.now(), server.cpu];
+async function measure(subcommand: string, address: string, bus: string): Promise<Row[]> {
+  Deno.mkdirSync(`${bus}/events`, { recursive: true });
+  const command = [...OLLIE, subcommand, "--listen", address, "--retain", `keep=${KEEP}`, bus];
+  await using server = await Server.start(command, "stderr", {}, "any core");
   let most = 0;
-  for (let time = 0; time < DURATION_MS; time += TICK_MS) {
-    await sleep(began + time - performance.now());
-    most = Math.max(most, Array.from(Deno.readDirSync(`${path}/events`)).length);
-    await publisher.publish(rate * TICK_MS / 1000);
-  }
-  return { most, share: (server.cpu - cpu) / (performance.now() - began) };
+  const counting = setInterval(() => most = Math.max(most, readdirSync(`${bus}/events`).length), BURSTS.intervalMs);
+  const share = await coreShareDuring(server.pid, () => publishBursts(bus, BURSTS));
+  clearInterval(counting);
+  return [
+    { what: `\`ollie ${subcommand}\`: largest size of the directory`, unit: "events", value: most },
+    { what: `\`ollie ${subcommand}\`: CPU`, unit: "% of a core", value: share },
+  ];
 }

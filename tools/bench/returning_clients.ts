@@ -1,20 +1,12 @@
 /**
  * Clients of a hub that stay while it restarts, as a process of their own: `returning_clients.ts URL COUNT [TOPIC]`. It
- * prints two lines of JSON: how long all took to connect, in milliseconds, and a {@linkcode Return} when all have
- * returned. With a TOPIC, a client has returned only when it has also received an event of that topic.
+ * prints two lines: how long all took to connect, and when all had returned, in milliseconds since 1970.
+ * With a TOPIC, a client has returned only when it has also received an event of that topic.
  */
 import { parseHubAddress } from "../../lib/hub/client/address.ts";
 import { HubClient } from "../../lib/hub/client/hub_client.ts";
 import { transportTo } from "../../lib/hub/client/transport.ts";
 import { timed } from "./measure.ts";
-
-/** The attempts of the clients after the restart. Moments are in milliseconds since 1970. */
-export interface Return {
-  /** When the clients tried to connect. */
-  readonly attempts: readonly number[];
-  /** When the last client had returned. */
-  readonly end: number;
-}
 
 /** Maximum number of clients that connect for the first time at once. */
 const AT_ONCE = 100;
@@ -25,7 +17,6 @@ const TIMING = { connectMs: 60_000, idleMs: 60_000 };
 const [url, count] = [Deno.args[0], Number(Deno.args[1])];
 const awaited = Deno.args.at(2);
 const transport = transportTo(parseHubAddress(url));
-const attempts: number[] = [];
 const left = new Set<number>();
 const away = new Set<number>();
 
@@ -40,8 +31,7 @@ async function connect(number: number): Promise<void> {
       console.error(`a client did not resume: ${reason}`);
       Deno.exit(1);
     },
-    ended: (_, retryMs = 0) => {
-      attempts.push(Date.now() + retryMs);
+    ended: () => {
       if (away.has(number)) return;
       left.add(number);
       away.add(number);
@@ -56,7 +46,7 @@ async function connect(number: number): Promise<void> {
 function returned(number: number): void {
   away.delete(number);
   if (left.size < count || away.size > 0) return;
-  console.log(JSON.stringify({ attempts, end: Date.now() } satisfies Return));
+  console.log(`${Date.now()}`);
   Deno.exit();
 }
 
@@ -65,4 +55,4 @@ const milliseconds = await timed(async () => {
     await Promise.all(Array.from({ length: Math.min(AT_ONCE, count - number) }, (_, i) => connect(number + i)));
   }
 });
-console.log(JSON.stringify(milliseconds));
+console.log(`${milliseconds}`);

@@ -2,6 +2,7 @@
  * A server to measure, and its load. If the machine has two cores and `taskset`, the server uses one and the load the
  * other.
  */
+import { OLLIE } from "../../tests/support/ollie.ts";
 import { cpuOf, memoryOf } from "./process.ts";
 
 /** The core for servers. */
@@ -18,6 +19,11 @@ export function has(program: string): boolean {
 /** Returns a command that runs on one core, if `taskset` exists. */
 export function on(core: number, command: readonly string[]): string[] {
   return navigator.hardwareConcurrency > 1 && has("taskset") ? ["taskset", "-c", `${core}`, ...command] : [...command];
+}
+
+/** Starts a server of Ollie, such as `hub`, on the core for servers. */
+export function startOllie(...args: readonly string[]): Promise<Server> {
+  return Server.start([...OLLIE, ...args], "stderr");
 }
 
 /** A running server that has reported its address. */
@@ -52,11 +58,11 @@ export class Server implements AsyncDisposable {
     let said = "";
     while (!/listening.*\n/i.test(said)) {
       const { value, done } = await reader.read();
-      if (done) throw new Error(`${command.join(" ")} ended before it listened`);
+      if (done) throw new Error(`cannot start ${command.join(" ")}: it exited before it listened\n${said}`);
       said += new TextDecoder().decode(value);
     }
     reader.releaseLock();
-    return new Server(child, output, Number(/listening.*:(\d+)/i.exec(said)?.[1]));
+    return new Server(child, output, Number(/listening.*? on \S*:(\d+)/i.exec(said)?.[1]));
   }
 
   /** Its process id. `taskset` keeps the same process. */

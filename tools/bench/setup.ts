@@ -1,70 +1,27 @@
-/**
- * Describes the setup of a benchmark: the machine, Deno, and the versions of the programs with which it compares Ollie.
- */
-import { ROOT } from "../release/program.ts";
-import { BUN } from "./hub.ts";
-import { SOCKET_IO } from "./redis.ts";
-import { BULLMQ, HUEY } from "./work.ts";
+/** Describes the setup of a run: the machine, Deno, and the versions of the programs with which it compares Ollie. */
+import { cpus, tmpdir } from "node:os";
+import { execute } from "./measure.ts";
+import { HUEY, NPM_PACKAGES } from "./peers.ts";
 
-/**
- * The programs that each benchmark uses: commands that print a version, packages with their version, and packages of
- * `deno.lock`, which begin with `npm:`.
- */
-const PEERS: Readonly<Record<string, readonly string[]>> = {
-  ninep: ["go version"],
-  hub: ["npm:ws", BUN, "nats-server --version"],
-  link: ["nats-server --version"],
-  nats: ["nats-server --version", "npm:@nats-io/transport-node"],
-  redis: ["redis-server --version", "npm:@redis/client", ...SOCKET_IO],
-  work: ["python3 --version", HUEY, "node --version", BULLMQ, "redis-server --version"],
-};
+/** Commands that print the version of a peer or of its runtime. */
+const VERSIONS = [
+  ["go", "version"],
+  ...["nats-server", "redis-server", "node", "python3", "chromium"].map((program) => [program, "--version"]),
+];
 
-/**
- * Describes the present machine and the versions of the programs that a benchmark uses, such as
- * `Deno 2.9.6; AMD EPYC, 2 cores; files on tmpfs`.
- *
- * @param benchmark its name
- */
-export async function describeSetup(benchmark: string): Promise<string> {
-  const peers = await Promise.all((PEERS[benchmark] ?? []).map(describePeer));
+/** Returns the description as a list in Markdown. */
+export async function describeSetup(): Promise<string> {
+  const fileSystem = await execute(["df", "--output=fstype", tmpdir()]);
+  const packages = [...NPM_PACKAGES, HUEY].map((name) => name.replace(/(@|==)(?=[\d.]+$)/, " "));
   return [
-    `Deno ${Deno.version.deno}`,
-    `${processor()}, ${navigator.hardwareConcurrency} cores`,
-    // The speed of a directory is that of its disk.
-    `files on ${await output("stat", "-f", "-c", "%T", Deno.env.get("TMPDIR") ?? "/tmp")}`,
-    ...new Set(peers),
-  ].join("; ");
+    `- Deno ${Deno.version.deno} on ${cpus()[0].model}, ${navigator.hardwareConcurrency} cores.`,
+    `- Files on ${fileSystem.trim().split("\n").at(-1)}.`,
+    `- Peers: ${[...await Promise.all(VERSIONS.map(versionOf)), ...packages].join(", ")}.`,
+  ].join("\n");
 }
 
-async function describePeer(peer: string): Promise<string> {
-  if (peer.startsWith("npm:")) return `${peer.slice(4)} ${lockedVersion(peer)}`;
-  const [program, ...args] = peer.split(" ");
-  if (args.length === 0) return peer.replace(/(@|==)(?=[\d.]+$)/, " ");
-  return `${program} ${/\d+(\.\d+)+/.exec(await output(program, ...args))?.[0]}`;
-}
-
-function lockedVersion(peer: string): string | undefined {
-  const lock: { readonly specifiers: Readonly<Record<string, string>> } = JSON.parse(
-    Deno.readTextFileSync(new URL("deno.lock", ROOT)),
-  );
-  return Object.entries(lock.specifiers).find(([specifier]) => specifier.startsWith(`${peer}@`))?.[1];
-}
-
-function processor(): string {
-  try {
-    return /^model name\s*: (.*)$/m.exec(Deno.readTextFileSync("/proc/cpuinfo"))?.[1].trim() ?? Deno.build.arch;
-  } catch {
-    // Only Linux has this file.
-    return Deno.build.arch;
-  }
-}
-
-/** Runs a command. Returns what it prints, or that it is missing. */
-async function output(program: string, ...args: readonly string[]): Promise<string> {
-  try {
-    const { stdout } = await new Deno.Command(program, { args: [...args], stderr: "null" }).output();
-    return new TextDecoder().decode(stdout).trim();
-  } catch {
-    return "missing";
-  }
+async function versionOf(command: readonly string[]): Promise<string> {
+  // The parts that need a missing program fail; the others still run.
+  const printed = await execute(command, { stderr: "null" }).catch(() => "");
+  return `${command[0]} ${/\d+(\.\d+)+/.exec(printed)?.[0] ?? "missing"}`;
 }

@@ -17,7 +17,7 @@
  */
 import { parseArgs } from "node:util";
 import { freePort } from "../../tests/support/ports.ts";
-import { OldEvents } from "./lateness/old_events.ts";
+import { OldEvents } from "./old_events.ts";
 import { runInterruptibly, sleep } from "./interrupt.ts";
 import { temporaryDirectory, thousands } from "./measure.ts";
 import { Faults } from "./soak/faults.ts";

@@ -3,9 +3,19 @@
  * time. It is compiled from its source, which needs a C compiler.
  */
 import { execute } from "./measure.ts";
-import { has, LOAD_CORE, on } from "./server.ts";
+import { need } from "./peers.ts";
+import { LOAD_CORE, on } from "./server.ts";
 
 const SOURCE = new URL("./wsload.c", import.meta.url).pathname;
+
+/** The messages of the load to a hub. */
+export const HUB_LOAD = {
+  publish: '{"type":"color","id":"","payload":"%s"}',
+  subscribe: JSON.stringify({ type: "__subscribe", payload: { topic: "color" } }),
+};
+
+/** Options of the program, which its source explains. */
+export type LoadOptions = Readonly<Record<string, string | number>>;
 
 /** The result of a run. */
 export interface Load {
@@ -15,36 +25,18 @@ export interface Load {
   readonly time: number;
 }
 
-/**
- * Builds the program.
- *
- * @param directory the directory for the executable
- * @returns its path; `undefined` if there is no C compiler
- */
-export async function buildWsload(directory: string): Promise<string | undefined> {
-  if (!has("cc")) return undefined;
+/** Loads the server at a port. */
+export type Wsload = (port: number, options: LoadOptions) => Promise<Load>;
+
+/** Builds the program in a directory, and returns a function that runs it. */
+export async function buildWsload(directory: string): Promise<Wsload> {
+  need("cc");
   const program = `${directory}/wsload`;
   await execute(["cc", "-O2", "-o", program, SOURCE]);
-  return program;
-}
-
-/**
- * Runs the program.
- *
- * @param program its path
- * @param port the port of the server
- * @param options its options, which its source explains
- */
-export async function wsload(program: string, port: number, options: Readonly<Record<string, unknown>>): Promise<Load> {
-  const [command, ...args] = on(LOAD_CORE, [
-    program,
-    `${port}`,
-    ...Object.entries(options).map(([name, value]) => `${name}=${value}`),
-  ]);
-  const { stdout, success } = await new Deno.Command(command, { args, stderr: "inherit" }).output();
-  const [, rate, time] =
-    /([\d.]+) deliveries\/s, last delivery p50 ([\d.]+) ms/.exec(new TextDecoder().decode(stdout)) ??
-      [];
-  if (!success || rate === undefined) throw new Error(`${program} failed`);
-  return { rate: Number(rate), time: Number(time) };
+  return async (port, options) => {
+    const args = Object.entries(options).map(([name, value]) => `${name}=${value}`);
+    const printed = await execute(on(LOAD_CORE, [program, `${port}`, ...args]));
+    const [, rate, time] = /([\d.]+) deliveries\/s, last delivery p50 ([\d.]+) ms/.exec(printed) ?? [];
+    return { rate: Number(rate), time: Number(time) };
+  };
 }

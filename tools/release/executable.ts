@@ -31,7 +31,7 @@ export async function compileOllie(output: string, ...flags: readonly string[]):
 }
 
 /** Compiles the bundle in a directory, as {@linkcode compileOllie} does. */
-export async function compileBundle(directory: string, output: string, ...flags: readonly string[]): Promise<boolean> {
+async function compileBundle(directory: string, output: string, ...flags: readonly string[]): Promise<boolean> {
   writeImportMap(directory);
   // Deno embeds the dates, and the same source must produce the same executable.
   for (const path of globSync("**/*", { cwd: directory })) Deno.utimeSync(`${directory}/${path}`, 0, 0);

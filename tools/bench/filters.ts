@@ -46,13 +46,8 @@ async function costOfManyShapes(): Promise<number> {
 /** Compares the same matches among 100 filters and among 100,000, and measures filters that are chosen to be slow. */
 export async function filters(): Promise<Row[]> {
   const [few, many] = [await cost(100), await cost(100_000)];
-  return [{
-    what: "one event against 100,000 filters in the tree",
-    target: "at most 3 × the time with 100 filters, if the same number match",
-    measured: `${(many / few).toFixed(2)} × (${many.toFixed(2)} µs to ${few.toFixed(2)} µs)`,
-  }, {
-    what: "one event of 95 segments against 8,192 filters of as many shapes, none of which matches",
-    target: "under 1 ms",
-    measured: `${(await costOfManyShapes()).toFixed(2)} ms`,
-  }];
+  return [
+    { what: "one event, 100,000 filters, 10 of which match", unit: "µs", value: many, against: ["100 filters", few] },
+    { what: "one event, 8,192 filters that are chosen to be slow", unit: "ms", value: await costOfManyShapes() },
+  ];
 }

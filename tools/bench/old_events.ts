@@ -1,7 +1,7 @@
 /** A directory with many old events, for measurements that must not depend on their number. */
-import { formatName } from "../../../lib/backends/directory/name.ts";
-import { interrupted, sleep } from "../interrupt.ts";
-import { execute } from "../measure.ts";
+import { formatName } from "../../lib/backends/directory/name.ts";
+import { interrupted, sleep } from "./interrupt.ts";
+import { execute } from "./measure.ts";
 
 /** The date of the first old event in nanoseconds since 1970: a month ago. The others follow, one millisecond apart. */
 const FIRST = BigInt(Date.now() - 30 * 86_400_000) * 1_000_000n;

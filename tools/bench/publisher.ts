@@ -1,0 +1,38 @@
+/** Publishers that load a directory. */
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { OLLIE, Running } from "../../tests/support/ollie.ts";
+import { sleep } from "./interrupt.ts";
+
+/** The payload of each event: a line of 100 bytes. */
+export const LINE = `${"x".repeat(99)}\n`;
+
+/** The topic of each event. */
+export const TOPIC = "color";
+
+/** The pace of a publisher. */
+export interface Bursts {
+  /** Number of bursts. */
+  readonly count: number;
+  /** Number of events in each. */
+  readonly size: number;
+  /** Time between two bursts in milliseconds. */
+  readonly intervalMs: number;
+}
+
+/** Publishes a number of events to a directory, as fast as it can. */
+export async function fill(path: string, count: number): Promise<void> {
+  await using bus = new DirectoryBus(path);
+  for (let i = 0; i < count; i++) await bus.publish(TOPIC, LINE);
+}
+
+/** Publishes bursts through `ollie pub --lines`, which dates each event when it publishes it. */
+export async function publishBursts(path: string, { count, size, intervalMs }: Bursts): Promise<void> {
+  await using publisher = new Running([...OLLIE, "pub", "--lines", path, TOPIC]);
+  const began = performance.now();
+  for (let i = 1; i <= count; i++) {
+    await sleep(began + i * intervalMs - performance.now());
+    await publisher.write(LINE.repeat(size));
+  }
+  await publisher.closeInput();
+  if (!(await publisher.status).success) throw new Error(`cannot publish: ${await publisher.stderr.rest()}`);
+}

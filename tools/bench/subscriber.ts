@@ -1,0 +1,28 @@
+/** `ollie sub` as the receiving end of a measurement. */
+import { OLLIE, Running } from "../../tests/support/ollie.ts";
+import { fill } from "./publisher.ts";
+
+/**
+ * Starts a subscriber that prints each new event as a line of JSON. Resolves when it has caught up.
+ *
+ * @param bus the directory
+ * @param address the bus as the subscriber reaches it
+ */
+export async function startSubscriber(bus: string, address = bus): Promise<Running> {
+  const subscriber = new Running([...OLLIE, "sub", "-m", "--since", new Date().toISOString(), "-f", "json", address]);
+  // `-v` would report the start, but it also prints each id, which takes time.
+  await fill(bus, 1);
+  await nextLine(subscriber);
+  return subscriber;
+}
+
+/**
+ * Returns the next line that a process prints.
+ *
+ * @throws {Error} If it exits instead.
+ */
+export async function nextLine(subscriber: Running): Promise<string> {
+  const line = await subscriber.stdout.next();
+  if (line === undefined) throw new Error(`cannot receive an event: ${(await subscriber.stderr.rest()).join("\n")}`);
+  return line;
+}
