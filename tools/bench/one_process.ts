@@ -6,7 +6,7 @@ import { type Row, thousands } from "./measure.ts";
 import { startOllie } from "./server.ts";
 
 /** Number of events that each interface publishes. */
-const EVENTS = 250;
+const EVENTS = 2500;
 
 /** Returns the rows for docs/benchmarks.md. */
 export async function oneProcess(scratch: string): Promise<Row[]> {
