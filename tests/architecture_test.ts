@@ -21,7 +21,7 @@ function* modulesIn(path: string): Iterable<string> {
   for (const { name, isDirectory } of Deno.readDirSync(new URL(path, ROOT))) {
     // In the root, only lib is a part of the program.
     if (isDirectory && (path !== "" || name === "lib")) yield* modulesIn(`${path}${name}/`);
-    else if (/\.[jt]s$/.test(name)) yield `${path}${name}`;
+    else if (/\.[jt]sx?$/.test(name)) yield `${path}${name}`;
   }
 }
 
@@ -29,7 +29,7 @@ function* modulesIn(path: string): Iterable<string> {
 function importsOf(path: string): string[] {
   const url = new URL(path, ROOT);
   const code = Deno.readTextFileSync(url).replace(/^\s*(\/\/|\/?\*).*$/gm, "");
-  const names = code.matchAll(/(?:\bfrom |^import |\bimport\(|\bbeside\(|\bnew URL\()"(\.[^"]+\.[jt]s)"/gm);
+  const names = code.matchAll(/(?:\bfrom |^import |\bimport\(|\bbeside\(|\bnew URL\()"(\.[^"]+\.[jt]sx?)"/gm);
   return Array.from(names, ([, name]) => new URL(name, url).href.slice(ROOT.href.length));
 }
 

@@ -1,6 +1,6 @@
 /**
  * Takes the picture of the dashboard that the documentation shows: `deno run -A tools/docs/screenshot.ts [FILE]`. It takes
- * two minutes, because the chart shows the last two minutes. What is kept as `dashboard.png` has been through
+ * two minutes, so that the chart is full of recent events. What is kept as `dashboard.png` has been through
  * `pngquant`, which takes three quarters off it.
  */
 import { perform } from "../demo/services.ts";
@@ -32,9 +32,7 @@ const publishing = perform(async (topic, payload) => {
   await response.body?.cancel();
 });
 await Promise.race([publishing, new Promise((resolve) => setTimeout(resolve, Number(seconds) * 1000))]);
-await page.locator("#publish-topic").fill("deploy.production");
-await page.locator("#publish-payload").fill('{ "version": "2.14.0", "by": "ana" }');
-await page.getByText("JSON", { exact: true }).click();
+await page.locator("#chart").hover({ position: { x: 640, y: 50 } });
 await page.screenshot({ path: file });
 await browser.close();
 await hub[Symbol.asyncDispose]();

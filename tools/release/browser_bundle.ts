@@ -4,11 +4,18 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
+// These imports download the packages, in the versions of `deno.lock`.
+import "@preact/signals";
+import "uplot";
 import project from "../../deno.json" with { type: "json" };
 import { ROOT } from "./program.ts";
 
 /** With `globalThis.Deno` defined, esbuild leaves out the code that only Deno runs. */
 const FORMAT = ["--bundle", "--format=esm", "--target=es2022", "--charset=utf8", "--define:globalThis.Deno=undefined"];
+
+/** The packages in the dashboard. */
+const PACKAGES = ["preact", "@preact/signals", "@preact/signals-core", "uplot"];
 
 /** The module with the lines of each file that a hub serves, by its name. */
 const SERVED = "lib/hub/dashboard/served.json";
@@ -37,15 +44,29 @@ export async function bundle(entry: string, ...flags: readonly string[]): Promis
 export async function servedFiles(): Promise<Record<string, string[]>> {
   const file = (name: string) => Deno.readTextFile(new URL(`lib/hub/dashboard/static/${name}`, ROOT));
   // Names stay as they are, so that users can read the scripts.
-  const script = (entry: string) => bundle(entry, "--minify-whitespace", "--line-limit=120");
+  const script = (entry: string, ...flags: string[]) =>
+    bundle(entry, "--minify-whitespace", "--line-limit=120", ...flags);
+  const aliases = PACKAGES.map((name) => `--alias:${name}=${directoryOf(name)}`);
+  const page = (entry: string) =>
+    script(`lib/hub/dashboard/${entry}`, "--jsx=automatic", "--jsx-import-source=preact", ...aliases);
   const texts = {
     "index.html": await file("index.html"),
     "icon.svg": await file("icon.svg"),
-    "page.css": await file("page.css"),
-    "page.js": await script("lib/hub/dashboard/page.ts"),
+    "page.css": licenseOf("uplot") + await page("static/page.css"),
+    "page.js": PACKAGES.map(licenseOf).join("") + await page("page.tsx"),
     "spoke.js": await script("lib/hub/spoke/mod.ts"),
   };
   return Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, text.split("\n")]));
+}
+
+/** Returns where Deno keeps a package. */
+function directoryOf(name: string): string {
+  return fileURLToPath(import.meta.resolve(name).replace(/\/dist\/[^/]+$/, ""));
+}
+
+/** Returns the license of a package as a comment. Each copy of its code has to include that. */
+function licenseOf(name: string): string {
+  return `/*! ${name}\n\n${Deno.readTextFileSync(`${directoryOf(name)}/LICENSE`).replaceAll("\r", "").trim()}\n*/\n`;
 }
 
 if (import.meta.main) {

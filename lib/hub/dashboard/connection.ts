@@ -16,7 +16,6 @@ import { requestTo } from "../client/http_request.ts";
 import { transportTo } from "../client/transport.ts";
 import { envelopeOf } from "../protocol/envelope.ts";
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
-import { ownAccess } from "./own_access.ts";
 import type { PageEvent } from "./events/ring.ts";
 import { type ReadStored, readStored } from "./events/stored.ts";
 
@@ -89,11 +88,6 @@ export class Connection {
     this.#listener = listener;
     this.#client = this.#connect({ last: REPLAY });
     addEventListener("online", () => this.connectNow());
-  }
-
-  /** Whether events can be published. */
-  get canPublish(): boolean {
-    return !this.#isAway;
   }
 
   /** Connects without waiting for the next attempt. */
@@ -217,6 +211,23 @@ export class Connection {
     for (const filter of this.#filters) client.add(filter);
     return client;
   }
+}
+
+/** The permissions of the user. */
+export interface OwnAccess {
+  /** Filters that match every event that the user may read. */
+  readonly subscribe: readonly string[];
+  /** Number of connected clients; `undefined` if the user may not see them. */
+  readonly clients?: number;
+}
+
+/**
+ * Returns what the user may read.
+ *
+ * @throws {Error} If the hub does not answer, or does not know the token.
+ */
+export async function ownAccess(): Promise<OwnAccess> {
+  return await (await fetch("access")).json();
 }
 
 /** Returns the address of the hub that serves this page, which a proxy may serve under a path of its own. */

@@ -1,47 +1,57 @@
 /// <reference lib="dom" />
 /**
- * Asks the hub for its groups, jobs or clients again and again, as long as the page needs them and is in sight.
+ * Asks the hub for its groups, jobs or clients again and again, while the page is connected and in sight.
  *
  * @module
  */
+import { useEffect, useState } from "preact/hooks";
+import { messageOf } from "../../internal/errors.ts";
+import { isConnected } from "./state.ts";
 
 /** Minimum time between two requests, as a multiple of the time that the hub took to count its jobs or clients. */
 const REST = 20;
 
-/** Time between two looks at a page that is not in sight, in milliseconds. */
-const HIDDEN_MS = 2000;
+/** Time until the next attempt after an error, or while the page is not in sight, in milliseconds. */
+const RETRY_MS = 2000;
 
-/** A repeated request. */
-export class Poll {
-  readonly #ask: () => Promise<number>;
-  #timer: ReturnType<typeof setTimeout> | undefined;
-  #isActive = false;
+/** The last response, and the error of the last request. Both are absent at first. */
+export interface Polled<Value> {
+  readonly value?: Value;
+  readonly error?: string;
+}
 
-  /** @param ask asks the hub, and returns the minimum time until the next request, in milliseconds */
-  constructor(ask: () => Promise<number>) {
-    this.#ask = ask;
-  }
-
-  /** Asks now and from now on, unless it does so already. */
-  begin(): void {
-    if (this.#isActive) return;
-    this.#isActive = true;
-    this.now();
-  }
-
-  /** Stops asking. */
-  end(): void {
-    this.#isActive = false;
-    clearTimeout(this.#timer);
-  }
-
-  /** Asks now, and again after a while. */
-  async now(): Promise<void> {
-    clearTimeout(this.#timer);
-    const began = performance.now();
-    const rest = document.hidden ? HIDDEN_MS : await this.#ask();
-    clearTimeout(this.#timer);
-    if (!this.#isActive) return;
-    this.#timer = setTimeout(() => this.now(), Math.max(rest, REST * (performance.now() - began)));
-  }
+/**
+ * Repeats a request while the component is shown.
+ *
+ * @param ask asks the hub
+ * @param restMs returns the minimum time until the next request, in milliseconds; `Infinity` for none
+ * @param inputs a change of one of them repeats the request at once
+ */
+export function usePoll<Value>(
+  ask: () => Promise<Value>,
+  restMs: (value: Value) => number,
+  inputs: readonly unknown[] = [],
+): Polled<Value> {
+  const [polled, setPolled] = useState<Polled<Value>>({});
+  useEffect(() => {
+    let isActive = isConnected.value;
+    const poll = async () => {
+      if (!isActive) return;
+      const began = performance.now();
+      let rest = RETRY_MS;
+      try {
+        if (!document.hidden) {
+          const value = await ask();
+          if (isActive) setPolled({ value });
+          rest = restMs(value);
+        }
+      } catch (error) {
+        if (isActive) setPolled(({ value }) => ({ value, error: messageOf(error) }));
+      }
+      if (rest < Infinity) setTimeout(poll, Math.max(rest, REST * (performance.now() - began)));
+    };
+    poll();
+    return () => isActive = false;
+  }, [isConnected.value, ...inputs]);
+  return polled;
 }

@@ -1,8 +1,10 @@
 /**
- * Numbers and times as people read them.
+ * Numbers, times and names as people read them.
  *
  * @module
  */
+import { millisecondsOf } from "../../bus/event/time.ts";
+
 const grouped = new Intl.NumberFormat("en");
 
 /** Writes a number, such as `1,000`. */
@@ -35,6 +37,18 @@ export function agoText(milliseconds: number): string {
   return `${grouped.format(Math.round(seconds / 86400))} d`;
 }
 
+/** Writes how long ago an ISO 8601 time was. */
+export function ageText(time: string): string {
+  return agoText(Date.now() - millisecondsOf(time));
+}
+
+/** Writes a whole number of seconds, minutes, hours or days exactly, such as `30 min`. */
+export function lengthText(milliseconds: number): string {
+  const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"]] as const;
+  const [size, unit] = units.find(([size]) => milliseconds % size === 0) ?? [1000, "s"];
+  return `${milliseconds / size} ${unit}`;
+}
+
 /** Writes a size, such as `1.5 KiB`. */
 export function sizeText(bytes: number): string {
   if (bytes < 1024) return things(bytes, "byte");
@@ -42,22 +56,37 @@ export function sizeText(bytes: number): string {
   return `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
 
-/**
- * Writes a local time: to the millisecond if it is today, else the date and the time to the second.
- *
- * @param milliseconds since 1970
- * @param now the present time, in milliseconds since 1970
- */
-export function clockText(milliseconds: number, now: number): string {
-  const date = new Date(milliseconds);
-  if (Number.isNaN(date.getTime())) return "?";
-  const day = [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(":");
-  if (date.toDateString() === new Date(now).toDateString()) {
-    return `${day}.${String(date.getMilliseconds()).padStart(3, "0")}`;
-  }
-  return `${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())} ${day}`;
+/** Writes a time in milliseconds since 1970 as a local time, to the second. It has the date unless that is today. */
+export function secondText(milliseconds: number): string {
+  const [date, today] = [new Date(milliseconds), new Date()];
+  const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(":");
+  if (date.toDateString() === today.toDateString()) return time;
+  return `${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())} ${time}`;
+}
+
+/** Writes an ISO 8601 time as {@linkcode secondText} does, but to the millisecond if it is today. */
+export function timeText(time: string): string {
+  const milliseconds = millisecondsOf(time);
+  if (Number.isNaN(milliseconds)) return "?";
+  const text = secondText(milliseconds);
+  return text.includes(" ") ? text : `${text}.${String(milliseconds % 1000).padStart(3, "0")}`;
 }
 
 function twoDigits(number: number): string {
   return String(number).padStart(2, "0");
+}
+
+/** Maximum length of a name that is cut at its end. */
+const SHORT = 16;
+
+/** The last segments, if they are short, or else the last characters. The `u` keeps an emoji in one piece. */
+const END = /(?:[.:/][^]{2,12}|[^]{8})$/u;
+
+/**
+ * Splits a name into the part that a narrow column shortens, and the end that it keeps: `session.77d1….state` says more
+ * than `session.77d1.agent…`.
+ */
+export function splitName(name: string): readonly [start: string, end: string] {
+  const at = name.length > SHORT ? name.search(END) : name.length;
+  return [name.slice(0, at), name.slice(at)];
 }

@@ -1,6 +1,7 @@
 /** The pages of stored events that the dashboard reads from a hub. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { timeAt } from "../../../lib/bus/event/time.ts";
 import { serveHub } from "../../../lib/hub/mod.ts";
 import { parseHubAddress } from "../../../lib/hub/client/address.ts";
 import { type EventPage, History } from "../../../lib/hub/dashboard/events/history.ts";
@@ -33,7 +34,7 @@ async function hubWith(count: number) {
     return new History(
       source,
       { filters: filters.length > 0 ? filters : [">"], texts, matches: isWanted },
-      times[since],
+      { since: times[since], until: undefined },
     );
   };
   const resources = stack.move();
@@ -55,6 +56,25 @@ Deno.test("pages follow each other in both directions without missing an event",
   const first = await turn(history, "earlier");
   assert.deepEqual([...range(first), first.isEnd], [0, 99, 100, true]);
   assert.deepEqual(range(await turn(history, "later")), [100, 299, 200]);
+});
+
+Deno.test("the pages of a period end at both of its times", async () => {
+  await using hub = await hubWith(0);
+  const at = (second: number) => timeAt(Date.UTC(2020, 0, 1, 0, 0, second));
+  for (let i = 0; i < 400; i++) await hub.bus.publish("n", `n${i}.`, { time: at(i) });
+  const history = new History(hub.read, { filters: [">"], texts: [], matches: () => true }, {
+    since: at(50),
+    until: at(300),
+  });
+  const turned = async (direction: "earlier" | "later") => {
+    const page = await turn(history, direction);
+    return [...range(page), page.isEnd];
+  };
+  assert.deepEqual(await turned("later"), [50, 249, 200, false]);
+  assert.deepEqual(await turned("later"), [250, 299, 50, true]);
+  assert.deepEqual(await turned("earlier"), [50, 249, 200, false]);
+  assert.deepEqual(await turned("earlier"), [undefined, undefined, 0, true]);
+  assert.deepEqual(await turned("later"), [250, 299, 50, true]);
 });
 
 Deno.test("a previous page has its events by date, also one that arrived late", async () => {

@@ -1,43 +1,13 @@
 /** The rates of events and of acknowledged jobs. */
 import assert from "node:assert/strict";
-import { DoneRates, Seconds } from "../../../lib/hub/dashboard/rates.ts";
+import { DoneRates, LiveRate } from "../../../lib/hub/dashboard/rates.ts";
 
-Deno.test("Seconds counts events by the second, without the current one", () => {
-  const seconds = new Seconds(4, 100);
-  seconds.advance(100, true);
-  seconds.add(100);
-  seconds.add(100);
-  seconds.advance(101, true);
-  seconds.add(101);
-  assert.deepEqual(seconds.list(), [undefined, undefined, undefined, 2]);
-  seconds.advance(102, true);
-  assert.deepEqual(seconds.list(), [undefined, undefined, 2, 1]);
-  seconds.advance(105, true);
-  assert.deepEqual(seconds.list(), [1, 0, 0, 0]);
-});
-
-Deno.test("seconds without a connection are undefined until their events have come", () => {
-  const seconds = new Seconds(4, 100);
-  seconds.advance(100, true);
-  for (let second = 101; second <= 103; second++) seconds.advance(second, false);
-  seconds.advance(104, true);
-  assert.deepEqual(seconds.list(), [0, undefined, undefined, undefined]);
-  seconds.add(102);
-  seconds.add(99);
-  seconds.add(90);
-  seconds.add(105);
-  assert.deepEqual(seconds.list(), [0, undefined, 1, undefined]);
-});
-
-Deno.test("Seconds starts again when the clock jumps", () => {
-  const seconds = new Seconds(4, 100);
-  seconds.advance(100, true);
-  seconds.add(100);
-  seconds.advance(90, true);
-  seconds.advance(101, true);
-  assert.deepEqual(seconds.list(), [undefined, undefined, undefined, 1]);
-  seconds.advance(1_000_000, true);
-  assert.deepEqual(seconds.list(), [0, 0, 0, 0]);
+Deno.test("LiveRate counts the live events of the last two minutes, without the present second", () => {
+  const rate = new LiveRate(100);
+  for (const second of [100, 100, 100, 101, 102]) rate.add(second, true);
+  rate.add(101, false);
+  assert.deepEqual([rate.at(102), rate.received], [{ now: 1, mean: 2, peak: 3 }, 6]);
+  assert.deepEqual(rate.at(221), { now: 0, mean: 2 / 120, peak: 1 });
 });
 
 Deno.test("the rate is the mean of the last ten seconds", () => {

@@ -9,6 +9,16 @@ Deno.test("the files that a hub serves are the output of `deno task page`", asyn
   assert(JSON.stringify(served) === JSON.stringify(await servedFiles()), "served.json is old: run `deno task page`");
 });
 
+Deno.test("the dashboard has the licenses of its packages", () => {
+  const names = served["page.js"].join("\n").matchAll(/^\/\*! (\S+)\n\n.*MIT License/gm);
+  assert.deepEqual(Array.from(names, ([, name]) => name), [
+    "preact",
+    "@preact/signals",
+    "@preact/signals-core",
+    "uplot",
+  ]);
+});
+
 Deno.test("a hub with tokens serves /spoke.js without a token to a page of an allowed origin", async () => {
   const origin = "https://shop.example";
   await using bus = new MemoryBus();

@@ -101,16 +101,16 @@ Deno.test({ name: "the dashboard is accessible" }, async (t) => {
   });
 
   await t.step("events of the past", async () => {
-    await page.getByLabel("Time", { exact: true }).selectOption("from an hour ago");
+    await page.getByLabel("Time", { exact: true }).selectOption("between two times");
     await page.locator("#past .event").first().click();
     await check(page, "the past");
-    await page.getByRole("button", { name: "Live" }).click();
+    await page.getByRole("button", { name: "Back to live" }).click();
   });
 
-  await t.step("the list of keys", async () => {
+  await t.step("the list of shortcuts", async () => {
     await page.setViewportSize({ width: 1280, height: 800 });
-    await page.getByRole("button", { name: "Keys" }).click();
-    await check(page, "the list of keys");
+    await page.getByRole("button", { name: "Shortcuts" }).click();
+    await check(page, "the list of shortcuts");
     await page.keyboard.press("Escape");
   });
 

@@ -47,9 +47,8 @@ Deno.test({ name: "the clients on the dashboard" }, async (t) => {
 
   await t.step("a user who may not see the others has no button", async () => {
     await using tab = await open("l1mited");
-    // The button is hidden at first. Show it, so that only the answer of the hub can hide it again.
-    const button = tab.page.locator("#clients-button");
-    await button.evaluate((element) => element.removeAttribute("hidden"));
-    await until("the answer of the hub", () => button.isHidden());
+    // The page asks again only after it has drawn the first response.
+    for (let count = 0; count < 2; count++) await tab.page.waitForResponse("**/access");
+    assert(await tab.page.locator("#clients-button").isHidden());
   });
 });

@@ -15,7 +15,7 @@ Deno.test({ name: "the keys of the dashboard" }, async (t) => {
   const page = await tabs.openConnected();
   const { keyboard } = page;
   const focused = () => page.evaluate(() => document.activeElement?.id);
-  const help = page.getByRole("dialog", { name: "Keys" });
+  const help = page.getByRole("dialog", { name: "Keyboard shortcuts" });
 
   await t.step("a letter is a key, but not while the user types", async () => {
     await keyboard.press("p");
@@ -35,7 +35,7 @@ Deno.test({ name: "the keys of the dashboard" }, async (t) => {
     assert.equal(await focused(), "publish-topic");
   });
 
-  await t.step("the list of keys opens with ?, and switches them off", async () => {
+  await t.step("the list of shortcuts opens with ?, and switches them off", async () => {
     await page.locator("#publish-topic").blur();
     await keyboard.press("?");
     await help.waitFor();
@@ -47,7 +47,7 @@ Deno.test({ name: "the keys of the dashboard" }, async (t) => {
     await keyboard.press("p");
     await says(page, "#pause", "Pause");
     await page.reload();
-    await page.getByRole("button", { name: "Keys" }).click();
+    await page.getByRole("button", { name: "Shortcuts" }).click();
     assert(!await help.getByLabel("Use the letters and signs above as shortcuts").isChecked());
     await help.getByLabel("Use the letters and signs above as shortcuts").check();
     await help.getByRole("button", { name: "Close" }).click();

@@ -82,7 +82,7 @@ Deno.test({ name: "the dashboard of a bus that keeps events" }, async (t) => {
   });
 
   await t.step(
-    "the page shows the past from a chosen time on, 200 events at a time, and Live returns to the latest events",
+    "the page shows the past from a chosen time on, 200 events at a time, and a button returns to the latest events",
     async () => {
       await using tab = await open(`#since=${times[2]}`);
       const { page } = tab;
@@ -97,7 +97,7 @@ Deno.test({ name: "the dashboard of a bus that keeps events" }, async (t) => {
       await says(page, "#past-state", "There is no later event.");
       await page.getByRole("button", { name: "Earlier" }).click();
       await tailIs(page, items(199, 399), "#past");
-      await page.getByRole("button", { name: "Live" }).click();
+      await page.getByRole("button", { name: "Back to live" }).click();
       assert.equal(new URL(page.url()).hash, "");
       await publish(url, "door", "open");
       await until(
@@ -111,7 +111,7 @@ Deno.test({ name: "the dashboard of a bus that keeps events" }, async (t) => {
     await using tab = await open(`#since=${times[0]}`);
     const { page } = tab;
     await page.locator("#past .event").first().waitFor();
-    await page.getByRole("button", { name: "Live" }).focus();
+    await page.getByRole("button", { name: "Back to live" }).focus();
     await page.keyboard.press("Tab");
     await page.keyboard.press("ArrowDown");
     await page.keyboard.press("Enter");

@@ -40,8 +40,7 @@ Deno.test({ name: "the dashboard" }, async (t) => {
 
     await says(other, "#received", "2");
     await until("a rate", async () => await other.locator("#topics .rate").textContent() !== "0");
-    await until("a bar", async () => (await other.locator("#chart-bars").getAttribute("d") ?? "") !== "");
-    assert.match(await other.locator("#chart").getAttribute("aria-label") ?? "", /, [12] at most$/);
+    await says(other, "#chart-note", /^2 events since /);
   });
 
   await t.step("the form publishes text to the byte and shows errors", async () => {

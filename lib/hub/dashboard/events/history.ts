@@ -5,6 +5,8 @@
  * @module
  */
 import type { SubscribeOptions } from "../../../bus/bus.ts";
+import { millisecondsOf } from "../../../bus/event/time.ts";
+import type { Period } from "./link.ts";
 import { type PageEvent, Ring } from "./ring.ts";
 import type { ReadStored } from "./stored.ts";
 
@@ -39,6 +41,8 @@ export interface EventPage {
 export class History {
   readonly #readStored: ReadStored;
   readonly #selection: Selection;
+  /** No page reaches beyond these times, in milliseconds. */
+  readonly #bounds: readonly [since: number, until: number];
   /** The page begins at this time. */
   #start: string;
   /** Where the next page begins. */
@@ -47,13 +51,20 @@ export class History {
   /**
    * @param readStored source of the events
    * @param selection which events
-   * @param time where the first page begins, or ends if it is an earlier one: ISO 8601
+   * @param period the first page begins at its start, or else ends at its end. If it has both, all pages are within it
    */
-  constructor(readStored: ReadStored, selection: Selection, time: string) {
+  constructor(readStored: ReadStored, selection: Selection, { since, until }: Period) {
+    const [from, to] = this.#bounds = since && until
+      ? [millisecondsOf(since), millisecondsOf(until)]
+      : [-Infinity, Infinity];
+    const isWithin = (time: number) => from <= time && time < to;
     this.#readStored = readStored;
-    this.#selection = selection;
-    this.#start = time;
-    this.#next = { since: time };
+    this.#selection = {
+      ...selection,
+      matches: (event) => isWithin(millisecondsOf(event.time)) && selection.matches(event),
+    };
+    this.#start = since ?? until ?? new Date().toISOString();
+    this.#next = { since: this.#start };
   }
 
   /**
@@ -78,7 +89,10 @@ export class History {
       show({ events, isEnd, reached });
     };
     const onReach = (time: string) => report(false, time);
-    const isEnd = await this.#readStored({ filters, texts, from: this.#next, onReach }, (event) => {
+    // The hub would wait for an end in the future.
+    const [, until] = this.#bounds;
+    const before = until < Date.now() ? new Date(until).toISOString() : undefined;
+    const isEnd = await this.#readStored({ filters, texts, from: this.#next, before, onReach }, (event) => {
       if (!matches(event)) return true;
       events.push(event);
       characters += event.line.length;
@@ -117,7 +131,7 @@ export class History {
       events = [...found.list(), ...events];
       isFull ||= events.length >= PAGE_EVENTS;
       // A chunk with few events is not the end: the hub also counts events that it does not send to this user.
-      const isEnd = first === undefined && !isFull;
+      const isEnd = !isFull && (first === undefined || millisecondsOf(first) < this.#bounds[0]);
       this.#start = (isFull ? events[0].time : first) ?? this.#start;
       const last = events.at(-1)?.id;
       if (last !== undefined) this.#next = { after: last };

@@ -6,16 +6,20 @@
  */
 import { parseTime } from "../../../bus/event/parse_time.ts";
 
+/** The time of the listed events: ISO 8601, UTC. The latest events, as they are published, have neither member. */
+export interface Period {
+  /** The time from which on the page shows events. */
+  readonly since: string | undefined;
+  /** The time before which they end. */
+  readonly until: string | undefined;
+}
+
 /** The view of the page. */
-export interface View {
+export interface View extends Period {
   /** The text of the search field. */
   readonly search: string;
   /** The only topic of which it shows events, if there is one. */
   readonly topic: string | undefined;
-  /** The time from which on it shows events: ISO 8601, UTC. `undefined` for the latest, as they are published. */
-  readonly since: string | undefined;
-  /** The time up to which it shows events, if `since` is not set. */
-  readonly until: string | undefined;
 }
 
 /**

@@ -1,125 +1,100 @@
-/// <reference lib="dom" />
 /**
- * The events of the past, a page at a time, the oldest first.
+ * The page of earlier events that the list shows, and how far the search for the next one is.
  *
  * @module
  */
-import { millisecondsOf } from "../../../bus/event/time.ts";
+import { signal } from "@preact/signals";
 import { messageOf } from "../../../internal/errors.ts";
-import { part, setText, walkWithArrows } from "../elements.ts";
-import { clockText, things } from "../words.ts";
+import { things, timeText } from "../words.ts";
 import { type EventPage, History, type Selection } from "./history.ts";
+import type { Period } from "./link.ts";
 import type { PageEvent } from "./ring.ts";
-import { EventRows } from "./rows.ts";
 import type { ReadStored } from "./stored.ts";
-
-const scroller = part("past-scroller", HTMLElement);
-const list = part("past", HTMLOListElement);
-const state = part("past-state", HTMLElement);
-/** The buttons that turn the pages. */
-const tools = part("past-tools", HTMLElement);
-
-/** Stops a search. */
-const stop = part("stop", HTMLButtonElement);
 
 /** In which direction a page lies. */
 export type Direction = "earlier" | "later";
 
-/** The list of a page, and the buttons to turn it. */
+/** A page of events. */
 export class Past {
-  readonly #readStored: ReadStored;
-  readonly #rows: EventRows<PageEvent>;
+  /** The events, the oldest first. */
+  readonly events = signal<readonly PageEvent[]>([]);
+  /** A new object for each page that has replaced another. */
+  readonly turned = signal<{ readonly direction: Direction }>();
+  /** Whether the search for a page is running. */
+  readonly isReading = signal(true);
+  /** What the page has, or how far the search is. */
+  readonly text = signal("");
+  readonly #read: ReadStored;
   #history: History | undefined;
-  /** What the pages have, as a noun. */
-  #kind = "event";
+  /** What the pages have, as a noun, and where the search for it ends. */
+  #kind = "";
+  #within = "";
   #reading = new AbortController();
 
-  /**
-   * @param readStored source of the events
-   * @param onChoose called with the topic that the user wants to see alone
-   */
-  constructor(readStored: ReadStored, onChoose: (topic: string) => void) {
-    this.#readStored = readStored;
-    this.#rows = new EventRows(list, { choose: onChoose });
-    part("earlier", HTMLButtonElement).addEventListener("click", () => this.#turn("earlier"));
-    part("later", HTMLButtonElement).addEventListener("click", () => this.#turn("later"));
-    stop.addEventListener("click", () => this.#reading.abort());
-    walkWithArrows(scroller, "button.event");
+  /** @param read source of the events */
+  constructor(read: ReadStored) {
+    this.#read = read;
   }
 
-  /** Number of events on the page. */
-  get size(): number {
-    return this.#rows.size;
+  /** Shows the first page of a period, or the last one if the period has no start. */
+  show(period: Period, selection: Selection): void {
+    this.#history = new History(this.#read, selection, period);
+    this.#kind = selection.filters.includes(">") && selection.texts.length === 0 ? "event" : "event that matches";
+    this.#within = period.since !== undefined && period.until !== undefined ? " in this time" : "";
+    this.turn(period.since === undefined ? "earlier" : "later");
   }
 
-  /**
-   * Shows a page.
-   *
-   * @param time ISO 8601
-   * @param direction whether the page has the last events before this time, or the first ones from it on
-   * @param selection which events
-   */
-  show(time: string, direction: Direction, selection: Selection): void {
-    this.hide();
-    scroller.hidden = tools.hidden = false;
-    this.#history = new History(this.#readStored, selection, time);
-    const isAll = selection.filters.includes(">") && selection.texts.length === 0;
-    this.#kind = isAll ? "event" : "event that matches";
-    this.#turn(direction);
-  }
-
-  /** Hides the page. */
-  hide(): void {
+  /** Drops the page, until {@linkcode show} is called. */
+  clear(): void {
     this.#begin();
-    scroller.hidden = tools.hidden = true;
-    this.#rows.show([]);
-    this.#showState("", false);
+    this.#history = undefined;
+    this.events.value = [];
   }
 
-  /** Ends the present reading, so that another one can begin. */
-  #begin(): AbortController {
+  /** Stops the search. The next one continues there. */
+  stop(): void {
     this.#reading.abort();
-    return this.#reading = new AbortController();
   }
 
-  async #turn(direction: Direction): Promise<void> {
+  /** Shows the page before or after this one. */
+  async turn(direction: Direction): Promise<void> {
     const reading = this.#begin();
     let text = "Stopped";
     let size = 0;
-    this.#showState("Reading…", true);
     try {
       await this.#history?.[direction](reading.signal, (page) => {
         // Until there are events, the page before stays. While more are found, the user may scroll.
-        if (page.events.length > size) this.#rows.show(page.events);
-        if (size === 0) scroller.scrollTop = direction === "later" ? 0 : scroller.scrollHeight;
+        if (page.events.length > size) this.events.value = [...page.events];
+        if (page.events.length > 0 && size === 0) this.turned.value = { direction };
         size = page.events.length;
-        text = stateText(page, direction, this.#kind);
-        this.#showState(`${text}…`, true);
+        text = this.#textOf(page, direction);
+        this.text.value = `${text}…`;
       });
     } catch (error) {
       text = `The hub cannot show them: ${messageOf(error)}.`;
     }
-    // Another reading may have begun.
-    if (reading === this.#reading) this.#showState(text, false);
+    if (reading !== this.#reading) return;
+    this.text.value = text;
+    this.isReading.value = false;
   }
 
-  /** Shows how far the reading is. A screen reader reads the text when the reading has ended. */
-  #showState(text: string, isReading: boolean): void {
-    state.setAttribute("aria-busy", String(isReading));
-    stop.setAttribute("aria-disabled", String(!isReading));
-    setText(state, text);
+  /** Ends the present reading, so that another one can begin. */
+  #begin(): AbortController {
+    this.stop();
+    this.text.value = "Reading…";
+    this.isReading.value = true;
+    return this.#reading = new AbortController();
   }
-}
 
-function stateText({ events, isEnd, reached }: EventPage, direction: Direction, kind: string): string {
-  const clock = (time: string) => clockText(millisecondsOf(time), Date.now());
-  const [first] = events;
-  if (first === undefined && isEnd) return `There is no ${direction} ${kind}.`;
-  const found = first === undefined
-    ? "No event so far"
-    : `${things(events.length, "event")}, from ${clock(first.time)} to ${clock(events[events.length - 1].time)}`;
-  if (reached !== undefined) {
-    return `${found}; searched ${direction === "earlier" ? "back" : "on"} to ${clock(reached)}`;
+  #textOf({ events, isEnd, reached }: EventPage, direction: Direction): string {
+    const [first, last] = [events.at(0), events.at(-1)];
+    if (first === undefined && isEnd) return `There is no ${direction} ${this.#kind}${this.#within}.`;
+    const found = first === undefined || last === undefined
+      ? "No event so far"
+      : `${things(events.length, "event")}, from ${timeText(first.time)} to ${timeText(last.time)}`;
+    if (reached !== undefined) {
+      return `${found}; searched ${direction === "earlier" ? "back" : "on"} to ${timeText(reached)}`;
+    }
+    return isEnd ? `${found}. There is no ${direction} one${this.#within}.` : found;
   }
-  return isEnd ? `${found}. There is no ${direction} one.` : found;
 }

@@ -1,97 +1,67 @@
-/// <reference lib="dom" />
 /**
- * The tail: the events that match the search, the newest first. It pauses when the user scrolls, opens an event or
- * walks through them. New events are then queued.
+ * The tail: the latest events that match the search, the newest first. While it is paused, new events are queued.
  *
  * @module
  */
-import { beforeNextFrame, part, setText, walkWithArrows } from "../elements.ts";
-import { countText } from "../words.ts";
+import { signal } from "@preact/signals";
+import { beforeNextFrame } from "../frames.ts";
+import type { Selection } from "./history.ts";
 import { type PageEvent, type Received, Ring } from "./ring.ts";
-import { EventRows } from "./rows.ts";
+import type { ReadStored } from "./stored.ts";
 
-/** Maximum number of events in the list, and in the queue while the tail is paused. */
-const ROWS = 1000;
-/** Maximum number of events that a new search is applied to. */
+/** Maximum number of events in the list, and in the queue. */
+export const ROWS = 1000;
+/** Maximum number of received events that a new search is applied to. */
 const RECENT = 3000;
 /** Maximum length of their envelopes. */
-export const CHARACTERS = 8_000_000;
+const CHARACTERS = 8_000_000;
+/** Number of stored events that a search adds. */
+const STORED = 100;
+/** Number of stored events whose payloads are searched as the user types. A button searches the earlier ones, too. */
+const SEARCHED = 5000;
 /** Time between two frames that change the list, in milliseconds. */
 const FRAMES_APART_MS = 200;
-/**
- * The same while so many events come that each of these frames changes all rows in sight. To draw them takes half of
- * the time that a browser has for a frame. So a busy browser would drop frames.
- */
+/** The same in a flood, which replaces all rows in sight each time. A busy browser would drop frames. */
 const FLOOD_APART_MS = 500;
-/** Number of rows below those in sight, for the arrow keys. */
-const BEYOND = 2;
-/** Height of a row until there is one, in pixels. */
-const ROW_HEIGHT = 24;
+/** Number of new events in one frame that make a flood. */
+const FLOOD = 25;
 
-const scroller = part("tail-scroller", HTMLElement);
-const list = part("tail", HTMLOListElement);
-const empty = part("tail-empty", HTMLElement);
-const state = part("tail-state", HTMLElement);
-const said = part("tail-said", HTMLElement);
-const pauseButton = part("pause", HTMLButtonElement);
-
-/** The list of events. */
+/** The events of the list. */
 export class Tail {
+  /** The events in the list, the newest first. */
+  readonly events = signal<readonly Received[]>([]);
+  /** Whether new events stay in the queue. */
+  readonly isPaused = signal(false);
+  /** Number of events that wait for the end of the pause, and of those that were dropped before them. */
+  readonly waiting = signal(0);
+  readonly dropped = signal(0);
+  /** Whether stored events are on their way. */
+  readonly isReading = signal(false);
+  /** The time of the first event whose payload has been searched; `undefined` if the bus has no earlier one. */
+  readonly reached = signal<string>();
+  readonly #read: ReadStored;
   /** The latest events, whether they match or not. */
   readonly #recent = new Ring(RECENT, CHARACTERS);
-  /**
-   * Matching events that are not drawn yet. There is room for as many as the list shows. So an event that is dropped
-   * here would have left the list at once.
-   */
-  readonly #due = new Ring(ROWS, CHARACTERS);
-  /** Matching events that were received while the tail was paused. */
-  readonly #waiting = new Ring(ROWS, CHARACTERS);
-  /** The events in the list, the newest first. */
-  #shown: readonly Received[] = [];
-  /** The rows of the newest events in the list: all down to the last one in sight, and a few more. */
-  readonly #rows: EventRows<Received>;
+  /** Matching events that are not in the list yet. */
+  readonly #queue = new Ring(ROWS, CHARACTERS);
   /** Ids of the stored events in the list. If the page receives one of them as well, the tail skips it. */
   readonly #stored = new Set<string | undefined>();
-  #matches: (event: PageEvent) => boolean = () => true;
-  /** Whether stored events are on their way. */
-  #isReading = false;
-  /** Number of events received. */
+  #matches: Selection["matches"] = () => true;
+  /** Number of events received: so far, and before the pause. */
   #count = 0;
-  /** Number of events received before the tail was paused; `Infinity` if it is not. */
   #pausedAt = Infinity;
-  /** Number of events dropped from the queue. */
   #dropped = 0;
-  /** Whether the last frame that changed the list has changed all rows in sight. */
   #isFlooded = false;
-  readonly #draw = beforeNextFrame(() => this.#drawNow(), () => this.#isFlooded ? FLOOD_APART_MS : FRAMES_APART_MS);
+  readonly #draw = beforeNextFrame(() => this.#flush(), () => this.#isFlooded ? FLOOD_APART_MS : FRAMES_APART_MS);
 
-  /** @param onChoose called with the topic that the user wants to see alone */
-  constructor(onChoose: (topic: string) => void) {
-    this.#rows = new EventRows(list, { open: () => this.pause(), choose: onChoose });
-    pauseButton.addEventListener("click", () => this.isPaused ? this.resume() : this.pause());
-    scroller.addEventListener("scroll", () => {
-      // New events come in at the top. They would move the rows that the user looks at.
-      if (scroller.scrollTop > 0) this.pause();
-      this.#drawNow();
-    });
-    walkWithArrows(scroller, "button.event", {
-      walk: () => this.pause(),
-      jump: (edge) => {
-        scroller.scrollTop = edge === "Home" ? 0 : scroller.scrollHeight;
-        this.#drawNow();
-      },
-    });
+  /** @param read source of the stored events */
+  constructor(read: ReadStored) {
+    this.#read = read;
   }
 
-  /** Whether new events are queued. */
-  get isPaused(): boolean {
-    return this.#pausedAt !== Infinity;
-  }
-
-  /** Whether to say that stored events are on their way, until {@linkcode addStored} is called. */
-  set isReading(isReading: boolean) {
-    this.#isReading = isReading;
-    this.#draw();
+  /** Number of events that are shown, or wait. */
+  get size(): number {
+    return this.events.value.length + this.waiting.value;
   }
 
   /** Adds an event. */
@@ -99,100 +69,89 @@ export class Tail {
     const event = { order: this.#count++, id, topic, time, line };
     this.#recent.push(event);
     if (!this.#matches(event) || (id !== undefined && this.#stored.has(id))) return;
-    if (this.isPaused) this.#dropped += this.#waiting.push(event);
-    else this.#due.push(event);
+    this.#dropped += this.#queue.push(event);
     this.#draw();
   }
 
-  /** Shows only the events that match, among the latest and from now on. */
-  filter(matches: (event: PageEvent) => boolean): void {
+  /**
+   * Shows only the events that match, among the latest and from now on.
+   *
+   * @param matches selects them
+   * @param willRead whether {@linkcode readStored} follows
+   */
+  filter(matches: Selection["matches"], willRead: boolean): void {
     this.#matches = matches;
-    const known = new Set([...this.#known(), ...this.#recent.list()]);
+    const known = new Set([...this.events.value, ...this.#queue.list(), ...this.#recent.list()]);
     // The stored events matched the previous search.
     const matching = [...known].filter((event) => event.order >= 0 && matches(event)).sort((a, b) => a.order - b.order);
     this.clear();
-    for (const event of matching) (event.order < this.#pausedAt ? this.#due : this.#waiting).push(event);
-    this.#draw();
+    this.events.value = matching.filter(({ order }) => order < this.#pausedAt).reverse().slice(0, ROWS);
+    for (const event of matching) if (event.order >= this.#pausedAt) this.#queue.push(event);
+    this.isReading.value = willRead;
+    this.reached.value = undefined;
+    this.#flush();
   }
 
-  /** Adds stored events, the oldest first, that match and were published before the page was opened. */
-  addStored(events: readonly PageEvent[]): void {
-    this.#isReading = false;
-    const known = new Set(this.#known().map(({ id }) => id));
-    const earlier = events.filter(({ id }) => !known.has(id)).map((event) => ({ ...event, order: -1 }));
-    this.#shown = [...this.#shown, ...earlier.reverse()].slice(0, ROWS);
-    for (const { id } of earlier) this.#stored.add(id);
-    this.#draw();
+  /**
+   * Adds the last stored events that match. If the hub refuses, the list stays as it is.
+   *
+   * @param selection which events
+   * @param likely filters of the topics that probably have some, however long ago
+   * @param hasText whether to search the last events of the other topics, too
+   * @param signal ends the reading
+   */
+  async readStored(selection: Selection, likely: readonly string[], hasText: boolean, signal: AbortSignal) {
+    const reads = [this.#readLast({ ...selection, filters: likely }, STORED, signal)];
+    if (hasText) reads.push(this.#readLast(selection, SEARCHED, signal));
+    const found = new Map((await Promise.all(reads)).flat().map((event) => [event.id, { ...event, order: -1 }]));
+    if (signal.aborted) return;
+    for (const { id } of [...this.events.value, ...this.#queue.list()]) found.delete(id);
+    for (const id of found.keys()) this.#stored.add(id);
+    const earlier = [...found.values()].sort((a, b) => a.time < b.time ? 1 : -1);
+    this.events.value = [...this.events.value, ...earlier].slice(0, ROWS);
+    this.isReading.value = false;
   }
 
-  /** Number of events that are shown, or will be. */
-  get size(): number {
-    return this.#shown.length + this.#due.size + this.#waiting.size;
-  }
-
-  /** Returns the events that are shown, or will be. */
-  #known(): Received[] {
-    return [...this.#shown, ...this.#due.list(), ...this.#waiting.list()];
+  async #readLast({ filters, matches }: Selection, last: number, signal: AbortSignal): Promise<readonly PageEvent[]> {
+    const found = new Ring<PageEvent>(STORED, CHARACTERS);
+    let first: PageEvent | undefined;
+    let count = 0;
+    const add = (event: PageEvent) => {
+      first ??= event;
+      count++;
+      if (matches(event)) found.push(event);
+      return true;
+    };
+    await this.#read({ filters, from: { last } }, add, signal).catch(() => {});
+    if (count === SEARCHED && !signal.aborted) this.reached.value = first?.time;
+    return found.list();
   }
 
   /** Empties the list and the queue. */
   clear(): void {
-    this.#due.clear();
-    this.#waiting.clear();
-    this.#dropped = 0;
-    this.#shown = [];
+    this.#queue.clear();
     this.#stored.clear();
-    this.#draw();
-  }
-
-  /** Queues new events from now on. */
-  pause(): void {
-    if (this.isPaused) return;
-    // Events that are not drawn yet would push away the one that the user looks at.
-    const due = this.#shown.length > 0 ? this.#due.list() : [];
-    if (due.length > 0) this.#due.clear();
-    for (const event of due) this.#waiting.push(event);
-    this.#pausedAt = due[0]?.order ?? this.#count;
-    setText(pauseButton, "Resume");
-    setText(said, "Paused");
-    this.#draw();
-  }
-
-  /** Shows the queued events, and new ones from now on. */
-  resume(): void {
-    for (const event of this.#waiting.list()) this.#due.push(event);
-    this.#waiting.clear();
     this.#dropped = 0;
-    this.#pausedAt = Infinity;
-    scroller.scrollTop = 0;
-    setText(pauseButton, "Pause");
-    setText(said, "Resumed");
-    this.#draw();
+    this.events.value = [];
+    this.#flush();
   }
 
-  #drawNow(): void {
-    this.#isFlooded = this.#rows.size > BEYOND && this.#due.size >= this.#rows.size;
-    this.#shown = [...this.#due.list().reverse(), ...this.#shown].slice(0, ROWS);
-    this.#due.clear();
-    // A frame has no time for a thousand rows. Those below the ones in sight are drawn when the user scrolls.
-    const height = list.querySelector("button")?.offsetHeight || ROW_HEIGHT;
-    const end = Math.ceil((scroller.scrollTop + scroller.clientHeight) / height) + BEYOND;
-    this.#rows.show(this.#shown.slice(0, end));
-    list.style.paddingBottom = `${(this.#shown.length - this.#rows.size) * height}px`;
-    empty.hidden = this.#shown.length > 0;
-    setText(empty, this.#emptyText());
-    setText(state, this.#stateText());
+  /** Keeps the list as it is, or shows the queued events and new ones from now on. */
+  setPaused(isPaused: boolean): void {
+    if (isPaused === this.isPaused.value) return;
+    this.isPaused.value = isPaused;
+    this.#pausedAt = isPaused ? this.#queue.list()[0]?.order ?? this.#count : Infinity;
+    this.#flush();
   }
 
-  #emptyText(): string {
-    if (this.#isReading) return "Reading earlier events…";
-    return this.#count === 0 ? "No events yet." : "No event matches so far.";
-  }
-
-  #stateText(): string {
-    if (!this.isPaused) return "";
-    const waiting = `Paused; ${countText(this.#waiting.size)} waiting`;
-    if (this.#dropped === 0) return `${waiting}. Up to ${countText(ROWS)} are kept.`;
-    return `${waiting}. Dropped before them: ${countText(this.#dropped)}.`;
+  #flush(): void {
+    this.#isFlooded = this.#queue.size >= FLOOD;
+    if (!this.isPaused.value && this.#queue.size > 0) {
+      this.events.value = [...this.#queue.list().reverse(), ...this.events.value].slice(0, ROWS);
+      this.#queue.clear();
+      this.#dropped = 0;
+    }
+    this.waiting.value = this.#queue.size;
+    this.dropped.value = this.#dropped;
   }
 }

@@ -1,0 +1,86 @@
+/**
+ * The clients of the hub: how each is connected, what it receives, and how far it is behind. A button in the head of
+ * the page has their number, and opens the list.
+ *
+ * @module
+ */
+import type { Signal } from "@preact/signals";
+import type { ConnectionStatus } from "../../serving/connection_status.ts";
+import { ownAccess } from "./connection.ts";
+import { usePoll } from "./poll.ts";
+import { loads } from "./state.ts";
+import { Button, Name, Panel } from "./widgets/controls.tsx";
+import { Scroller } from "./widgets/scroller.tsx";
+import { ageText, agoText, countText, things } from "./words.ts";
+
+/** Time between two requests for the clients, in milliseconds: while the list is open, and while it is closed. */
+const LOOK_MS = 2000;
+const COUNT_MS = 5000;
+
+/** Maximum number of clients in the list. */
+const ROWS = 200;
+
+/** Delay from which on a client is slow, in milliseconds. */
+const SLOW_MS = 1000;
+
+/** Returns the number of clients; `undefined` if the user may not see them. */
+export function useClientCount(isOpen: boolean): number | undefined {
+  return usePoll(ownAccess, () => isOpen ? LOOK_MS : COUNT_MS, [isOpen, loads.value]).value?.clients;
+}
+
+/** The button that opens and closes the list. */
+export function ClientsButton({ count, isOpen }: { count: number; isOpen: Signal<boolean> }) {
+  return (
+    <Button id="clients-button" aria-expanded={isOpen.value} onClick={() => isOpen.value = !isOpen.value}>
+      {things(count, "client")}
+    </Button>
+  );
+}
+
+/** The list. Slow clients come first, and the others follow in the order in which they have connected. */
+export function Clients() {
+  const { value: clients = [] } = usePoll(listClients, () => LOOK_MS);
+  const isSlow = ({ behindMs }: ConnectionStatus) => Number(behindMs >= SLOW_MS);
+  const shown = clients.toSorted((a, b) => isSlow(b) - isSlow(a)).slice(0, ROWS);
+  const note = clients.length > ROWS && <span class="note">{countText(clients.length)}; {ROWS} shown</span>;
+  return (
+    <Panel id="clients" title="Clients" bar={note}>
+      <Scroller id="clients" label="List of clients">
+        <table>
+          <thead>
+            <tr>
+              <th>Name</th>
+              <th class="kind minor">Kind</th>
+              <th title="its filters and work groups">Receives</th>
+              <th class="number minor">Since</th>
+              <th class="number" title="age of the oldest event that the hub has not sent it yet">Behind</th>
+            </tr>
+          </thead>
+          <tbody id="clients">{shown.map((client) => <Row key={client.id} client={client} />)}</tbody>
+        </table>
+      </Scroller>
+    </Panel>
+  );
+}
+
+function Row({ client }: { client: ConnectionStatus }) {
+  const { id, name = id, kind, filters, groups, behindMs, since } = client;
+  const wanted = [...filters, ...groups.map((group) => `work:${group}`)].join(" ");
+  return (
+    <tr>
+      <th scope="row">
+        <Name name={name} />
+      </th>
+      <td class="minor">{kind}</td>
+      <td class="code cut" title={wanted}>{wanted}</td>
+      <td class="number minor">{ageText(since)}</td>
+      <td class="number">{behindMs >= SLOW_MS && agoText(behindMs)}</td>
+    </tr>
+  );
+}
+
+async function listClients(): Promise<readonly ConnectionStatus[]> {
+  const response = await fetch("connections");
+  if (!response.ok) throw new Error(await response.text());
+  return await response.json();
+}

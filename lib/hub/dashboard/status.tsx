@@ -1,0 +1,71 @@
+/// <reference lib="dom" />
+/**
+ * The state of the connection, and what the user has to know or do about it: a wait, a token, a gap.
+ *
+ * @module
+ */
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { messageOf } from "../../internal/errors.ts";
+import type { State } from "./connection.ts";
+import { clock, connection, notice, status } from "./state.ts";
+import { Button, VERBATIM } from "./widgets/controls.tsx";
+
+const WORDS: Readonly<Record<State["is"], string>> = {
+  connecting: "Connecting",
+  joining: "Catching up",
+  connected: "Connected",
+  waiting: "Reconnecting",
+  refused: "Token needed",
+};
+
+/** The state of the connection. Screen readers skip the countdown, since they would read each second aloud. */
+export function Status() {
+  const state = status.value;
+  const seconds = state.is === "waiting" ? Math.round((state.until - clock.value.getTime()) / 1000) : 0;
+  return (
+    <p id="connection" data-state={state.is}>
+      <span id="connection-state" role="status">{WORDS[state.is]}</span>
+      <span id="connection-wait" class="note" aria-hidden="true">{seconds > 1 && `in ${seconds} s`}</span>
+      {state.is === "waiting" && <Button onClick={() => connection.connectNow()}>Connect now</Button>}
+    </p>
+  );
+}
+
+/** The form for a token. It is shown from a refusal until the page is connected. */
+export function Login() {
+  const state = status.value;
+  const [reason, setReason] = useState("");
+  const box = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => {
+    if (state.is === "connected") setReason("");
+    if (state.is !== "refused") return;
+    setReason(state.hadToken ? "The hub does not take this token." : "This hub asks for a token.");
+    box.current?.select();
+  }, [state]);
+  useLayoutEffect(() => {
+    if (document.activeElement === document.body) box.current?.focus();
+  }, [reason]);
+  const submit = (event: Event) => {
+    event.preventDefault();
+    connection.useToken(box.current?.value.trim() ?? "").catch((error) => setReason(messageOf(error)));
+  };
+  if (reason === "") return null;
+  return (
+    <form id="token-form" class="banner" onSubmit={submit}>
+      <label for="token">Token</label>
+      <input id="token" ref={box} type="password" aria-describedby="token-reason" {...VERBATIM} />
+      <button type="submit">Connect</button>
+      <span id="token-reason" class="bad" role="status">{reason}</span>
+    </form>
+  );
+}
+
+/** The last notice, until the user dismisses it. */
+export function Notice() {
+  return (
+    <div id="notice" class="banner" role="status" hidden={notice.value === ""}>
+      <span id="notice-text">{notice.value}</span>
+      <Button onClick={() => notice.value = ""}>Dismiss</Button>
+    </div>
+  );
+}

@@ -1,0 +1,109 @@
+/// <reference lib="dom" />
+/**
+ * The small components that several panels use.
+ *
+ * @module
+ */
+import type { Signal } from "@preact/signals";
+import type { ComponentChildren, ComponentProps } from "preact";
+import { useId, useLayoutEffect, useRef } from "preact/hooks";
+import { splitName } from "../words.ts";
+
+/** Properties of a field for names, which a browser must not correct. */
+export const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
+
+/** A button that submits no form. */
+export function Button(props: ComponentProps<"button">) {
+  return <button type="button" {...props} />;
+}
+
+/** A topic, or the name of a group or a client. A narrow column cuts it in the middle. */
+export function Name({ name, class: kind = "" }: { name: string; class?: string }) {
+  const [start, end] = splitName(name);
+  if (end === "") return <span class={`cut ${kind}`} title={name}>{name}</span>;
+  return (
+    <span class={`name ${kind}`} title={name}>
+      <span>{start}</span>
+      <span>{end}</span>
+    </span>
+  );
+}
+
+/** A list of names and their values. */
+export function Facts({ facts }: { facts: readonly (readonly [ComponentChildren, ComponentChildren])[] }) {
+  return (
+    <dl>
+      {facts.map(([name, value], index) => (
+        <div key={index}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+interface ChoiceProps<Value> {
+  readonly id?: string;
+  readonly legend: string;
+  readonly options: readonly (readonly [Value, label: string])[];
+  readonly chosen: Signal<Value>;
+}
+
+/** A row of radio buttons. */
+export function Choice<Value>({ id, legend, options, chosen }: ChoiceProps<Value>) {
+  const name = useId();
+  return (
+    <fieldset id={id} class="choice">
+      <legend class="unseen">{legend}</legend>
+      {options.map(([value, label]) => (
+        <label key={String(value)}>
+          <input type="radio" name={name} checked={value === chosen.value} onChange={() => chosen.value = value} />
+          <span>{label}</span>
+        </label>
+      ))}
+    </fieldset>
+  );
+}
+
+interface PanelProps {
+  readonly id: string;
+  readonly title: string;
+  /** Notes and buttons beside the title. */
+  readonly bar?: ComponentChildren;
+  readonly children: ComponentChildren;
+}
+
+/** A part of the page, with a title. */
+export function Panel({ id, title, bar, children }: PanelProps) {
+  return (
+    <section id={`${id}-panel`} class={`panel ${id}`} aria-label={title}>
+      <div class="bar">
+        <h2>{title}</h2>
+        {bar}
+      </div>
+      {children}
+    </section>
+  );
+}
+
+/** A modal dialog, which is open while it is rendered. `onClose` has to remove it. */
+export function Dialog({ id, title, bar, children, onClose }: PanelProps & { onClose(): void }) {
+  const ref = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    const dialog = ref.current;
+    dialog?.showModal();
+    // Returns the focus to the element that had it before.
+    return () => dialog?.close();
+  }, []);
+  return (
+    <dialog id={id} ref={ref} aria-label={title} onCancel={onClose} onClose={() => ref.current && onClose()}>
+      <div class="bar">
+        <h2>{title}</h2>
+        {bar}
+        <Button class="close" autofocus onClick={onClose}>Close</Button>
+      </div>
+      {children}
+    </dialog>
+  );
+}
