@@ -25,6 +25,17 @@ Deno.test("ollie reports a directory that it may not write to", async () => {
   Deno.chmodSync(bus, 0o755);
 });
 
+Deno.test("a server that cannot make its socket says where it can", async () => {
+  using directory = temporaryDirectory();
+  Deno.mkdirSync(`${directory.path}/run`, { mode: 0o555 });
+  const remedy = "choose a path in a directory that you may write to, such as unix:/tmp/ollie.9p";
+  for (const [parent, reason] of [["run", "permission denied"], ["missing", "no such file or directory"]]) {
+    const address = `unix:${directory.path}/${parent}/ollie`;
+    const { code, stderr } = await ollie(["serve9p", "-l", address], { under: AS_OTHERS });
+    assert.deepEqual([code, stderr], [1, `ollie serve9p: cannot listen at ${address}: ${reason}; ${remedy}\n`]);
+  }
+});
+
 Deno.test("ollie reports a directory or an event that it may not read", async () => {
   using directory = temporaryDirectory();
   const bus = directory.path;

@@ -167,7 +167,11 @@ class Interfaces implements AsyncDisposable {
 async function listenFailure(listener: Listener, error: unknown): Promise<unknown> {
   if (listener.transport === "unix") return error;
   const { protocol, hostname, port } = listener;
-  if (!(error instanceof BusError && error.cause instanceof Deno.errors.AddrInUse)) return error;
+  if (!(error instanceof BusError)) return error;
+  if (error.cause instanceof Deno.errors.PermissionDenied && port < 1024) {
+    return new CommandError(`${error.message}; choose a port from 1024 on`, { cause: error });
+  }
+  if (!(error.cause instanceof Deno.errors.AddrInUse)) return error;
   const shown = protocol === "9P" ? formatNinepAddress(listener) : hostAndPort(hostname, port);
   const owner = await describePortOwner(hostname, port);
   return new CommandError(`cannot listen at ${shown}: the address is in use, ${owner}`, { cause: error });

@@ -139,5 +139,9 @@ function taken(path: string): BusError {
 
 function failure(path: string, error: unknown): BusError {
   if (error instanceof BusError) return error;
-  return new BusError(`cannot listen at unix:${path}: ${reasonOf(error, directoryOf(path))}`, { cause: error });
+  const reason = reasonOf(error, directoryOf(path));
+  const remedy = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotFound
+    ? "; choose a path in a directory that you may write to, such as unix:/tmp/ollie.9p"
+    : "";
+  return new BusError(`cannot listen at unix:${path}: ${reason}${remedy}`, { cause: error });
 }
