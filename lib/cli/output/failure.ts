@@ -40,7 +40,7 @@ export function reportFailure(who: string, error: unknown): number {
   return FAILED;
 }
 
-/** What a message is about. Only a log in JSON has it. */
+/** What a message is about. A log in JSON has all of it, and a terminal shows the level by a colour. */
 export interface LogDetails {
   /** How serious the message is. `@default {"info"}` */
   readonly level?: "info" | "warning" | "error";
@@ -69,8 +69,10 @@ export function logLine(who: string, message: string, details: LogDetails = {}):
   write(who, message, details);
 }
 
-function writeLine(who: string, message: string): void {
-  const marked = Deno.stderr.isTerminal() && !Deno.noColor ? `\x1b[31m${who}:\x1b[0m` : `${who}:`;
+function writeLine(who: string, message: string, { level = "info" }: LogDetails): void {
+  // Red would make a line such as "listening on …" look like a failure, so those are bold.
+  const style = level === "info" ? 1 : 31;
+  const marked = Deno.stderr.isTerminal() && !Deno.noColor ? `\x1b[${style}m${who}:\x1b[0m` : `${who}:`;
   printError(`${marked} ${printable(withoutSecrets(message))}`);
 }
 

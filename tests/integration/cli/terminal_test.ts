@@ -34,6 +34,14 @@ Deno.test("ollie sub shows control characters escaped on a terminal, in every fo
   assert.equal((await ollie(["sub", directory.path])).stdout, `${HOSTILE}\n`);
 });
 
+Deno.test("on a terminal, a failure is red, and a hint is not", async () => {
+  using directory = temporaryDirectory();
+  await ollie(["pub", "-d", "red", directory.path, "color"]);
+  const env = { BUS: directory.path, NO_COLOR: "" };
+  assert((await onTerminal('sub "$BUS"', env)).includes("\x1b[1mollie sub:\x1b[0m that was the first event"));
+  assert((await onTerminal('sub --wrong "$BUS"', env)).includes("\x1b[31mollie sub:\x1b[0m unknown option"));
+});
+
 Deno.test("ollie sub ends each payload with a newline on a terminal, in every format but -f raw", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
