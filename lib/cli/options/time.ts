@@ -38,7 +38,9 @@ export function parseMoment(text: string, option: string, others = "2026-12-24T1
       : Temporal.ZonedDateTime.from(zone === undefined ? `${text}[${local}]` : text);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    throw refused(`there is no such time; check the day, the time of day${zone === undefined ? "" : " and the zone"}`);
+    throw refused(
+      `there is no such time; check the date and the time of day${zone === undefined ? "" : ", and the zone"}`,
+    );
   }
   if (timeOfDay !== undefined && offset === undefined && !time.toPlainDateTime().equals(text)) {
     throw refused(`the clocks of ${time.timeZoneId} skip that time; write an earlier or a later one`);
