@@ -41,7 +41,7 @@ const typed = (command: string) =>
     `cd '${directory.path}'; ollie() { ${OLLIE_IN_SHELL} "$@"; }; ${command}`,
   ]);
 
-const shellCommand = "ollie sub -m -f text bus";
+const shellCommand = "ollie sub -m -f text ./bus";
 await using shell = typed(shellCommand);
 const ninepCommand = `echo '${FILTER}' | ollie 9p -a unix:9p rdwrs event`;
 await using ninep = typed(ninepCommand);
@@ -52,7 +52,7 @@ await until("the reader over 9P", async () => {
 
 const published: string[] = [];
 for (const [topic, payload] of PUBLISHED) {
-  const command = `echo ${payload} | ollie pub bus ${topic}`;
+  const command = `echo ${payload} | ollie pub ./bus ${topic}`;
   published.push(prompt(command));
   await using publisher = typed(command);
   await publisher.status;
