@@ -165,7 +165,9 @@ async function general(name: string | undefined, rest: readonly string[]): Promi
       return await answer(`ollie ${VERSION}`);
     }
     default: {
-      const near = nearest(name, [...Object.keys(SUBCOMMANDS), "help", "--help", "--version"]);
+      const names = [...Object.keys(SUBCOMMANDS), "help", "--help", "--version"];
+      // Other programs spell out `publish` and `subscribe`.
+      const near = nearest(name, names) ?? names.find((short) => name.startsWith(short));
       const what = name.startsWith("-") ? "option" : "subcommand";
       const subcommands = `the subcommands are ${listed(Object.keys(SUBCOMMANDS), "and")}`;
       const hint = near === undefined ? subcommands : `did you mean ${near}?`;

@@ -58,7 +58,7 @@ Deno.test("a wrong command line is reported in one line that names the remedy, w
   using directory = temporaryDirectory();
   const bus = directory.path;
   const mistakes: [args: string[], message: string | RegExp][] = [
-    [["pubb"], 'ollie: unknown subcommand "pubb"; did you mean pub?'],
+    [["publish"], 'ollie: unknown subcommand "publish"; did you mean pub?'],
     [["frobnicate"], /^ollie: unknown subcommand "frobnicate"; the subcommands are pub, sub, [^"]*\w and \w+ \(/],
     [["help", "frobnicate"], 'ollie: unknown subcommand "frobnicate"; the subcommands are pub, sub, '],
     [["hlep"], 'ollie: unknown subcommand "hlep"; did you mean help?'],
