@@ -3,9 +3,8 @@
  *
  * @module
  */
-import type { Bus, SubscribeOptions } from "../bus/bus.ts";
-import { BusError } from "../bus/errors.ts";
-import { REJECT } from "../bus/subscription/subscription.ts";
+import type { Bus } from "../bus/bus.ts";
+import { trySubscribe } from "../bus/subscription/trial.ts";
 
 /** Capabilities of a bus besides delivering live events. */
 export interface Capabilities {
@@ -27,29 +26,9 @@ const TOPIC = "mqtt";
  * @throws {BusError} If the bus cannot be subscribed to.
  */
 export async function capabilitiesOf(bus: Bus): Promise<Capabilities> {
-  {
-    await using live = bus.subscribe(TOPIC);
-    await live.ready;
-  }
-  const hasRetained = await succeeds(bus, { from: "retained", until: "now" }, (subscription) => subscription.next());
-  const canResume = await succeeds(bus, { resumable: true }, async (subscription) => {
-    await subscription.ready;
-    return subscription.position !== undefined;
-  });
+  const { refusal } = await trySubscribe(bus, TOPIC);
+  if (refusal !== undefined) throw refusal;
+  const hasRetained = (await trySubscribe(bus, TOPIC, { from: "retained", until: "now" })).refusal === undefined;
+  const canResume = (await trySubscribe(bus, TOPIC, { resumable: true })).position !== undefined;
   return { hasRetained, canResume, hasHeaders: hasRetained || canResume || bus.keepsPublisher !== false };
-}
-
-/** Tries a subscription with these options. Returns false if the bus refuses it, or if `use` returns false. */
-async function succeeds(
-  bus: Bus,
-  options: SubscribeOptions,
-  use: (subscription: ReturnType<Bus["subscribe"]>) => Promise<unknown>,
-): Promise<boolean> {
-  try {
-    await using subscription = bus.subscribe(TOPIC, { ...options, ...REJECT });
-    return await use(subscription) !== false;
-  } catch (error) {
-    if (error instanceof BusError) return false;
-    throw error;
-  }
 }

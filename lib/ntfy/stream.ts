@@ -5,11 +5,11 @@
  * @module
  */
 import type { Bus } from "../bus/bus.ts";
-import { BusError } from "../bus/errors.ts";
+import type { BusError } from "../bus/errors.ts";
 import type { EventParts } from "../bus/event/event.ts";
 import { millisecondsOf, timeAt } from "../bus/event/time.ts";
 import type { StartPosition } from "../bus/position/position.ts";
-import { REJECT } from "../bus/subscription/subscription.ts";
+import { trySubscribe } from "../bus/subscription/trial.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import type { StreamFormat } from "../serving/event_stream.ts";
 import { withPlus } from "../serving/http_event.ts";
@@ -103,18 +103,7 @@ async function startOf(since: string, bus: Bus, filters: readonly string[]): Pro
  * @throws {BusError} If no subscription can begin, for example because the bus is away.
  */
 async function refusalOf(from: StartPosition, bus: Bus, filters: readonly string[]): Promise<BusError | undefined> {
-  const attempt = async (from: StartPosition) => {
-    const probe = new AbortController();
-    try {
-      await bus.subscribe(filters, { from, resumable: true, signal: probe.signal, ...REJECT }).ready;
-      return undefined;
-    } catch (error) {
-      if (error instanceof BusError) return error;
-      throw error;
-    } finally {
-      probe.abort();
-    }
-  };
+  const attempt = async (from: StartPosition) => (await trySubscribe(bus, filters, { from, resumable: true })).refusal;
   if (await attempt(from) === undefined) return undefined;
   const failure = await attempt("now");
   if (failure !== undefined) throw failure;

@@ -7,9 +7,10 @@
  *
  * @module
  */
-import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
+import type { Bus } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { timeAt } from "../../bus/event/time.ts";
+import { trySubscribe } from "../../bus/subscription/trial.ts";
 import type { ServeHubOptions } from "../../hub/serve.ts";
 import { hostAndPort } from "../../internal/network/address.ts";
 import { printable } from "../../internal/text/printable.ts";
@@ -75,17 +76,10 @@ serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
  */
 async function keepsEvents(bus: Bus): Promise<boolean | undefined> {
   if (bus.catalog !== undefined) return true;
-  const refusalOf = async (options: SubscribeOptions) => {
-    try {
-      await using trial = bus.subscribe(TRIAL_TOPIC, options);
-      await trial.ready;
-    } catch (error) {
-      if (error instanceof BusError) return error;
-      throw error;
-    }
-  };
-  const refusal = await refusalOf({});
-  if (refusal === undefined) return await refusalOf({ from: { since: timeAt(Date.now()) } }) === undefined;
+  const { refusal } = await trySubscribe(bus, TRIAL_TOPIC);
+  if (refusal === undefined) {
+    return (await trySubscribe(bus, TRIAL_TOPIC, { from: { since: timeAt(Date.now()) } })).refusal === undefined;
+  }
   // A bus that reports its identity can be reached. The server's login there then allows only other topics.
   await bus.identity().catch(() => Promise.reject(refusal));
 }

@@ -10,6 +10,7 @@ import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
 import { canonicalTime } from "../../bus/event/parse_time.ts";
 import { formatTime, systemClock } from "../../bus/event/time.ts";
 import { encodeTopic } from "../../bus/event/topic.ts";
+import { trySubscribe } from "../../bus/subscription/trial.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const DAY_LENGTH = "2026-12-07".length;
@@ -69,18 +70,9 @@ export class SubscribedCatalog implements EventCatalog {
     try {
       yield* this.#bus.subscribe(filter, { ...options, onGap() {}, onUnreadable() {} });
     } catch (error) {
-      if (!(error instanceof BusError) || await this.#keepsEvents()) throw error;
-    }
-  }
-
-  async #keepsEvents(): Promise<boolean> {
-    // Node 22, in which this may be loaded, does not read `await using`.
-    const subscription = this.#bus.subscribe(">", { resumable: true });
-    try {
-      await subscription.ready;
-      return subscription.position !== undefined;
-    } finally {
-      await subscription.return();
+      if (!(error instanceof BusError)) throw error;
+      const { refusal, position } = await trySubscribe(this.#bus, ">", { resumable: true });
+      if (refusal !== undefined || position !== undefined) throw refusal ?? error;
     }
   }
 }
