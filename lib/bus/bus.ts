@@ -50,7 +50,7 @@ export interface Bus extends Publisher {
 
   /**
    * A warning with its remedy, if the bus is on NATS or Redis and has found no stream. Then only its present subscribers
-   * receive an event.
+   * receive an event. The first word is the address of the bus.
    */
   readonly noStream?: string;
 

@@ -220,7 +220,7 @@ export async function runServer(server: Server, run: RunOptions = {}): Promise<n
     transferred: clients === undefined ? [changes.port2] : [changes.port2, clients],
     shutDown,
     signal,
-    async onReady({ keepsEvents, addresses: bound }) {
+    async onReady({ addresses: bound, ...found }) {
       for (const socket of sockets) socket.put();
       run.onListening?.();
       const addresses = server.listeners.map((at, i) => at.transport === "unix" ? formatNinepAddress(at) : bound[i]);
@@ -229,23 +229,20 @@ export async function runServer(server: Server, run: RunOptions = {}): Promise<n
       if (sockets.length > 0) keepPermissions("read", "write");
       else if (pathsOf(values).length > 0) keepPermissions("read");
       else keepPermissions();
-      logBus(who, bus.address, keepsEvents);
+      const shown = withoutSecrets(bus.address);
+      logLine(who, `serving ${shown}${remarkOn(bus.address, found)}`, { bus: shown });
       logListeners({ ...server, options }, addresses);
     },
   });
 }
 
-/** What the operator can do about a bus that keeps no events, by backend. */
-const REMEDIES: Readonly<Record<string, string>> = {
-  memory: ", and loses retained events and jobs at exit; name a directory to keep them",
-  redis: "; name a stream, as in redis://HOST/KEY, to keep them",
-  nats: "; add --create-stream to keep them",
-};
-
-function logBus(who: string, address: string, keepsEvents: boolean | undefined): void {
-  const bus = withoutSecrets(address);
-  const remedy = REMEDIES[findBackend(address).name] ?? "";
-  logLine(who, `serving ${bus}${keepsEvents === false ? `, which keeps no events to replay${remedy}` : ""}`, { bus });
+/** Returns the end of a server's first line: empty, unless its bus keeps no events. */
+function remarkOn(address: string, { keepsEvents, noStream }: Omit<Serving, "addresses">): string {
+  if (noStream !== undefined) return `, but ${noStream.replace(/^\S+/, "it")}`;
+  if (keepsEvents !== false) return "";
+  const remark = ", which keeps no events to replay";
+  if (findBackend(address).name !== "memory") return remark;
+  return `${remark}, and loses retained events and jobs at exit; name a directory to keep them`;
 }
 
 function logListeners({ who, listeners, options }: Server, addresses: readonly string[]): void {

@@ -45,7 +45,7 @@ export interface ServerSettings extends TokenSettings {
 }
 
 /** The report of a server that listens. */
-export interface Serving {
+export interface Serving extends Pick<Bus, "noStream"> {
   /** The address of each listener, as its clients write it. */
   readonly addresses: readonly string[];
   /** Whether the bus can replay events; `undefined` if the server may not ask. */
@@ -65,7 +65,7 @@ serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
   const serving = await Promise.race([start(), supervisor.stopped]);
   if (serving === undefined) return;
   followChanges(who, interfaces.reloadable, settings);
-  supervisor.ready(serving);
+  supervisor.ready({ ...serving, noStream: bus.noStream });
   await supervisor.stopped;
 });
 

@@ -271,7 +271,7 @@ Deno.test("ollie logs in with a credentials file, named by an option or by the e
 Deno.test("the first line of a server reports that NATS keeps no events without a stream", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   const address = `nats://127.0.0.1:${server.port}/app`;
-  const withoutStream = ", which keeps no events to replay; add --create-stream to keep them";
+  const withoutStream = ", but it keeps no events, since no stream stores app.>; create one with --create-stream";
   for (const [remark, ...args] of [[withoutStream], ["", "--create-stream"]]) {
     await using ntfy = new Running([...OLLIE, "ntfy", "--listen", "0", ...args, address]);
     assert.equal(await ntfy.stderr.next(), `ollie ntfy: serving ${address}${remark}`);
