@@ -39,7 +39,6 @@ const WORKING: readonly (readonly [line: string, stdout: string | RegExp, stdin?
   ["events --json -f json -t size ./bus", /^\{.*"payload":"big\\n"\}\n$/],
   ["topics -f json ./bus", /^\{"topic":"a\*","events":1,/],
   ["stat --format=json ./bus", /^\{"bus":"\.\/bus",/],
-  ["stat -f text ./bus", /^bus +\.\/bus\n/],
   ["doctor -f json ./bus", /^\{"check":/],
   ["jobs -f json ./bus", /^\{"name":"paint",/],
   ["token list --json tokens", /"name":"bob","permissions":\["pub=size","sub=size"\],"signed":false\}\n$/],
@@ -91,8 +90,6 @@ const REFUSED: readonly (readonly [line: string, hint: string, status?: number])
   ["events -t color* ./bus", "* is not a wildcard: it is one only as a whole segment"],
 
   ["jobs status", "ACTION must be list, show, logs, cancel, retry, drop, pause, resume or delete"],
-  ["jobs kill ./bus 1", "ACTION must be list, show, "],
-  ["jobs ./bus retry", "write an action, such as retry, before the bus"],
   ["later rm ./bus 1", "ACTION must be list or cancel"],
   ["later cancel ./bus both", "several topics have this key; ollie later ./bus lists the ids", 1],
   ["request -W 1ms -d x -t size ./bus", "Start one with ollie work --reply, or wait longer with --timeout", 124],

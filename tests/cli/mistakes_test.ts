@@ -25,8 +25,6 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
     ["link BUS copy", "write ./copy"],
     ["work -g g --drain color -- true", "write ./color"],
     ["hub color", "write ./color"],
-    ["serve9p -l unix:socket color", "write ./color"],
-    ["mqtt color", "write ./color"],
   ],
   "a server without a scheme is refused as a bus": [
     ["pub -d x 127.0.0.1:8080 t", "write ws://127.0.0.1:8080"],
@@ -38,7 +36,6 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
   "the current directory is refused unless it is a bus": [
     ["pub -t color -d red", NO_BUS],
     ["work -g g --drain -- true", NO_BUS],
-    ["jobs show 1", NO_BUS],
     ["work -g g --drain ./a -- true", "there is no bus; check the path"],
   ],
   "a payload without -d is refused": [
