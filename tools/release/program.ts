@@ -41,7 +41,7 @@ export const UNSTABLE = ["--unstable-net", "--unstable-no-legacy-abort", "--unst
  * Makes V8 collect garbage sooner. By default, its young generation takes 64 MB, and the old one grows to four times
  * the live objects. A busy server keeps all of that.
  */
-export const HEAP = "--v8-flags=--max-semi-space-size=4,--heap-growing-percent=50";
+const HEAP = "--v8-flags=--max-semi-space-size=4,--heap-growing-percent=50";
 
 /** Returns the arguments of `deno run` and `deno compile` for the bundle in a directory. */
 export function bundleArguments(directory: string): string[] {

@@ -16,10 +16,18 @@ import { millisecondsOf, timeAt } from "./time.ts";
  * @returns the time in the form of `formatTime`; `undefined` if it is not one
  */
 export function parseTime(text: string): string | undefined {
-  const duration = parseDuration(text);
-  if (duration === undefined) return canonicalTime(text);
-  // A number without a unit may be meant as a year, or as seconds.
-  return duration.hasUnit ? timeAt(Math.max(0, Date.now() - duration.milliseconds)) : undefined;
+  return parseAge(text) ?? canonicalTime(text);
+}
+
+/**
+ * Reads a length of time before now.
+ *
+ * @param text such as `10m`. A number without a unit is not one: it may be meant as a year, or as seconds
+ * @returns the time in the form of `formatTime`; `undefined` if the text is not a length of time
+ */
+export function parseAge(text: string): string | undefined {
+  const age = parseDuration(text);
+  return age?.hasUnit ? timeAt(Math.max(0, Date.now() - age.milliseconds)) : undefined;
 }
 
 /** A date, with or without a time of day. `Date.parse` alone would also take `1`. */

@@ -3,9 +3,8 @@
  *
  * @module
  */
-import { existsSync } from "node:fs";
-import { isPath } from "../../bus/address.ts";
 import { parseWord } from "./args.ts";
+import { mayBeBus } from "./bus.ts";
 import type { Words } from "./command.ts";
 
 /**
@@ -22,9 +21,4 @@ export function splitAction<Actions extends Words>(
   const [first, ...rest] = operands;
   const isAction = first !== undefined && (Object.hasOwn(actions, first) || !mayBeBus(first));
   return isAction ? [parseWord(actions, first, "ACTION"), rest] : [undefined, operands];
-}
-
-/** Whether an operand has a scheme or a slash, or names a file. */
-export function mayBeBus(operand: string): boolean {
-  return !isPath(operand) || operand.includes("/") || existsSync(operand);
 }

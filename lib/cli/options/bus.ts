@@ -75,7 +75,12 @@ function isMissing(path: string): boolean {
   }
 }
 
-/** Whether an operand is written as a path, or has a scheme. A topic or a payload seldom is. */
+/** Whether an operand may be a bus, in a place where it is otherwise an action or an id. */
+export function mayBeBus(operand: string): boolean {
+  return !isPath(operand) || operand.includes("/") || !isMissing(operand);
+}
+
+/** Whether an operand is a bus, in a place where a topic or a payload may also have a colon or a slash. */
 export function looksLikeBus(operand: string): boolean {
   return /^\.{0,2}\/|:\/\/|^(?:unix|tcp|dir):/.test(operand);
 }

@@ -4,9 +4,8 @@
  * @see https://www.rfc-editor.org/rfc/rfc9557
  * @module
  */
-import { localTimeZone } from "../../bus/event/parse_time.ts";
-import { formatTime, timeAt } from "../../bus/event/time.ts";
-import { parseDuration } from "../../internal/text/duration.ts";
+import { localTimeZone, parseAge } from "../../bus/event/parse_time.ts";
+import { formatTime } from "../../bus/event/time.ts";
 import { UsageError } from "../errors.ts";
 
 /** A date, then an optional time of day, offset and zone. `Temporal` checks their ranges. */
@@ -60,7 +59,5 @@ export function parseMoment(text: string, option: string, others = "2026-12-24T1
  * @throws {UsageError} As {@linkcode parseMoment} does.
  */
 export function parsePast(text: string, option: string): string {
-  const age = parseDuration(text);
-  // A number without a unit may be meant as a year, or as seconds.
-  return age?.hasUnit ? timeAt(Math.max(0, Date.now() - age.milliseconds)) : parseMoment(text, option, "10m (ago)");
+  return parseAge(text) ?? parseMoment(text, option, "10m (ago)");
 }

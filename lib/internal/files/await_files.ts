@@ -31,7 +31,7 @@ export async function awaitFiles<Result>(step: () => Promise<Result>, isWanted =
 }
 
 /** Returns a function that returns whether the next five seconds have yet to pass. */
-export function forSeconds(): () => boolean {
+function forSeconds(): () => boolean {
   const end = performance.now() + MAX_MS;
   return () => performance.now() < end;
 }

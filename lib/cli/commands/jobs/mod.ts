@@ -9,10 +9,10 @@ import { BusError } from "../../../bus/errors.ts";
 import { safeJson } from "../../../bus/event/json.ts";
 import { JOB_STATES, type JobState, type WorkGroups } from "../../../bus/work.ts";
 import { UsageError } from "../../errors.ts";
-import { mayBeBus, splitAction } from "../../options/action.ts";
+import { splitAction } from "../../options/action.ts";
 import { formatOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../../options/backend.ts";
-import { busAddress } from "../../options/bus.ts";
+import { busAddress, mayBeBus } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { requireBus } from "../../options/missing_bus.ts";
 import { logLine } from "../../output/failure.ts";
@@ -145,7 +145,7 @@ function isForGroup(action: Action | undefined): action is "pause" | "resume" | 
   return action === "pause" || action === "resume" || action === "delete";
 }
 
-/** Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no file. */
+/** Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no directory. */
 function withBus(action: Action, operands: readonly string[]): readonly string[] {
   const [first = ""] = operands;
   if (mayBeBus(first) || action === "list" || isForGroup(action)) return operands;
