@@ -19,7 +19,7 @@ export interface HubResponse {
   readonly text: string;
 }
 
-/** How the user of a client gives it a token. It has no example, since a log removes the login of each address. */
+/** The remedy for a missing token. It has no example, since a log removes the login of each address. */
 export const TOKEN_REMEDY = "in the address, write :TOKEN@ before the host";
 
 /** Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets. */

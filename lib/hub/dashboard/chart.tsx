@@ -15,7 +15,7 @@ import { activity, clock, hasPast, rate, showsPast } from "./state.ts";
 import { Choice, Facts } from "./widgets/controls.tsx";
 import { countText, lengthText, rateText, secondText, things } from "./words.ts";
 
-/** How far the chart can reach back, in milliseconds. */
+/** The spans that the chart can cover, in milliseconds. */
 const SPANS = [[120_000, "2 min"], [3_600_000, "1 h"], [Infinity, "All"]] as const;
 
 /** Height of the chart, in pixels. */

@@ -42,22 +42,14 @@ export type State =
   /** The hub wants a token, or another one. */
   | { readonly is: "refused"; readonly hadToken: boolean };
 
-/** Whether an event was published just now, before the page was opened, or while there was no connection. */
-export type Tense = "live" | "past" | "missed";
-
-/** An event, as the page receives it. */
-export interface ArrivedEvent extends PageEvent {
-  readonly tense: Tense;
-}
-
 /** Callbacks of the connection. */
 export interface ConnectionListener {
   /** The state has changed. */
   state(state: State): void;
   /** The first subscription, or another one for a new token, has begun. */
   began(): void;
-  /** An event has been received. */
-  event(event: ArrivedEvent): void;
+  /** An event has been received. A live one was published just now. */
+  event(event: PageEvent, isLive: boolean): void;
   /** The hub could not resume, so events may have been missed. */
   missed(): void;
   /** Events had been removed before the page could receive them. `until` is the time of the last one. */
@@ -173,8 +165,7 @@ export class Connection {
           // Removes many at once, since the others have to be copied.
           if (this.#ids.length === 2 * IDS) this.#ids = this.#ids.slice(IDS);
         }
-        const tense = client.isLive ? "live" : hasBegun ? "missed" : "past";
-        listener.event({ id: at, topic, time: time ?? new Date().toISOString(), line, tense });
+        listener.event({ id: at, topic, time: time ?? new Date().toISOString(), line }, client.isLive);
       },
       ended: async ({ opened, code }, retryMs = 0) => {
         const until = Date.now() + retryMs;

@@ -75,7 +75,7 @@ export function SearchBar() {
   );
 }
 
-/** How many topics and events match. A screen reader reads that once for each search, not at each change. */
+/** The number of matching topics and events. A screen reader reads it once for each search. */
 function Count() {
   const count = useComputed(() => {
     if (searchText.value === "") return "";

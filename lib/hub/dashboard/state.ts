@@ -17,7 +17,7 @@ import { isNarrowed, search, selection, view } from "./events/view.ts";
 import { beforeNextFrame } from "./frames.ts";
 import { LiveRate } from "./rates.ts";
 import { Topics } from "./topics.ts";
-import { timeText } from "./words.ts";
+import { secondText, timeText } from "./words.ts";
 
 /** Maximum number of topics: with their last events, they take 80 MB at most, and usually a tenth of that. */
 const MAX_TOPICS = 20_000;
@@ -71,9 +71,8 @@ export const connection: Connection = new Connection({
     status.value = state.is === "connecting" && status.value.is === "waiting" ? { is: "waiting", until: 0 } : state;
   },
   began: () => logins.value++,
-  event(event) {
+  event(event, isLive) {
     const second = secondOf(Date.now());
-    const isLive = event.tense === "live";
     topics.advance(second);
     topics.add(event, isLive);
     rate.add(second, isLive);
@@ -83,7 +82,7 @@ export const connection: Connection = new Connection({
   keepsNone: () => keepsEvents.value = false,
   missed() {
     activity.addGap(lostAt, Date.now());
-    const lost = new Date(lostAt).toLocaleTimeString("en-GB");
+    const lost = secondText(lostAt);
     notice.value = `Events may have been missed: the connection was lost at ${lost}, and the hub's bus keeps none.`;
   },
   gap(until) {
@@ -126,7 +125,7 @@ effect(() => {
 // The lists follow the view.
 effect(() => {
   const [wanted, period, isPast] = [selection.value, view.value, showsPast.value];
-  const addsStored = logins.value > 0 && keepsEvents.value && !isPast && isNarrowed.value;
+  const addsStored = hasPast.value && !isPast && isNarrowed.value;
   untracked(() => tail.filter(wanted.matches, addsStored));
   const reading = new AbortController();
   const timer = setTimeout(() => {

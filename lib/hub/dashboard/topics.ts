@@ -156,7 +156,7 @@ export const ORDERS: Readonly<Record<string, TopicOrder>> = {
   topic: byName,
 };
 
-/** Number of seconds that it shows: its width in its own units. */
+/** Number of seconds in a sparkline: its width in its own units. */
 export const SPARK_SECONDS = 60;
 /** Its height, in its own units. */
 export const SPARK_HEIGHT = 16;
@@ -164,7 +164,7 @@ export const SPARK_HEIGHT = 16;
 const FULL = 4;
 
 /**
- * Draws the chart, with a bar for each second.
+ * Draws a sparkline, with a bar for each second.
  *
  * @param counts events in each of the last seconds, the oldest first
  * @returns the path, which is empty if there were no events

@@ -11,7 +11,7 @@ import type { Period } from "./link.ts";
 import type { PageEvent } from "./ring.ts";
 import type { ReadStored } from "./stored.ts";
 
-/** In which direction a page lies. */
+/** The direction of a page. */
 export type Direction = "earlier" | "later";
 
 /** A page of events. */
@@ -22,11 +22,11 @@ export class Past {
   readonly turned = signal<{ readonly direction: Direction }>();
   /** Whether the search for a page is running. */
   readonly isReading = signal(true);
-  /** What the page has, or how far the search is. */
+  /** A description of the page, or the progress of the search. */
   readonly text = signal("");
   readonly #read: ReadStored;
   #history: History | undefined;
-  /** What the pages have, as a noun, and where the search for it ends. */
+  /** Words for that description: the noun for an event, and the bounds of the search. */
   #kind = "";
   #within = "";
   #reading = new AbortController();

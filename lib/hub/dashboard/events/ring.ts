@@ -23,9 +23,7 @@ export interface Received extends PageEvent {
 
 /** Events in the order in which they were received. The oldest make room for new ones. */
 export class Ring<Kept extends PageEvent = Received> {
-  /** The events before `#first` have been dropped. */
   #items: Kept[] = [];
-  #first = 0;
   #characters = 0;
   readonly #maxItems: number;
   readonly #maxCharacters: number;
@@ -41,7 +39,7 @@ export class Ring<Kept extends PageEvent = Received> {
 
   /** Number of events. */
   get size(): number {
-    return this.#items.length - this.#first;
+    return this.#items.length;
   }
 
   /** Adds an event. Returns how many it dropped to make room. */
@@ -51,8 +49,7 @@ export class Ring<Kept extends PageEvent = Received> {
 
   /** Does the same, but puts the event before those with a later date. */
   insertByDate(event: Kept): number {
-    const before = this.#items.findLastIndex(({ time }, index) => index < this.#first || time <= event.time);
-    return this.#add(event, before + 1);
+    return this.#add(event, this.#items.findLastIndex(({ time }) => time <= event.time) + 1);
   }
 
   #add(event: Kept, index: number): number {
@@ -60,30 +57,20 @@ export class Ring<Kept extends PageEvent = Received> {
     this.#characters += event.line.length;
     let dropped = 0;
     while (this.size > this.#maxItems || (this.#characters > this.#maxCharacters && this.size > 1)) {
-      this.#dropOldest();
+      this.#characters -= this.#items.shift()?.line.length ?? 0;
       dropped++;
     }
     return dropped;
   }
 
-  #dropOldest(): void {
-    this.#characters -= this.#items[this.#first++].line.length;
-    // Dropped events are removed many at a time, so that dropping one costs the same however many are left.
-    if (this.#first > this.#maxItems) {
-      this.#items.splice(0, this.#first);
-      this.#first = 0;
-    }
-  }
-
   /** Drops all events. */
   clear(): void {
     this.#items = [];
-    this.#first = 0;
     this.#characters = 0;
   }
 
   /** Returns all events, the oldest first. */
   list(): Kept[] {
-    return this.#items.slice(this.#first);
+    return [...this.#items];
   }
 }
