@@ -1,6 +1,4 @@
 /** Runs `nats-server` for benchmarks, alone or as a cluster of three. */
-import type { NatsConnection } from "@nats-io/transport-node";
-import { jetstreamManager } from "@nats-io/jetstream";
 import { freePort } from "../../tests/support/ports.ts";
 import { cpuOf, memoryOf } from "./process.ts";
 import { LOAD_CORE, on } from "./server.ts";
@@ -92,31 +90,6 @@ export class NatsServer implements AsyncDisposable {
       await this.kill();
     } catch {
       // It was killed before.
-    }
-  }
-}
-
-/**
- * Creates a stream as soon as the cluster has elected a leader.
- *
- * @param client a client of one of the servers
- * @param name the name of the stream
- * @param prefix the prefix of its subjects
- * @param replicas the number of servers that store it
- */
-async function makeStream(
-  client: NatsConnection,
-  name: string,
-  prefix: string,
-  replicas: number,
-): Promise<void> {
-  const manager = await jetstreamManager(client, { checkAPI: false });
-  for (;;) {
-    try {
-      await manager.streams.add({ name, subjects: [`${prefix}.>`], num_replicas: replicas });
-      return;
-    } catch {
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
   }
 }
