@@ -21,8 +21,10 @@ export function isPath(address: string): boolean {
  */
 export function withoutSecrets(text: string): string {
   return text.replace(/\S+/g, (word) => {
-    const start = word.indexOf("://") + 3;
-    if (start <= 3) return word;
+    // A WebSocket's URL is valid without its slashes, too.
+    const scheme = /.:\/\/|\bwss?:\/{0,2}/i.exec(word);
+    if (scheme === null) return word;
+    const start = scheme.index + scheme[0].length;
     // The punctuation of the sentence is not a part of the address.
     const end = word.length - (/["):,;]{1,3}$/.exec(word.slice(start))?.[0].length ?? 0);
     return word.slice(0, start) + placeOf(word.slice(start, end)) + word.slice(end);

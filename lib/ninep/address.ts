@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { quoteAddress } from "../bus/address.ts";
 import { BusError } from "../bus/errors.ts";
 import { reasonOf } from "../internal/errors.ts";
 import { hostAndPort, withoutBrackets } from "../internal/network/address.ts";
@@ -37,7 +38,7 @@ export function parseNinepAddress(address: string, hostname: string = LOOPBACK):
   const [, named, digits] = /^tcp[:!](?:(\[[^\]]+\]|[^:!]*)[:!])?(\d+)$/.exec(address) ?? [];
   const port = Number(digits);
   if (digits === undefined || port > 65_535) {
-    throw new BusError(`${JSON.stringify(address)} is not a 9P address; write unix:PATH or tcp:HOST:PORT`);
+    throw new BusError(`${quoteAddress(address)} is not a 9P address; write unix:PATH or tcp:HOST:PORT`);
   }
   return { transport: "tcp", hostname: withoutBrackets(named ?? "") || hostname, port };
 }

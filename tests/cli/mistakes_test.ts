@@ -55,6 +55,8 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
   "a local time is refused if the time zone is not understood": [
     ["pub -d x --at 2099-07-01T12:00 BUS t", UNKNOWN_ZONE, { TZ: "Europe/Berln" }],
     ["pub -d x --cron @daily BUS t", UNKNOWN_ZONE, { TZ: "CET-1CEST,M3.5.0,M10.5.0/3" }],
+    ["pub -d x --at 2099-07-01T12:00 BUS t", UNKNOWN_ZONE, { TZ: "IST-5:30" }],
+    ["pub -d x --at 2099-07-01T12:00 BUS t", UNKNOWN_ZONE, { TZ: "BST" }],
     ["events --since 2026-07-01 BUS", UNKNOWN_ZONE, { TZ: ":/no/such/file" }],
   ],
   "an error shows no secret of an address": [
@@ -65,6 +67,9 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
     ["pub -d x ws://127.0.0.1:1/?token=SECRET t", "ws://127.0.0.1:1/"],
     ["doctor ws://:SECRET@127.0.0.1:1/?key=SECRET", "ws://127.0.0.1:1/"],
     ["sub amqp://ann:SECRET@host/?key=SECRET", '"amqp://host/?…" is not the address of a bus'],
+    ["sub host/?token=SECRET", "begin with ./"],
+    ["sub tcp:ann:SECRET@host:564", "is not a 9P address"],
+    ["link ws:/host/?token=SECRET ws:/host/?token=SECRET", "cannot link ws:/host/?… to itself"],
     ["sub BUS redis://:SECRET?SECRET@host/a", "unexpected argument"],
     ["prune --keep 1 https://host/#SECRET", "it is not a directory"],
   ],

@@ -56,9 +56,10 @@ export function busAddress(operand: string | undefined, { otherwise, instead }: 
     return address.replace(/(?<=:\/\/).*[@?].*/s, (rest) => rest.replace(/\s/g, encodeURIComponent));
   }
   if (first === "" || !isMissing(first)) return address;
+  // The remedies would repeat a login or a query.
+  if (/@|[?#]./.test(address)) throw refused("there is no such directory; for a new directory, begin with ./");
   const other = instead === undefined || operand === undefined ? "" : `${instead}; `;
-  const create = address.includes("@") ? "begin with ./" : `write ${shellWord(`./${address}`)}`;
-  throw refused(`there is no such directory; ${other}for a new directory, ${create}`);
+  throw refused(`there is no such directory; ${other}for a new directory, write ${shellWord(`./${address}`)}`);
 }
 
 function currentBus(): string {

@@ -23,11 +23,15 @@ export function settleTimeZone(): void {
 function nameOf(zone: string): string | undefined {
   if (zone === "") return "UTC";
   if (zone.startsWith("/")) return nameOfFile(zone);
-  // The runtime would read a rule for daylight saving time, such as CET-1CEST,M3.5.0,M10.5.0/3, as UTC.
-  if (zone.includes(",")) return undefined;
   // The zones in Etc have the sign of POSIX: JST-9 is Etc/GMT-9.
   const [, sign, hours] = /^[A-Z]{3,}([+-]?)(\d\d?)$/.exec(zone) ?? [];
-  return hours === undefined ? zone : `Etc/GMT${sign || "+"}${Number(hours)}`;
+  if (hours !== undefined) return `Etc/GMT${sign || "+"}${Number(hours)}`;
+  // The runtime would read other rules, such as IST-5:30, as UTC, and BST as Bangladesh's time. `Temporal` refuses them.
+  try {
+    return Temporal.Now.zonedDateTimeISO(zone.replace(/^posix\//, "")).timeZoneId;
+  } catch {
+    return undefined;
+  }
 }
 
 function nameOfFile(path: string): string | undefined {
