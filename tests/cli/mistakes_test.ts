@@ -29,6 +29,7 @@ const MISTAKES: Readonly<Record<string, readonly Mistake[]>> = {
   "a server without a scheme is refused as a bus": [
     ["pub -d x 127.0.0.1:8080 t", "write ws://127.0.0.1:8080"],
     ["pub -d x localhost:8080/hub t", "write ws://localhost:8080"],
+    ["sub //example.com/hub", "there is no such directory"],
     ["sub [::1]:8080", "write ws://[::1]:8080"],
     ["link BUS :SECRET@10.0.0.1:6379", "write redis://10.0.0.1:6379"],
     ["hub :8080", "--listen"],

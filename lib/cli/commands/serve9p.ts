@@ -75,6 +75,9 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   const listeners = values.listen.map((text) => ({ protocol: "9P", ...parseListen("--listen", text) } as const));
   const mode = parseMode("--mode", values.mode ?? "600");
+  if (values.mode !== undefined && !listeners.some(({ transport }) => transport === "unix")) {
+    throw new UsageError("--mode needs --listen unix:PATH: only a Unix socket has permissions");
+  }
   const maxFids = parseCount(values["max-fids"] ?? "16384", "--max-fids");
   const server = await prepareServer("ollie serve9p", parsed, listeners);
   return await runServer(server, { options: { maxFids }, mode, debug: values.debug });

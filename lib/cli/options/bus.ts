@@ -40,7 +40,6 @@ const SCHEMES: Readonly<Record<string, string>> = { 564: "tcp:", 5640: "tcp:", 4
  */
 export function busAddress(operand: string | undefined, { otherwise, instead }: BusOperand = {}): string {
   const address = operand ?? optionalVariable(BUS_VARIABLE) ?? otherwise ?? currentBus();
-  const [first] = address.split(/[/\\]/);
   const isRooted = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);
   if (isRooted || address === "") return address;
   const refused = (reason: string) =>
@@ -55,9 +54,10 @@ export function busAddress(operand: string | undefined, { otherwise, instead }: 
   if (!isPath(address)) {
     return address.replace(/(?<=:\/\/).*[@?].*/s, (rest) => rest.replace(/\s/g, encodeURIComponent));
   }
-  if (first === "" || !isMissing(first)) return address;
-  // The remedies would repeat a login or a query.
-  if (/@|[?#]./.test(address)) throw refused("there is no such directory; for a new directory, begin with ./");
+  // In `//example.com/a`, the first directory is probably a host.
+  if (!isMissing(address.replace(/(?<=[^/])[/\\].*/s, ""))) return address;
+  // The remedies would repeat a login or a query, or have a host in a path.
+  if (/^\/|@|[?#]./.test(address)) throw refused("there is no such directory; for a new directory, begin with ./");
   const other = instead === undefined || operand === undefined ? "" : `${instead}; `;
   throw refused(`there is no such directory; ${other}for a new directory, write ${shellWord(`./${address}`)}`);
 }

@@ -303,6 +303,7 @@ Deno.test("a wrong command line is refused with the reason", async () => {
       [["serve9p"], "name an address to listen at: --listen unix:PATH or tcp:HOST:PORT"],
       [["serve9p", "--listen", "localhost"], 'not "localhost"; 9P also takes unix:PATH'],
       [["serve9p", "--listen", "tcp:localhost:99999"], "--listen takes HOST:PORT or PORT (65535 at most)"],
+      [["serve9p", "--listen", "0", "--mode", "600"], "--mode needs --listen unix:PATH"],
       [["serve9p", "--listen", "unix:s", "--mode", "9"], "--mode takes three octal digits such as 600 or 660"],
       [["serve9p", "--listen", "unix:s", "--max-fids", "0"], "--max-fids takes a whole number from 1"],
       [["9p"], "name an action: read, write, rdwr, rdwrs, ls or stat"],

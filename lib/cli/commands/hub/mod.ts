@@ -181,7 +181,9 @@ function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
     );
   }
   if (values["9p-anonymous"] && listeners.length === 0) throw new UsageError("--9p-anonymous needs --9p");
-  if (values["9p-mode"] !== undefined && listeners.length === 0) throw new UsageError("--9p-mode needs --9p");
+  if (values["9p-mode"] !== undefined && !listeners.some(({ transport }) => transport === "unix")) {
+    throw new UsageError("--9p-mode needs --9p unix:PATH: only a Unix socket has permissions");
+  }
   if (values.mqtt !== undefined) listeners.push({ protocol: "MQTT", ...parseListenPort("--mqtt", values.mqtt) });
   if (values.ntfy !== undefined) listeners.push({ protocol: "ntfy", ...parseListenPort("--ntfy", values.ntfy) });
   if (values["reuse-port"] && listeners.length > 0) {
