@@ -65,11 +65,12 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
    */
   constructor({ hostname, port, tls, reusePort = false }: ListenOptions, bind: (options: BindOptions) => Listener) {
     if (reusePort && !canSharePort) throw new Error("Deno can share a port only with --unstable-net");
-    // `freePort` fails if another server has the port. With `SO_REUSEPORT` alone, two servers of one user could share
-    // it by mistake.
+    // A trial listener fails if another server has the port. With `SO_REUSEPORT` alone, two servers of one user could
+    // share it by mistake. For port 0, the system chooses one that no server has.
+    if (tls !== undefined && !reusePort && port !== 0) Deno.listen({ hostname, port }).close();
     const options = tls === undefined
       ? { hostname, port, reusePort }
-      : { hostname, port: reusePort ? port : freePort(hostname, port), reusePort: canSharePort, ...tls };
+      : { hostname, port, reusePort: canSharePort, ...tls };
     this.#bind = bind;
     this.#listener = bind(options);
     this.addr = this.#listener.addr;
@@ -145,17 +146,4 @@ export class ServerListener extends ReplaceableListener<Deno.TcpListener | Deno.
     }
     return undefined;
   }
-}
-
-/**
- * Finds a free port.
- *
- * @param hostname the host name or address, an IPv6 one without brackets
- * @param port the required port; 0 stands for any port
- * @throws {Deno.errors.AddrInUse} If a server listens there.
- */
-function freePort(hostname: string, port: number): number {
-  const listener = Deno.listen({ hostname, port });
-  listener.close();
-  return listener.addr.port;
 }

@@ -107,3 +107,17 @@ Deno.test("a server that closes a connection leaves a newer one from the same po
   await reused.write(Uint8Array.of(1));
   assert.equal(await client.read(new Uint8Array(1)), 1);
 });
+
+Deno.test("a listener with a certificate gets a free port while another thread starts programs", async () => {
+  using directory = temporaryDirectory();
+  const [cert, key] = (await certificate(directory.path, "server")).map((path) => Deno.readTextFileSync(path));
+  // A child holds a copy of each socket until its program runs, so a closed listener may still have its port.
+  const starting = `postMessage(""); for (let n = 0; n < 500; n++) new Deno.Command("true").outputSync(); close();`;
+  const worker = new Worker(`data:text/javascript,${encodeURIComponent(starting)}`, { type: "module" });
+  try {
+    await new Promise((resolve) => worker.onmessage = resolve);
+    for (let n = 0; n < 1000; n++) new ServerListener({ hostname, port: 0, tls: { cert, key } }).close();
+  } finally {
+    worker.terminate();
+  }
+});
