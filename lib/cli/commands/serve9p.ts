@@ -74,10 +74,7 @@ export async function run(args: readonly string[]): Promise<number> {
     throw new UsageError("name an address to listen at: --listen unix:PATH or tcp:HOST:PORT");
   }
   const listeners = values.listen.map((text) => ({ protocol: "9P", ...parseListen("--listen", text) } as const));
-  const mode = parseMode("--mode", values.mode ?? "600");
-  if (values.mode !== undefined && !listeners.some(({ transport }) => transport === "unix")) {
-    throw new UsageError("--mode needs --listen unix:PATH: only a Unix socket has permissions");
-  }
+  const mode = parseMode("--mode", values.mode, { option: "--listen", addresses: listeners });
   const maxFids = parseCount(values["max-fids"] ?? "16384", "--max-fids");
   const server = await prepareServer("ollie serve9p", parsed, listeners);
   return await runServer(server, { options: { maxFids }, mode, debug: values.debug });

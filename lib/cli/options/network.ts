@@ -44,13 +44,22 @@ export function parseListenPort(option: string, text: string, hostname?: string)
 }
 
 /**
- * Parses the permissions of a Unix socket.
+ * Parses the permissions of a server's Unix sockets.
  *
  * @param option the option, for the error
- * @param text such as `660`
- * @throws {UsageError} If it is not three octal digits.
+ * @param text such as `660`, if the option is given
+ * @param listening the option with the addresses, for the error, and those addresses
+ * @throws {UsageError} If it is not three octal digits, or no address is that of a Unix socket.
  */
-export function parseMode(option: string, text: string): number {
+export function parseMode(
+  option: string,
+  text: string | undefined,
+  listening: { readonly option: string; readonly addresses: readonly NinepAddress[] },
+): number | undefined {
+  if (text === undefined) return undefined;
+  if (!listening.addresses.some(({ transport }) => transport === "unix")) {
+    throw new UsageError(`${option} needs ${listening.option} unix:PATH: only a Unix socket has permissions`);
+  }
   if (/^0?[0-7]{3}$/.test(text)) return parseInt(text, 8);
   throw new UsageError(`${option} takes three octal digits such as 600 or 660, not ${JSON.stringify(text)}`);
 }

@@ -140,7 +140,7 @@ export async function run(args: readonly string[]): Promise<number> {
     return await checkHealth(hostname, asked, values.cert, parsed.given);
   }
   const others = parseOtherListeners(values);
-  const mode = parseMode("--9p-mode", values["9p-mode"] ?? "600");
+  const mode = parseMode("--9p-mode", values["9p-mode"], { option: "--9p", addresses: others });
   const maxQueueBytes = parseBytes(values["max-buffer"] ?? "1M", "--max-buffer");
   const { "max-subscriptions": filters } = values;
   const maxSubscriptions = filters === undefined ? undefined : parseCount(filters, "--max-subscriptions");
@@ -181,9 +181,6 @@ function parseOtherListeners(values: OptionValues<typeof options>): Listener[] {
     );
   }
   if (values["9p-anonymous"] && listeners.length === 0) throw new UsageError("--9p-anonymous needs --9p");
-  if (values["9p-mode"] !== undefined && !listeners.some(({ transport }) => transport === "unix")) {
-    throw new UsageError("--9p-mode needs --9p unix:PATH: only a Unix socket has permissions");
-  }
   if (values.mqtt !== undefined) listeners.push({ protocol: "MQTT", ...parseListenPort("--mqtt", values.mqtt) });
   if (values.ntfy !== undefined) listeners.push({ protocol: "ntfy", ...parseListenPort("--ntfy", values.ntfy) });
   if (values["reuse-port"] && listeners.length > 0) {
