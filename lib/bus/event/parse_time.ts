@@ -16,7 +16,7 @@ import { millisecondsOf, timeAt } from "./time.ts";
  * @returns the time in the form of `formatTime`; `undefined` if it is not one
  */
 export function parseTime(text: string): string | undefined {
-  return parseAge(text) ?? canonicalTime(text);
+  return parseAgo(text) ?? canonicalTime(text);
 }
 
 /**
@@ -25,7 +25,7 @@ export function parseTime(text: string): string | undefined {
  * @param text such as `10m`. A number without a unit is not one: it may be meant as a year, or as seconds
  * @returns the time in the form of `formatTime`; `undefined` if the text is not a length of time
  */
-export function parseAge(text: string): string | undefined {
+export function parseAgo(text: string): string | undefined {
   const age = parseDuration(text);
   return age?.hasUnit ? timeAt(Math.max(0, Date.now() - age.milliseconds)) : undefined;
 }

@@ -4,7 +4,7 @@
  * @see https://www.rfc-editor.org/rfc/rfc9557
  * @module
  */
-import { localTimeZone, parseAge } from "../../bus/event/parse_time.ts";
+import { localTimeZone, parseAgo } from "../../bus/event/parse_time.ts";
 import { formatTime } from "../../bus/event/time.ts";
 import { UsageError } from "../errors.ts";
 
@@ -59,5 +59,5 @@ export function parseMoment(text: string, option: string, others = "2026-12-24T1
  * @throws {UsageError} As {@linkcode parseMoment} does.
  */
 export function parsePast(text: string, option: string): string {
-  return parseAge(text) ?? parseMoment(text, option, "10m (ago)");
+  return parseAgo(text) ?? parseMoment(text, option, "10m (ago)");
 }
