@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
+import { until } from "../../support/deadline.ts";
+import { listens } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { certificate } from "./certificate.ts";
 
@@ -15,5 +17,8 @@ Deno.test("a closed hub refuses a new certificate, and does not listen again", a
     name: "BusError",
     message: "cannot use the new certificate: the server is closed",
   });
-  await assert.rejects(Deno.connect({ port: Number(new URL(hub.url).port) }), Deno.errors.ConnectionRefused);
+  const port = Number(new URL(hub.url).port);
+  // A child process that another test file is just starting holds a copy of the closed listener for a moment.
+  await until("the end of the listener", async () => !await listens(port));
+  await assert.rejects(Deno.connect({ port }), Deno.errors.ConnectionRefused);
 });
