@@ -25,11 +25,15 @@ function* modulesIn(path: string): Iterable<string> {
   }
 }
 
+/** Reads a module without its comments. */
+function readCode(path: string): string {
+  return Deno.readTextFileSync(new URL(path, ROOT)).replace(/^\s*(\/\/|\/?\*).*$/gm, "");
+}
+
 /** Finds the modules of the project that a module imports: at its start, for their types alone, or later. */
 function importsOf(path: string): string[] {
   const url = new URL(path, ROOT);
-  const code = Deno.readTextFileSync(url).replace(/^\s*(\/\/|\/?\*).*$/gm, "");
-  const names = code.matchAll(/(?:\bfrom |^import |\bimport\(|\bbeside\(|\bnew URL\()"(\.[^"]+\.[jt]sx?)"/gm);
+  const names = readCode(path).matchAll(/(?:\bfrom |^import |\bimport\(|\bbeside\(|\bnew URL\()"(\.[^"]+\.[jt]sx?)"/gm);
   return Array.from(names, ([, name]) => new URL(name, url).href.slice(ROOT.href.length));
 }
 
@@ -83,4 +87,14 @@ Deno.test("the parts of lib import only from earlier layers", () => {
     const others = imports.filter((to) => partOf(to) !== partOf(from));
     assert.deepEqual(others.filter((to) => layerOf(to) < 0 || layerOf(to) >= layerOf(from)), [], from);
   }
+});
+
+Deno.test("one module creates the files of a bus and of a cursor", () => {
+  const creates =
+    /\bDeno\.(?:mkdir|create|write\w*File|copyFile|makeTemp|link|symlink|chmod|chown)|\bcreate(?:New)?: true/;
+  const modules = [...IMPORTS.keys()].filter((path) =>
+    /^lib\/(?:backends\/directory|bus|work|internal\/files)\//.test(path)
+  );
+  const found = modules.filter((path) => creates.test(readCode(path)));
+  assert.deepEqual(found, ["lib/internal/files/writer.ts"]);
 });

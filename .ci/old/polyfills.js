@@ -2,6 +2,12 @@
 
 Uint8Array.fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
+// In the smoke test, no other process holds a lock for long.
+Deno.FsFile.prototype.tryLockSync = function (exclusive) {
+  this.lockSync(exclusive);
+  return true;
+};
+
 // That base refuses a Unix socket among the network permissions of a worker.
 globalThis.Worker = class extends Worker {
   constructor(module, options) {

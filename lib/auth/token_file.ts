@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../internal/files/locked_file.ts";
+import { openLocked, readLocked, writeLocked } from "../internal/files/locked_file.ts";
 import { followOwnLink } from "../internal/files/own_link.ts";
-import { directoryOf, syncPath } from "../internal/files/paths.ts";
+import { PRIVATE_FILE } from "../internal/files/writer.ts";
 import { hashOf, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */
@@ -93,12 +93,8 @@ async function rewrite(path: string, change: (text?: string, mode?: number) => s
   const before = file && readLocked(file);
   const text = change(before, old?.mode ?? undefined);
   if (text === before) return;
-  using _ = replaceLocked(target, text.trim() === "" ? HEADER : text, (from, to) => {
-    Deno.chmodSync(from, old === undefined ? 0o600 : (old.mode ?? 0) & KEPT_MODE);
-    if (old === undefined) return moveWhereNoneIs(from, to);
-    const { uid, gid } = Deno.statSync(from);
-    if (old.uid !== uid || old.gid !== gid) Deno.chownSync(from, old.uid, old.gid);
-    Deno.renameSync(from, to);
-  });
-  syncPath(directoryOf(target));
+  const content = text.trim() === "" ? HEADER : text;
+  if (old === undefined) return writeLocked(target, content, PRIVATE_FILE, "create").close();
+  const permissions = { uid: old.uid, gid: old.gid, mode: (old.mode ?? 0) & KEPT_MODE, isRequired: true };
+  writeLocked(target, content, permissions, "replace").close();
 }

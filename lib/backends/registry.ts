@@ -6,7 +6,7 @@
 import { quoteAddress } from "../bus/address.ts";
 import type { Backend } from "../bus/backend.ts";
 import { BusError } from "../bus/errors.ts";
-import { directory, directoryPath } from "./directory/backend.ts";
+import { directory, type DirectoryOptions, directoryPath } from "./directory/backend.ts";
 import { hub } from "../hub/backend.ts";
 import { iroh } from "../iroh/backend.ts";
 import { memory } from "./memory/backend.ts";
@@ -17,7 +17,7 @@ import { redis } from "./redis/backend.ts";
 import type { RedisOptions } from "./redis/options.ts";
 
 /** Options of a bus that are not in its address. Each backend uses its own and ignores the others. */
-export type BusOptions = NatsOptions & RedisOptions;
+export type BusOptions = DirectoryOptions & NatsOptions & RedisOptions;
 
 /** All backends, in the order in which the help lists them. */
 export const BACKENDS: readonly Backend<BusOptions>[] = [directory, memory, ninep, hub, iroh, nats, redis];

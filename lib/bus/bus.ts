@@ -14,9 +14,9 @@ import type { Jobs, WorkGroups, WorkOptions } from "./work.ts";
 /** Where events are published. */
 export interface Publisher extends AsyncDisposable {
   /**
-   * Publishes one event. When the promise resolves, the bus has the whole event. Events keep the order of the calls,
-   * even if the caller does not wait for each. There is one exception: a directory may store an event with a
-   * `deduplicationId` after the events of later calls.
+   * Publishes one event. When the promise resolves, the bus has the whole event. In a directory, it then survives a
+   * power cut. Events keep the order of the calls, even if the caller does not wait for each. There is one exception: a
+   * directory may store an event with a `deduplicationId` after the events of later calls.
    *
    * @param topic the event's topic
    * @param payload at most 10 MiB; a string is written as UTF-8
@@ -27,6 +27,13 @@ export interface Publisher extends AsyncDisposable {
    * @throws {BusError} If the bus did not take the event. Then no subscriber receives any of it.
    */
   publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
+
+  /**
+   * Publishes one event, for a caller that has several in flight and must stop at its first error. It throws at once
+   * if it refuses the event. If an event cannot be stored, the enqueued ones that wait behind it fail, too.
+   * `undefined` if the bus cannot promise that.
+   */
+  enqueue?(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
 
   /** Releases what the publisher holds. Published events stay. */
   close(): Promise<void>;
@@ -129,10 +136,10 @@ export interface Bus extends Publisher {
 /** Options of a published event. */
 export interface PublishOptions {
   /**
-   * Whether to wait until the event would survive a power cut. Only a directory bus supports this. It then needs read
-   * permission for its parent directory.
+   * Whether a directory waits until the event would survive a power cut. With `false`, a cut in the next half minute
+   * can remove the event, empty it, or strip its headers. Other backends ignore it: their server decides.
    *
-   * @default {false}
+   * @default {true}
    */
   readonly sync?: boolean;
   /** Identities of the buses that the event has been on before, at most 64: {@linkcode BusEvent.via}. */

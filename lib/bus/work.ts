@@ -82,7 +82,10 @@ export interface WorkOptions extends GroupSettings {
    * @default {0}
    */
   readonly graceMs?: number;
-  /** Whether the group's records survive a power cut. Only a directory bus supports this. `@default {false}` */
+  /**
+   * Whether the answer to a job waits until it would survive a power cut, in a directory. With `false`, a cut can
+   * repeat the last jobs. `@default {true}`
+   */
   readonly sync?: boolean;
   /** Cancels the worker when it is aborted. */
   readonly signal?: AbortSignal;

@@ -57,17 +57,24 @@ export async function* inputPieces(): AsyncGenerator<Uint8Array> {
  * @throws {CommandError} If it cannot be read.
  */
 export async function* inputLines(): AsyncGenerator<Uint8Array> {
+  for await (const lines of inputLineBatches()) yield* lines;
+}
+
+/** Reads the lines of standard input in batches of those that have arrived together. Each is valid until the next. */
+export async function* inputLineBatches(): AsyncGenerator<Uint8Array[]> {
   let begun: Uint8Array[] = [];
   for await (const piece of inputPieces()) {
+    const lines: Uint8Array[] = [];
     let start = 0;
     for (let end; (end = piece.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
       const line = piece.subarray(start, end);
-      yield begun.length === 0 ? line : concatenated([...begun, line]);
+      lines.push(begun.length === 0 ? line : concatenated([...begun, line]));
       begun = [];
     }
     if (start < piece.length) begun.push(piece.slice(start));
+    yield lines;
   }
-  if (begun.length > 0) yield concatenated(begun);
+  if (begun.length > 0) yield [concatenated(begun)];
 }
 
 function inputError(error: unknown): CommandError {

@@ -60,10 +60,11 @@ const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working
  * @returns such as `permission denied` or `no space left on device`
  */
 export function reasonOf(error: unknown, directory?: string): string {
+  // A query of Deno's permissions throws this as a string.
+  if (CWD_REMOVED.test(messageOf(error))) return "the working directory has been removed; change to another one";
   if (!(error instanceof Error)) return String(error);
   const missing = missingPermission(error.message, directory);
   if (missing !== undefined) return missing;
-  if (CWD_REMOVED.test(error.message)) return "the working directory has been removed; change to another one";
   const reason = /^(.+?) \(os error \d+\)/.exec(error.message)?.[1];
   if (reason === undefined) return error.message;
   if (error.name === "NotADirectory") return "it is not a directory";

@@ -235,12 +235,14 @@ async function copy(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrde
   }
   const topic = wordOfTopic(event.topic);
   checkOrder();
-  await target.bus.publish(topic, payload, {
+  const options = {
     via: [...via, from],
     headers,
     time: originalTime,
     deduplicationId: originalId(event, from),
-  });
+  };
+  // If an event fails, those behind it must not overtake its retry.
+  await (target.bus.enqueue?.(topic, payload, options) ?? target.bus.publish(topic, payload, options));
 }
 
 /**

@@ -21,6 +21,8 @@ export interface GroupDatabase {
    * @param change may be called several times
    */
   write<Result>(change: () => Result): Promise<Result>;
+  /** Resolves when the transactions so far would survive a power cut, if the database is on a disk. */
+  sync?(): Promise<void>;
 }
 
 /** The place of a group among the events of its bus. */
@@ -63,8 +65,6 @@ export interface GroupHost {
   open(): Promise<GroupDatabase | undefined>;
   /** Opens the database, which is created if it is missing. */
   create(): Promise<GroupDatabase>;
-  /** Makes the changes from now on survive a power cut, if the database is on a disk. */
-  sync?(): void;
 
   /** Resolves when the methods below know each event that has been published. */
   update(): Promise<void>;

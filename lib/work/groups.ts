@@ -198,7 +198,7 @@ export class StoredGroups implements WorkGroups {
       let count = 0;
       for (let at = 0; at < ids.length; at += PAGE) {
         if (isTurnOver()) await yieldToEventLoop();
-        count += await store.write(() => ids.slice(at, at + PAGE).filter(apply).length);
+        count += await store.writeDurably(() => ids.slice(at, at + PAGE).filter(apply).length);
       }
       if (action === "cancel") await tidy(store.announce());
       return count;
@@ -206,16 +206,16 @@ export class StoredGroups implements WorkGroups {
   }
 
   pause(name: string): Promise<void> {
-    return this.#useGroup(name, (store) => store.write(() => store.setPaused(name, true)));
+    return this.#useGroup(name, (store) => store.writeDurably(() => store.setPaused(name, true)));
   }
 
   resume(name: string): Promise<void> {
-    return this.#useGroup(name, (store) => store.write(() => store.setPaused(name, false)));
+    return this.#useGroup(name, (store) => store.writeDurably(() => store.setPaused(name, false)));
   }
 
   delete(name: string): Promise<void> {
     return this.#useGroup(name, (store) =>
-      store.write(() => {
+      store.writeDurably(() => {
         const workers = countWorkers(store, store.group(name).name);
         if (workers > 0) throw groupInUse(name, workers);
         store.deleteGroup(name);

@@ -165,6 +165,13 @@ export class JobStore {
     return result;
   }
 
+  /** Runs a transaction, and resolves when it would survive a power cut. */
+  async writeDurably<Result>(change: () => Result): Promise<Result> {
+    const result = await this.write(change);
+    await this.database.sync?.();
+    return result;
+  }
+
   // Groups.
 
   /** Returns all groups, by name. */
@@ -573,6 +580,8 @@ export class JobStore {
         "SELECT * FROM outbox ORDER BY rowid LIMIT 100",
       );
       if (events.length === 0) return;
+      // The end of a job must be stored before an event announces it.
+      await this.database.sync?.();
       for (const { id, topic, payload } of events) await this.#host.publish(topic, payload, { deduplicationId: id });
       await this.write(() => events.forEach(({ id }) => this.#sql.run("DELETE FROM outbox WHERE id = ?", id)));
     }

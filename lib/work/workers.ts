@@ -39,6 +39,8 @@ interface Team {
 interface Worker {
   readonly team: Team;
   readonly jobs: WorkerJobs;
+  /** Whether its answers wait until they would survive a power cut. */
+  readonly syncs: boolean;
   /** `undefined` until it has joined. */
   member?: Member;
 }
@@ -96,6 +98,7 @@ export class Workers {
     const joined = Promise.resolve().then(() => this.#join(worker, filters, options));
     const worker: Worker = {
       team,
+      syncs: options.sync ?? true,
       jobs: new WorkerJobs({
         joined,
         wanted: () => this.#feed(team),
@@ -116,9 +119,9 @@ export class Workers {
     const { team } = worker;
     try {
       const { store, lease } = await (this.#session ??= this.#begin());
-      if (options.sync) this.#host.sync?.();
       if (store.findGroup(team.name) === undefined) await this.#host.update();
       worker.member = await this.#change(() => store.join(team.name, filters, options, lease.key));
+      await this.#sync(worker, store);
       if (!team.isFollowing && !team.ended.signal.aborted) this.#follow(team, store);
       await this.#host.update();
     } catch (error) {
@@ -251,6 +254,15 @@ export class Workers {
     });
   }
 
+  /** Waits for the disk, unless the worker has opted out. Later transactions share the next sync. */
+  async #sync({ syncs }: Worker, { database }: JobStore): Promise<void> {
+    try {
+      if (syncs) await database.sync?.();
+    } catch (error) {
+      throw failureOf(this.#host, error);
+    }
+  }
+
   async #changeAll(): Promise<void> {
     this.#isChanging = true;
     while (this.#changes.length > 0 || this.#hungry.size > 0) {
@@ -299,7 +311,7 @@ export class Workers {
     for (const job of taken) {
       // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
       if (isTurnOver()) await yieldToEventLoop();
-      this.#deliver(job);
+      this.#deliver(job, store);
     }
   }
 
@@ -325,7 +337,7 @@ export class Workers {
 
   // Jobs.
 
-  #deliver({ worker, member, row }: Taken): void {
+  #deliver({ worker, member, row }: Taken, store: JobStore): void {
     const { team, jobs } = worker;
     // A worker that leaves gives back all its jobs.
     if (!team.workers.has(worker)) return;
@@ -337,6 +349,7 @@ export class Workers {
       this.#feed(team);
       await recorded;
       if (this.#held.get(row.number) === held) this.#held.delete(row.number);
+      await this.#sync(worker, store);
     };
     const held = { id: row.id, worker, stop: new AbortController() };
     this.#held.set(row.number, held);

@@ -20,7 +20,7 @@ Deno.test("each mem: bus has an identity of its own, and a directory keeps its i
   assert.equal(await memory.identity(), identities[0]);
   assert.equal(await new DirectoryBus(path).identity(), identities[2]);
   assert.equal(Deno.readTextFileSync(`${path}/id`), `${identities[2]}\n`);
-  assert.deepEqual([...Deno.readDirSync(`${path}/tmp`)], []);
+  assert.deepEqual(Array.from(Deno.readDirSync(path), ({ name }) => name), ["id"]);
   // The identity moves with the directory.
   Deno.renameSync(path, `${directory.path}/b`);
   assert.equal(await new DirectoryBus(`${directory.path}/b`).identity(), identities[2]);

@@ -11,7 +11,10 @@ Deno.test("ollie reports a directory that it may not write to", async () => {
   for (const path of [`${bus}/tmp`, `${bus}/events`]) {
     Deno.chmodSync(path, 0o555);
     const { code, stderr } = await ollie(["pub", "-d", "blue", bus, "color"], { under: AS_OTHERS });
-    assert.deepEqual([code, stderr], [1, `ollie pub: cannot publish to ${bus}: permission denied\n`]);
+    assert.deepEqual([code, stderr], [
+      1,
+      `ollie pub: cannot publish to ${bus}: permission denied; ollie doctor checks the permissions of a bus\n`,
+    ]);
     assert.equal((await ollie(["sub", bus], { under: AS_OTHERS })).stdout, "red");
     Deno.chmodSync(path, 0o755);
   }
@@ -83,15 +86,16 @@ Deno.test("ollie pub reports that a relative BUS is gone when the working direct
   using directory = temporaryDirectory();
   const { stdout, stderr } = await shell(
     `mkdir gone; cd gone; mkfifo ../lines
-     ollie pub -l -v ./bus < ../lines & exec 3> ../lines
-     echo one >&3; until ls bus/events/*_event > ../published 2>/dev/null; do sleep 0.01; done
+     ollie pub -l -v ./bus < ../lines > ../published & exec 3> ../lines
+     echo one >&3; until grep _event ../published; do sleep 0.01; done
      rm -r ../gone; echo two >&3; exec 3>&-; wait $!; echo "status $?"`,
     { cwd: directory.path },
   );
   assert.match(stdout, /^\S+_event\nstatus 1\n$/);
   assert.equal(
     stderr,
-    "ollie pub: line 2: cannot publish to ./bus: the working directory has been removed; change to another one\n",
+    "ollie pub: line 2: cannot publish to ./bus: the working directory has been removed; change to another one; " +
+      "the lines before it were published\n",
   );
 });
 

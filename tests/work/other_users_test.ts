@@ -40,7 +40,7 @@ Deno.test("a worker writes nothing behind a link in the place of its files", asy
     Deno.writeTextFileSync(victim, "");
     Deno.removeSync(file);
     Deno.symlinkSync(victim, file);
-    await assert.rejects(bus.work("g").next(), /their database is a link/);
+    await assert.rejects(bus.work("g").next(), /groups\*\.db\S* is a link/);
     assert.equal(Deno.readTextFileSync(victim), "");
   }
 });

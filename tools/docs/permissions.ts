@@ -23,11 +23,6 @@ export const USES: readonly Use[] = [
     flags: { read: "/tmp/a", write: "/tmp/a" },
   },
   {
-    args: "pub --sync /tmp/a color",
-    may: "the same",
-    flags: { read: "/tmp", write: "/tmp/a" },
-  },
-  {
     args: "sub /tmp/a",
     may: "the same",
     flags: { read: "lib,/tmp/a" },

@@ -6,8 +6,14 @@
 import type { Backend } from "../../bus/backend.ts";
 import { BusError } from "../../bus/errors.ts";
 
+/** Options of a directory that are not in its address. */
+export interface DirectoryOptions {
+  /** The default of the option `sync`, of each event and each worker in a directory. `@default {true}` */
+  readonly sync?: boolean;
+}
+
 /** A directory as a bus. */
-export const directory: Backend = {
+export const directory: Backend<DirectoryOptions> = {
   name: "directory",
   summary: "a directory, which needs nothing running",
   addresses: ["PATH", "dir:PATH"],
@@ -16,7 +22,7 @@ export const directory: Backend = {
     `An event is a file in PATH/events. The directory is made when the first event is published, and keeps all events until
 they are removed, for example by ollie prune. A PATH that looks like another address is written dir:PATH.
 
-Only a directory takes --sync, and the --retain of a server.`,
+Only a directory takes --no-sync, and the --retain of a server.`,
   needsDeno: true,
   isShared: true,
   options: {},
@@ -25,7 +31,8 @@ Only a directory takes --sync, and the --retain of a server.`,
     ["ollie sub -m /tmp/a", "print all events and wait for more"],
   ],
   access: (address) => ({ directories: [directoryPath(address)] }),
-  open: async (address) => new (await import("./directory_bus.ts")).DirectoryBus(directoryPath(address)),
+  open: async (address, { sync }) =>
+    new (await import("./directory_bus.ts")).DirectoryBus(directoryPath(address), { sync }),
 };
 
 /**

@@ -5,6 +5,7 @@
  * DIR/tmp/      events being written
  * DIR/events/   published events: <time>_<topic>
  * DIR/index/    the order in which the events arrived; it can be removed at any time
+ * DIR/pruned    the last events that prune has removed
  * DIR/id        the identity of the bus
  * DIR/via/      the buses that an event has been on, if a link has copied it
  * DIR/headers/  the headers of an event, if it has some
@@ -24,6 +25,7 @@ import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { EventCatalog, TopicCount } from "../../bus/catalog.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
+import { BusEvent, type EventParts } from "../../bus/event/event.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import type { Clock } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
@@ -51,6 +53,8 @@ import { DirectoryHost } from "./work/directory_host.ts";
 export interface DirectoryBusOptions {
   /** Returns the time. `@default {systemClock}` */
   readonly clock?: Clock;
+  /** The default of the option `sync`, of each event and each worker. `@default {true}` */
+  readonly sync?: boolean;
   /**
    * Receives the progress while the index is brought up to date, which takes seconds in a large directory.
    *
@@ -100,6 +104,7 @@ export class DirectoryBus extends AbstractBus {
   readonly #host: DirectoryHost;
   readonly #workers: Workers;
   readonly #path: string;
+  readonly #sync: boolean | undefined;
   readonly #onProgress: DirectoryBusOptions["onProgress"];
   readonly #subscriptions = new Set<DirectorySubscription>();
   readonly #beginning = new Set<DirectorySubscription>();
@@ -124,13 +129,18 @@ export class DirectoryBus extends AbstractBus {
   constructor(path: string, options: DirectoryBusOptions = {}) {
     super();
     this.#path = path;
+    this.#sync = options.sync;
     this.#onProgress = options.onProgress;
     this.#reader = this.#newReader(async () => await trySharedIndex(path) ?? indexInMemory(path));
     this.#fallback = this.#newReader(() => Promise.resolve(indexInMemory(path)));
     this.#files = new EventFiles(path);
     this.#events = new SharedEvents((name) => this.#files.read(name));
     this.catalog = new DirectoryCatalog(path, this.#files, this.#ask);
-    this.#publisher = new CompletePublisher(path, options.clock);
+    this.#publisher = new CompletePublisher(path, {
+      clock: options.clock,
+      sync: options.sync,
+      onRenamed: (event) => this.#reportOwnEvent(event),
+    });
     this.later = this.#publisher.delayed;
     const isStalled = () => this.#reader.follower.stall !== undefined;
     this.#host = new DirectoryHost({
@@ -147,7 +157,7 @@ export class DirectoryBus extends AbstractBus {
   }
 
   /**
-   * Publishes one event.
+   * Publishes one event. It resolves when the event would survive a power cut. Concurrent calls share their syncs.
    *
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
@@ -155,14 +165,26 @@ export class DirectoryBus extends AbstractBus {
    * @throws {BusError} If the event cannot be written. Then no part of it is left.
    */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    return await this.#submit("publish", topic, payload, options);
+  }
+
+  /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
+  enqueue(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    return this.#submit("enqueue", topic, payload, options);
+  }
+
+  #submit(how: "publish" | "enqueue", topic: string, payload: Uint8Array | string, options?: PublishOptions) {
     checkTopic(topic);
-    const { id, time, isNew } = await this.#publisher.publish(topic, checkedPayload(topic, payload), options);
-    if (isNew) {
-      this.#reader.follower.published(id);
-      for (const subscription of this.#beginning) subscription.firstPublished ??= id;
-    }
-    if (options?.due !== undefined || options?.cron !== undefined) this.#dueSchedule?.look();
-    return { id, time };
+    const bytes = checkedPayload(topic, payload);
+    // The caller may change its bytes before they are written.
+    const publishing = this.#publisher[how](topic, bytes === payload ? new Uint8Array(bytes) : bytes, options);
+    const isDelayed = options?.due !== undefined || options?.cron !== undefined;
+    return isDelayed ? publishing.finally(() => this.#dueSchedule?.look()) : publishing;
+  }
+
+  #reportOwnEvent(event: EventParts): void {
+    this.#reader.follower.published(new BusEvent(event));
+    for (const subscription of this.#beginning) subscription.firstPublished ??= event.id;
   }
 
   /**
@@ -191,14 +213,19 @@ export class DirectoryBus extends AbstractBus {
     cursor?: SubscribeOptions["cursor"],
   ): Subscription {
     return this.#subscribe(filters, { ...options, cursor }, (name) => {
+      const own = this.#reader.follower.findOwnEvent(name);
       // A single subscription reads each event only once.
-      return this.#subscriptions.size > 1 ? this.#events.read(name) : this.#files.read(name);
+      return own ?? (this.#subscriptions.size > 1 ? this.#events.read(name) : this.#files.read(name));
     });
   }
 
   /** Adds a worker to a work group. The directory is created if it is missing. */
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    return this.#workers.work(group, filters, { worker: `process ${Deno.pid}`, ...options });
+    return this.#workers.work(group, filters, {
+      worker: `process ${Deno.pid}`,
+      ...options,
+      sync: options.sync ?? this.#sync,
+    });
   }
 
   #subscribe(filters: readonly string[], options: SubscribeOptions, read: EventFiles["read"]): Subscription {

@@ -11,14 +11,16 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
+import type { BusEvent } from "../../bus/event/event.ts";
 import type { Timer } from "../../bus/event/time.ts";
-import { warn } from "../../bus/subscription/subscription.ts";
+import { queuedBytes, warn } from "../../bus/subscription/subscription.ts";
 import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import { isSame } from "../../internal/files/plain_file.ts";
 import { isLocked, lacksRoom } from "../../internal/sqlite.ts";
-import { isDamaged, LOCKED, PlantedFileError } from "./index/database.ts";
+import { PlantedFileError } from "./database_file.ts";
+import { isDamaged, LOCKED } from "./index/database.ts";
 import type { EventIndex, Head, Row } from "./index/event_index.ts";
 import { addAll, freshnessNow, isFresh, list, type ListingOptions, refresh, whenUnlocked } from "./index/listing.ts";
 import { isOnNetwork } from "./index/open.ts";
@@ -52,6 +54,9 @@ const LISTING_MS = 0.005;
 
 /** Number of times in a row that the index or the directory may be removed or damaged while it is opened. */
 const MAX_FAILURES = 5;
+
+/** Maximum bytes of this process's events that are kept until their watch events come. */
+const MAX_OWN_BYTES = 4 * 1024 * 1024;
 
 /** Number of rows that are read at once. */
 export const PAGE = 256;
@@ -91,6 +96,9 @@ export class Follower {
   /** Names from watch events that may be new, and others that may be gone. */
   #appeared: string[] = [];
   #vanished: string[] = [];
+  /** The events of this process whose watch events have yet to come, and the bytes added since it was empty. */
+  readonly #own = new Map<string, BusEvent>();
+  #ownBytes = 0;
   #isFlushDue = false;
   #flushedAt = -Infinity;
   #flushing: Promise<void> | undefined;
@@ -157,8 +165,20 @@ export class Follower {
   }
 
   /** Reports an event of this process without waiting for its watch event. */
-  published(name: string): void {
-    if (this.#watcher !== undefined) this.#named(name);
+  published(event: BusEvent): void {
+    if (this.#watcher === undefined) return;
+    if (this.#own.size === 0) this.#ownBytes = 0;
+    if ((this.#ownBytes += queuedBytes(event)) > MAX_OWN_BYTES) {
+      this.#own.clear();
+    } else {
+      this.#own.set(event.id, event);
+    }
+    this.#named(event.id);
+  }
+
+  /** Returns an event that this process has published a moment ago, so that its files need not be read back. */
+  findOwnEvent(name: string): BusEvent | undefined {
+    return this.#own.get(name);
   }
 
   /** Handles an error of an index. If a new one does not mend it, the listener learns of it. */
@@ -287,7 +307,7 @@ export class Follower {
     if (isOnNetwork(this.#bus, events)) return void (this.#watched = events);
     try {
       this.#watcher = new DirectoryWatcher(`${this.#bus}/events`, index.database.directory, {
-        appeared: (name) => this.#named(name),
+        appeared: (name) => this.#own.delete(name) || this.#named(name),
         vanished: (name) => this.#vanished.push(name),
         changed: () => this.#lookIn(BARRIER_PERIOD_MS),
         dropped: () => this.#doubt(),
@@ -308,12 +328,14 @@ export class Follower {
     this.#watcher?.close();
     this.#watcher = this.#watched = undefined;
     this.#listed = { stamp: "", due: 0 };
+    this.#own.clear();
     this.#appeared = [];
     this.#vanished = [];
     this.#isInDoubt = true;
   }
 
   #doubt(): void {
+    this.#own.clear();
     this.#isInDoubt = true;
     this.#appeared = [];
     this.#vanished = [];
@@ -348,8 +370,10 @@ export class Follower {
       index.database.verify();
       const names: string[] = [];
       // A known name was numbered by another process, or has been renamed away.
-      for (const name of this.#appeared.splice(0, PAGE)) (index.has(name) ? this.#vanished : names).push(name);
-      await addAll(index, names, signal);
+      for (const name of this.#appeared.splice(0, PAGE)) {
+        (!this.#own.has(name) && index.has(name) ? this.#vanished : names).push(name);
+      }
+      await addAll(index, names, signal, this.#own);
       await this.#report();
       if (isTurnOver()) await yieldToEventLoop();
     }

@@ -9,7 +9,7 @@ import { isIdentity, newIdentity } from "../../bus/identity.ts";
 import { reasonOf } from "../../internal/errors.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import { readPlainText, TooLargeError } from "../../internal/files/plain_file.ts";
-import { makePart } from "./layout.ts";
+import { createPath, inheritPermissions, putFile } from "../../internal/files/writer.ts";
 
 /** Maximum bytes of the file. Another user may have written any number. */
 const MAX_BYTES = 1000;
@@ -55,16 +55,11 @@ function read(path: string): string {
 
 /** Creates the file, unless another process does so at the same moment. Returns its content. */
 function create(bus: string, path: string): string {
-  // Prune removes what a killed process leaves in tmp/.
-  makePart(bus, "tmp");
-  const temporary = `${bus}/tmp/id.${crypto.randomUUID()}`;
-  Deno.writeTextFileSync(temporary, `${newIdentity()}\n`, { createNew: true });
+  createPath(bus);
   try {
-    Deno.linkSync(temporary, path);
+    putFile(path, `${newIdentity()}\n`, inheritPermissions(Deno.statSync(bus), "file"), "create").close();
   } catch (error) {
     if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
-  } finally {
-    Deno.removeSync(temporary);
   }
   return read(path);
 }

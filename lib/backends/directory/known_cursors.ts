@@ -9,9 +9,9 @@
  */
 import { hashesOf } from "../../internal/text/hash.ts";
 import { timeAt } from "../../bus/event/time.ts";
-import { writeAllSync } from "../../internal/bytes.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import { readPlainText } from "../../internal/files/plain_file.ts";
+import { createFile, inheritPermissions, isGranted } from "../../internal/files/writer.ts";
 import { checkPart, fewFilesIn, makePart } from "./layout.ts";
 
 /** Maximum bytes of a file: the length of the longest path that Linux takes. */
@@ -38,18 +38,19 @@ export interface KnownCursor {
  * @param cursor the path of the cursor, which exists
  */
 export function recordCursor(bus: string, cursor: string): void {
-  // Without this, Deno might ask the user for the permission.
-  if (Deno.permissions.querySync({ name: "write", path: bus }).state !== "granted") return;
+  if (!isGranted("write", bus)) return;
   try {
     // A subscriber does not create the bus.
     checkPart(bus, "events");
     const path = Deno.realPathSync(cursor);
     const name = hashesOf(path, 0).map((hash) => (hash >>> 0).toString(16).padStart(8, "0")).join("");
-    if (unlessMissing(() => Deno.lstatSync(`${bus}/cursors/${name}`)) !== undefined) return;
-    makePart(bus, "cursors");
+    const file = `${bus}/cursors/${name}`;
+    const permissions = inheritPermissions(makePart(bus, "cursors"), "file");
+    if (pathIn(file) === path) return;
+    // A power cut may have left it empty.
+    unlessMissing(() => Deno.removeSync(file));
     removeOldFiles(bus);
-    using file = Deno.openSync(`${bus}/cursors/${name}`, { write: true, createNew: true });
-    writeAllSync(file, path);
+    createFile(file, path, permissions).close();
   } catch {
     // Another user may own the directory.
   }

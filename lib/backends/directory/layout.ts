@@ -8,7 +8,7 @@
  * @module
  */
 import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
-import { setMode } from "../../internal/files/plain_file.ts";
+import { createDirectory, createPath, inheritPermissions } from "../../internal/files/writer.ts";
 
 /** A directory within a bus's directory. Check `work` before a directory in it. */
 export type Part =
@@ -19,14 +19,12 @@ export type Part =
   | "keys"
   | "deliveries"
   | "cursors"
+  | "index"
   | "later"
   | "recurring"
   | `recurring/${string}`
   | "work"
   | "work/workers";
-
-/** The beginning of a name in `recurring/` while an event is added or cancelled. A killed process leaves it there. */
-export const UNFINISHED = "unfinished-";
 
 /**
  * Size of a directory that {@linkcode fewFilesIn} reads, in bytes: some thousand files, which depends on the file
@@ -39,10 +37,6 @@ const MAX_DIRECTORY_BYTES = 256 * 1024;
  * systems count in steps of two seconds.
  */
 export const SETTLED_MS = 2000;
-
-/** The set-group-ID bit of a directory, and the permission bits of the group. */
-const SET_GROUP = 0o2000;
-const GROUP_BITS = 0o070;
 
 /**
  * Checks a part of a bus.
@@ -81,59 +75,27 @@ export function fewFilesIn(path: string): Deno.DirEntry[] {
  * @param part the name of the part
  * @throws {Error} If another kind of file is in its place.
  */
-export function makePart(bus: string, part: Part): void {
+export function makePart(bus: string, part: Part): Deno.FileInfo {
+  const existing = unlessMissing(() => checkPart(bus, part));
+  if (existing !== undefined) return existing;
+  const path = `${bus}/${part}`;
   try {
-    makeDirectory(`${bus}/${part}`);
+    createPath(bus);
   } catch (error) {
-    // If the path leads through a link without a target, `mkdir` reports that it exists, and `lstat` that it does not.
     if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
-    unlessMissing(() => checkPart(bus, part));
-    throw new Error(`${bus}/${part} is not a directory, or is behind a link without a target`);
+    throw new Error(`${path} is not a directory, or is behind a link without a target`);
   }
-  checkPart(bus, part);
+  // A user who can open a database can lock it for ever.
+  const kind = part === "index" || part === "work" ? "writers' directory" : "directory";
+  const permissions = inheritPermissions(Deno.statSync(directoryOf(path)), kind);
+  // A user who may not enter `events/` must not find headers and delayed events either.
+  const events = unlessMissing(() => Deno.lstatSync(`${bus}/events`))?.mode ?? 0o777;
+  const hidden = (~events & 0o011) * 0o7;
+  createDirectory(path, { ...permissions, mode: permissions.mode & ~hidden });
+  return checkPart(bus, part);
 }
 
-/**
- * Creates a directory and its missing parents. If the parent has the set-group-ID bit, the new directory gives the
- * group the same permissions as the parent, with any umask.
- */
-function makeDirectory(path: string): void {
-  const parent = directoryOf(path);
-  try {
-    Deno.mkdirSync(path);
-  } catch (error) {
-    if (error instanceof Deno.errors.AlreadyExists && isDirectory(path)) return;
-    if (!(error instanceof Deno.errors.NotFound) || parent === path) throw error;
-    makeAround(parent.length > 1 ? parent.slice(0, -1) : parent, path);
-  }
-  try {
-    inheritGroup(path, parent);
-  } catch {
-    // This program may not read the parent, or the file system has no permissions. Then the umask decides.
-  }
-}
-
-/** Creates a directory and its missing parent. */
-function makeAround(parent: string, path: string): void {
-  try {
-    makeDirectory(parent);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotCapable)) throw error;
-  }
-  // Deno lets a program create the missing parents of a directory that it may write to, but only together with the
-  // directory.
-  Deno.mkdirSync(path, { recursive: true });
-}
-
-/** Copies the group's permissions from the parent to a new directory. */
-function inheritGroup(path: string, parent: string): void {
-  const made = Deno.lstatSync(path);
-  const { mode } = Deno.statSync(parent);
-  if (mode === null || made.mode === null || (mode & SET_GROUP) === 0) return;
-  const wanted = made.mode | (mode & GROUP_BITS);
-  if (made.isDirectory && wanted !== made.mode) setMode(path, made, wanted & 0o7777);
-}
-
-function isDirectory(path: string): boolean {
-  return unlessMissing(() => Deno.statSync(path))?.isDirectory === true;
+/** Whether a publisher is writing an event under a name, or has done so. The sidecar files of that name are its own. */
+export function isNameInUse(bus: string, name: string): boolean {
+  return ["tmp", "events"].some((part) => unlessMissing(() => Deno.lstatSync(`${bus}/${part}/${name}`)) !== undefined);
 }

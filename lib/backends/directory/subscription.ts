@@ -19,7 +19,14 @@ import { isOutOfFiles } from "../../internal/errors.ts";
 import type { EventFiles } from "./event_files.ts";
 import { type Follower, PAGE } from "./follower.ts";
 import type { EventIndex, Query, Row } from "./index/event_index.ts";
-import { formatPosition, isBelowFloor, parsePosition, type Place, reachOf, type Selection } from "./index/position.ts";
+import {
+  formatPosition,
+  isBelowFloor,
+  locatePosition,
+  parsePosition,
+  type Place,
+  type Selection,
+} from "./index/position.ts";
 import { keyBefore, keyOf, parseName, timeOf } from "./name.ts";
 
 /** Time until an event is read again if this process had too many open files, in milliseconds. */
@@ -199,19 +206,21 @@ export class DirectorySubscription extends PulledSubscription {
     return latest.sort(this.#options.resumable ? (a, b) => a.seq - b.seq : (a, b) => a.key < b.key ? -1 : 1);
   }
 
-  /** Continues at a position, or with all stored events if the index does not know the position. */
+  /** Continues at a position. If the index has lost the rows before it, their events are repeated. */
   #resume(index: EventIndex, place: Place, { head }: Follower): void {
     this.#index = index;
     this.#rows.clear();
     this.#queuedKey = undefined;
-    if (index.vouchesFor(reachOf(place))) {
-      this.#queued = place.seq;
-      return;
-    }
-    this.#place = { epoch: head.epoch, seq: this.#queued = 0, selection: { upTo: head.seq } };
+    const found = locatePosition(index, place);
+    this.#place = found ?? { epoch: head.epoch, seq: 0, selection: { upTo: head.seq } };
+    this.#queued = this.#place.seq;
+    if (found === place) return;
     this.#lostPlace = new GapError(this.#bus, { after: undefined, until: { id: "", time: formatTime(systemClock()) } });
-    this.#lostPlace.message = `${this.#bus}: its index does not know the subscriber's position, since it is new or ` +
-      "from a backup; all stored events follow, some may be repeats, and removed ones are not reported";
+    this.#lostPlace.message = found === undefined
+      ? `${this.#bus}: its index does not know the subscriber's position, since it is new or from a backup; ` +
+        "all stored events follow, some may be repeats, and removed ones are not reported"
+      : `${this.#bus}: its index has lost its last entries, by a power cut or a restore; ` +
+        "the stored ones of these events follow, and some may be repeats";
   }
 
   override get position(): Position | undefined {

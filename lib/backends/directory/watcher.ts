@@ -7,8 +7,8 @@
  * @module
  */
 import { waitAtMost } from "../../internal/async/timers.ts";
-import { unlessMissing } from "../../internal/files/paths.ts";
 import { watchDirectory } from "../../internal/files/watch_directory.ts";
+import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../internal/files/writer.ts";
 import { ownText } from "../../internal/text/own_text.ts";
 import { parseName } from "./name.ts";
 
@@ -62,7 +62,7 @@ export class DirectoryWatcher {
     try {
       // Deno opens each file that changes in a watched directory. That would release the locks on the database.
       const barriers = `${index}/barriers`;
-      if (unlessMissing(() => Deno.lstatSync(barriers)) === undefined) Deno.mkdirSync(barriers);
+      createDirectory(barriers, inheritPermissions(Deno.statSync(index), "directory"));
       if (!Deno.lstatSync(barriers).isDirectory) return;
       this.#watch(
         barriers,
@@ -106,7 +106,7 @@ export class DirectoryWatcher {
   #touch(name: string): boolean {
     if (this.#barriers === undefined) return false;
     try {
-      Deno.openSync(`${this.#barriers}/${name}`, { write: true, createNew: true }).close();
+      createFile(`${this.#barriers}/${name}`, "", PRIVATE_FILE).close();
       Deno.removeSync(`${this.#barriers}/${name}`);
       return true;
     } catch {

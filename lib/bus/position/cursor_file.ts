@@ -9,17 +9,25 @@
  * ```
  *
  * The file is replaced atomically when it is opened and when it has grown. In between, each event appends a line, which
- * costs far less. Each line starts with a checksum of itself and all lines before it. A last line without its newline
- * belongs to an event that was being handled when the process was killed, and does not count. Any other wrong line is
- * reported as damage.
+ * costs far less. Appended lines are not synced, so a kill or a power cut can leave any bytes in their place. Each line
+ * starts with a checksum of itself and all lines before it. The cursor ends before the first wrong line, which can
+ * only repeat events.
  *
  * @module
  */
 import { writeAllSync } from "../../internal/bytes.ts";
-import { moveWhereNoneIs, openLocked, readLocked, replaceLocked } from "../../internal/files/locked_file.ts";
+import { openLocked, readLocked, writeLocked } from "../../internal/files/locked_file.ts";
 import { followOwnLink } from "../../internal/files/own_link.ts";
 import { reasonOf } from "../../internal/errors.ts";
-import { directoryOf } from "../../internal/files/paths.ts";
+import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
+import {
+  copyPermissions,
+  inheritPermissions,
+  isGranted,
+  type Permissions,
+  PRIVATE_FILE,
+  STICKY,
+} from "../../internal/files/writer.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 import { BusError } from "../errors.ts";
 
@@ -30,9 +38,6 @@ const ANY_HEADER = /^ollie cursor \d+$/;
 
 /** The file is replaced when the appended lines outnumber the old ones by more than this. */
 const SPARE_LINES = 1000;
-
-/** Matches any start of an appended line. */
-const TORN_LINE = /^(?:[0-9a-f]{0,8}|[0-9a-f]{8} (?:\{[^\0]*)?)$/;
 
 /** The initial value of the checksum, 32-bit FNV-1a. */
 const CHECKSUM_BASIS = 0x811c9dc5;
@@ -67,7 +72,7 @@ export class CursorFile implements Cursor {
       using file = await openLocked(cursor.#path);
       if (file !== undefined) {
         cursor.#load(readLocked(file));
-        cursor.#replace();
+        cursor.#write("replace");
       }
     } catch (error) {
       throw cursor.#failure(error);
@@ -78,8 +83,8 @@ export class CursorFile implements Cursor {
   record(record: CursorRecord): void {
     this.state.add(record);
     try {
-      if (this.#file === undefined) this.#replace(moveWhereNoneIs);
-      else if (this.#appended > SPARE_LINES + this.#kept) this.#replace();
+      if (this.#file === undefined) this.#write("create");
+      else if (this.#appended > SPARE_LINES + this.#kept) this.#write("replace");
       else writeAllSync(this.#file, this.#line(JSON.stringify(record)));
       this.#appended++;
     } catch (error) {
@@ -105,20 +110,17 @@ export class CursorFile implements Cursor {
   /** Restores the state from the file's text. */
   #load(text: string): void {
     const lines = text.split("\n");
-    // After the last newline: nothing, or the line that was being written when the process was killed.
-    const torn = lines.pop() ?? "";
+    // A line without its newline is incomplete.
+    lines.pop();
     const header = lines.shift() ?? "";
     if (!ANY_HEADER.test(header)) throw new Error(`it is damaged: it does not begin with "${HEADER}"; ${REMEDY}`);
     if (header !== HEADER) throw new Error(`another version of Ollie wrote it; ${REMEDY}`);
-    lines.forEach((line, i) => {
+    for (const line of lines) {
       const record = this.#parse(line);
-      if (record === undefined) {
-        throw new Error(`it is damaged: line ${i + 2} does not match its checksum; ${REMEDY}`);
-      }
+      if (record === undefined) break;
       this.state.add(record);
-    });
-    if (!TORN_LINE.test(torn)) throw new Error(`it is damaged: its end does not match its checksum; ${REMEDY}`);
-    if (lines.length === 0) throw new Error(`it is damaged: it ends after its first line; ${REMEDY}`);
+    }
+    if (this.state.reached === undefined) throw new Error(`it is damaged: it has no valid position; ${REMEDY}`);
   }
 
   /** Parses a line; `undefined` if it is not as it was written. */
@@ -136,15 +138,25 @@ export class CursorFile implements Cursor {
     return `${(this.#checksum >>> 0).toString(16).padStart(8, "0")} ${json}\n`;
   }
 
-  /** Replaces the file by one with only the records that are still needed. */
-  #replace(put?: typeof moveWhereNoneIs): void {
+  /** Writes a file with only the records that are still needed. */
+  #write(how: "create" | "replace"): void {
     const records = this.state.compact();
     this.#checksum = CHECKSUM_BASIS;
     this.#appended = 0;
     this.#kept = records.length;
     const text = `${HEADER}\n${records.map((record) => this.#line(JSON.stringify(record))).join("")}`;
-    const file = replaceLocked(this.#path, text, put);
+    const file = writeLocked(this.#path, text, choosePermissions(this.#path), how);
     this.#file?.close();
     this.#file = file;
   }
+}
+
+/** A cursor keeps its permissions. A new one is for the users who could replace it. */
+function choosePermissions(path: string): Permissions {
+  const old = unlessMissing(() => Deno.lstatSync(path));
+  if (old !== undefined) return copyPermissions(old);
+  const parent = directoryOf(path);
+  const directory = isGranted("read", parent) ? unlessMissing(() => Deno.statSync(parent)) : undefined;
+  if (directory === undefined || ((directory.mode ?? 0) & STICKY) !== 0) return PRIVATE_FILE;
+  return inheritPermissions(directory, "writers' file");
 }

@@ -17,6 +17,7 @@ import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { logLine } from "../output/failure.ts";
 import { noteMissingBus } from "../options/missing_bus.ts";
 import { keepPermissions, permissionsFor } from "../sandbox/permissions.ts";
+import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
 import { firstSignal, INTERRUPTED } from "../signals.ts";
 
 const options = {
@@ -25,6 +26,7 @@ const options = {
     value: "FILE",
     help: "resume where the last run with FILE ended; the first run begins with the stored events",
   },
+  ...NO_SYNC_OPTION,
   ...HELP_OPTION,
 } as const;
 
@@ -73,6 +75,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
   const filter = parseFilters(values.event);
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
+  const sync = parseSync(values, pathOfBus(to));
   const [fromOptions, toOptions] = await readLinkOptions(from, to, given);
   const path = pathOfBus(from);
   const source = {
@@ -80,7 +83,7 @@ export async function run(args: readonly string[]): Promise<number> {
     name: from,
     ...path === undefined ? {} : { exists: () => mayExist(path) },
   };
-  const target = { bus: await openBus(to, toOptions), name: to };
+  const target = { bus: await openBus(to, { ...toOptions, sync }), name: to };
   keepPermissions(
     ...permissionsFor(await findBackend(from).access(from)),
     ...permissionsFor(await findBackend(to).access(to)),

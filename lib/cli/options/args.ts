@@ -145,7 +145,7 @@ function unknownOption(spelt: string, table: OptionTable): UsageError {
   return new UsageError(`unknown option ${spelt}${hint === undefined ? "" : `; ${hint}`}`);
 }
 
-/** Options of `nats` and of Mosquitto's clients: their counterparts, and what to do in a subcommand without one. */
+/** Options of other programs, such as `nats`: their counterparts, and what to do in a subcommand without one. */
 const HABITS: readonly (readonly [foreign: readonly string[], own: readonly string[], otherwise?: string])[] = [
   [
     ["--host", "-p", "--port", "-s", "--server", "-L", "--url"],
@@ -162,6 +162,8 @@ const HABITS: readonly (readonly [foreign: readonly string[], own: readonly stri
   [["-C"], ["count"]],
   [["-F", "--raw"], ["format"]],
   [["-H"], ["header"]],
+  // The nearest option would do the opposite.
+  [["--sync"], [], "leave it out: a directory is synced by default"],
 ];
 
 function habitHint(spelt: string, table: OptionTable): string | undefined {

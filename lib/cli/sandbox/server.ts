@@ -21,6 +21,7 @@ import type { OptionTable, OptionValues } from "../options/command.ts";
 import { RETAIN_OPTION } from "../options/limits.ts";
 import { parseOrigin } from "../options/network.ts";
 import { parseBytes, parseCount } from "../options/quantity.ts";
+import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { logLine } from "../output/failure.ts";
 import { LOG_OPTION } from "../output/log.ts";
 import { firstSignal } from "../signals.ts";
@@ -61,6 +62,7 @@ export const SERVER_OPTIONS = {
   "max-connections": { value: "N", help: "accept at most N connections (default: 10000)" },
   "max-message": { value: "BYTES", help: "refuse messages longer than BYTES (default: 1M)" },
   ...RETAIN_OPTION,
+  ...NO_SYNC_OPTION,
   ...LOG_OPTION,
   verbose: { short: "v", help: "report on standard error what the server refuses" },
   ...HELP_OPTION,
@@ -108,7 +110,7 @@ export async function prepareServer(who: string, args: ServerArgs, asked: readon
   // The server of the keys may be the only one that needs --ca.
   const { ca: _ca, ...withoutCa } = given;
   const isCaOfKeys = keysUrl !== undefined && findBackend(address).options.ca === undefined;
-  const bus = await readServedBus(address, isCaOfKeys ? withoutCa : given, values.retain);
+  const bus = await readServedBus(address, isCaOfKeys ? withoutCa : given, values);
   const listeners: Listener[] = [];
   for (const listener of asked) {
     const isFixed = listener.protocol === "9P";

@@ -5,16 +5,18 @@
  *
  * @module
  */
-import { type BusOptions, findBackend } from "../../backends/registry.ts";
+import { type BusOptions, findBackend, pathOfBus } from "../../backends/registry.ts";
 import type { BusAccess } from "../../bus/backend.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { withoutPermission } from "../../internal/errors.ts";
+import { createPath } from "../../internal/files/writer.ts";
 import { hostOfUrl } from "../../internal/network/address.ts";
 import { proxyVariables } from "../../internal/network/proxy.ts";
 import { CommandError } from "../errors.ts";
 import type { GivenOptions } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
 import { parseRetain } from "../options/limits.ts";
+import { parseSync } from "../options/sync.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
 import { INTERRUPTED } from "../signals.ts";
@@ -31,17 +33,22 @@ const END_MS = 10_000;
  *
  * @param address the bus's address
  * @param given options of its backend
- * @param policy the value of `--retain`
+ * @param values the options of a server for a directory
  * @throws {UsageError} If they do not go together.
  * @throws {CommandError} If a file that one of the options names cannot be read.
  */
 export async function readServedBus(
   address: string,
   given: GivenOptions,
-  policy: string | undefined,
+  values: { readonly retain?: string; readonly "no-sync"?: boolean } = {},
 ): Promise<ServedBus> {
   const options: BusOptions = await readBusOptions(address, given);
-  return { address, options, retained: parseRetain(policy, address) };
+  return {
+    address,
+    options,
+    retained: parseRetain(values.retain, address),
+    sync: parseSync(values, pathOfBus(address)),
+  };
 }
 
 /** Options of a sandboxed worker. */
@@ -78,6 +85,7 @@ export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Set
   const { who, module, served, access, settings, transferred, shutDown, signal, log, onReady } = options;
   const backend = findBackend(served.address);
   const others = { hosts: await backend.otherHosts?.(served.address, served.options) };
+  prepareDirectory(pathOfBus(served.address));
   const worker = workerFor(module, await backend.access(served.address), others, ...access);
   let overdue: Timer | undefined;
   try {
@@ -119,6 +127,15 @@ export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Set
   } finally {
     clearTimeout(overdue);
     worker.terminate();
+  }
+}
+
+/** Creates the directory of a bus. The worker may not read its parent, from which it inherits, and cannot sync that. */
+function prepareDirectory(path: string | undefined): void {
+  try {
+    if (path !== undefined) createPath(path);
+  } catch {
+    // The worker meets the same failure, and reports it.
   }
 }
 

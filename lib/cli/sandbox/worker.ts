@@ -30,6 +30,8 @@ export interface ServedBus {
   readonly options: BusOptions;
   /** The limits that the server keeps it within, if it is a directory. */
   readonly retained: Retained | undefined;
+  /** Whether acknowledgements wait for the disk, if it is a directory. */
+  readonly sync: boolean;
 }
 
 /** The process that has started the worker. */
@@ -92,7 +94,7 @@ export function serveSandboxed<Settings, Ready = void>(
 }
 
 async function openServedBus(
-  { address, options, retained }: ServedBus,
+  { address, options, retained, sync }: ServedBus,
   held: AsyncDisposableStack,
   log: (message: string) => void,
 ): Promise<Bus> {
@@ -107,7 +109,7 @@ async function openServedBus(
   const bus = held.use(
     path === undefined
       ? await openBus(address, options)
-      : new (await import("../../backends/directory/directory_bus.ts")).DirectoryBus(path),
+      : new (await import("../../backends/directory/directory_bus.ts")).DirectoryBus(path, { sync }),
   );
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.

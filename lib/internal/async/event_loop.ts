@@ -62,7 +62,8 @@ class MacrotaskQueue {
   /** @param rowMs how long turns may follow one another without a timer, in milliseconds */
   constructor(rowMs: number) {
     // A hidden tab of a browser would wait a second for each timer.
-    this.#rowMs = platform.setImmediate === undefined ? Infinity : rowMs;
+    // To read the property would load Node's timers, which costs `ollie pub` 15 ms.
+    this.#rowMs = "setImmediate" in platform ? rowMs : Infinity;
   }
 
   next(callback: () => void): void {

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { writeAllSync } from "../bytes.ts";
 import { unlessMissing } from "./paths.ts";
 import { isSame, openPlain } from "./plain_file.ts";
+import { createLockFile, type Permissions, putFile } from "./writer.ts";
 
-/** Maximum time to wait for another process to unlock a file, in milliseconds. */
+/** Default time to wait for another process to unlock a file, in milliseconds. */
 const LOCK_WAIT_MS = 500;
 
 /** Maximum time between two tries to lock a file, in milliseconds. */
@@ -18,15 +18,16 @@ const MAX_RETRY_MS = 100;
  * Opens and locks a file.
  *
  * @param path the file
+ * @param waitMs maximum time to wait for another process, in milliseconds
  * @returns the file, which closing unlocks; `undefined` if it is missing
  * @throws {Deno.errors.Busy} If another process has locked it.
  * @throws {NotPlainError} If it is a link or another kind of file.
  */
-export async function openLocked(path: string): Promise<Deno.FsFile | undefined> {
+export async function openLocked(path: string, waitMs = LOCK_WAIT_MS): Promise<Deno.FsFile | undefined> {
   for (;;) {
     const file = unlessMissing(() => openPlain(path, { read: true, write: true }));
     if (file === undefined) return undefined;
-    if (!await lockSoon(file)) {
+    if (!await lockSoon(file, waitMs)) {
       file.close();
       throw inUse();
     }
@@ -48,50 +49,42 @@ export function readLocked(file: Deno.FsFile): string {
 }
 
 /**
- * Replaces a file that this process has locked. The new file gives no user more permissions than the old one. Its
- * temporary name cannot be predicted, so another user cannot create a link with that name.
+ * Opens and locks a file, which is created if it is missing. Only the users who may write to its directory can open it.
  *
- * @param path the file
- * @param text the new content
- * @param put renames the new file; pass {@linkcode moveWhereNoneIs} if there must not be an old one
- * @returns the new file, which is locked and open for writing at its end
+ * @param path the file, in a directory that has been checked
+ * @param waitMs maximum time to wait for another process, in milliseconds
+ * @returns the file, which closing unlocks
+ * @throws {Deno.errors.Busy} If another process has locked it.
  */
-export function replaceLocked(
-  path: string,
-  text: string,
-  put: (from: string, to: string) => void = Deno.renameSync,
-): Deno.FsFile {
-  // Only this user may use a first file. Another user who may read it could lock it for ever.
-  const mode = unlessMissing(() => Deno.lstatSync(path))?.mode ?? 0o600;
-  const temporary = `${path}.${crypto.randomUUID().replaceAll("-", "").slice(0, 16)}`;
-  const file = Deno.openSync(temporary, { read: true, write: true, createNew: true, mode: mode & 0o666 });
-  try {
-    writeAllSync(file, text);
-    file.lockSync(true);
-    // After a power cut, an empty file must not have replaced the old one.
-    file.syncSync();
-    put(temporary, path);
-    return file;
-  } catch (error) {
-    file.close();
-    unlessMissing(() => Deno.removeSync(temporary));
-    throw error;
+export async function openLockFile(path: string, waitMs = LOCK_WAIT_MS): Promise<Deno.FsFile> {
+  for (;;) {
+    const file = await openLocked(path, waitMs);
+    if (file !== undefined) return file;
+    createLockFile(path);
   }
 }
 
 /**
- * Renames a file, but never replaces another.
+ * Replaces a file that this process has locked, or creates the first one. The change survives a power cut.
  *
- * @throws {Deno.errors.Busy} If the new name exists.
+ * @param path the file
+ * @param text the new content
+ * @param permissions of the new file
+ * @param how `"create"` if there was no file to lock
+ * @returns the new file, which is locked and open for writing at its end
+ * @throws {Deno.errors.Busy} If another process has created the file meanwhile.
  */
-export function moveWhereNoneIs(from: string, to: string): void {
+export function writeLocked(
+  path: string,
+  text: string,
+  permissions: Permissions,
+  how: "create" | "replace",
+): Deno.FsFile {
   try {
-    Deno.linkSync(from, to);
+    return putFile(path, text, permissions, how);
   } catch (error) {
-    if (error instanceof Deno.errors.AlreadyExists) throw inUse();
-    throw error;
+    throw error instanceof Deno.errors.AlreadyExists ? inUse() : error;
   }
-  Deno.removeSync(from);
 }
 
 function inUse(): Error {
@@ -106,8 +99,8 @@ function inUse(): Error {
  *
  * @returns whether it is locked now
  */
-async function lockSoon(file: Deno.FsFile): Promise<boolean> {
-  const end = performance.now() + LOCK_WAIT_MS;
+async function lockSoon(file: Deno.FsFile, waitMs: number): Promise<boolean> {
+  const end = performance.now() + waitMs;
   for (let tries = 0; !file.tryLockSync(true); tries++) {
     if (performance.now() >= end) return false;
     await new Promise((resolve) => setTimeout(resolve, Math.random() * Math.min(MAX_RETRY_MS, 2 ** tries)));

@@ -1,5 +1,5 @@
 /**
- * Paths, files that may be missing, and directories that must reach the disk.
+ * Paths, and files that may be missing.
  *
  * @module
  */
@@ -27,10 +27,4 @@ export function unlessMissing<Found>(look: () => Found): Found | undefined {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;
   }
-}
-
-/** Returns once the content of a file, or the names in a directory, would survive a power cut. */
-export function syncPath(path: string): void {
-  using file = Deno.openSync(path);
-  file.syncSync();
 }

@@ -183,13 +183,18 @@ function opened(open: () => number): number | undefined {
 }
 
 /**
- * Sets the permissions of a file or directory, regardless of the umask. Unlike `Deno.chmod`, it does not follow a link.
+ * Opens a file or directory for the calls that Deno has only for paths, where they would follow a link.
  *
  * @param path the file
- * @param looked the file at an earlier check; if another one has replaced it, nothing happens
- * @param mode the permissions
+ * @param looked the file at an earlier check
+ * @param use receives `node:fs` and the descriptor
+ * @returns the result of `use`; `undefined` if another file has replaced this one
  */
-export function setMode(path: string, looked: Deno.FileInfo, mode: number): void {
+export function useDescriptor<Result>(
+  path: string,
+  looked: Deno.FileInfo,
+  use: (fs: typeof NodeFs, descriptor: number) => Result,
+): Result | undefined {
   const fs = nodeFs ??= globalThis.process.getBuiltinModule("node:fs");
   const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
   // Where the flags have no effect, opening a pipe only for reading would block. Opening it for writing as well does
@@ -198,7 +203,7 @@ export function setMode(path: string, looked: Deno.FileInfo, mode: number): void
   const file = fs.openSync(path, flags);
   try {
     const { ino, dev } = fs.fstatSync(file);
-    if (ino === looked.ino && dev === looked.dev) fs.fchmodSync(file, mode);
+    return ino === looked.ino && dev === looked.dev ? use(fs, file) : undefined;
   } finally {
     fs.closeSync(file);
   }

@@ -25,7 +25,7 @@ const OPTION = /^([a-z]+)=(.*)$/s;
 const BACKOFF = /^(\d{1,13})\.\.(\d{1,13})$/;
 const RATE = /^([1-9]\d{0,12})\/([1-9]\d{0,12})$/;
 const NUMBER = /^\d{1,13}$/;
-const OPTIONS = "retries=N, backoff=MS..MS, order=topic, from=now, worker=NAME, grace=MS, sync=yes, rate=N/MS, " +
+const OPTIONS = "retries=N, backoff=MS..MS, order=topic, from=now, worker=NAME, grace=MS, sync=no, rate=N/MS, " +
   "limit=N, announce=yes, history=N or payload=base64";
 /** The largest number that a request has. It stands for no limit. */
 const MOST = 1e13 - 1;

@@ -17,7 +17,7 @@
  *
  * @module
  */
-import type { Bus, Published, PublishOptions } from "../../bus/bus.ts";
+import type { Bus, Published } from "../../bus/bus.ts";
 import { RefusedEventError } from "../../bus/errors.ts";
 import { type BusEvent, MAX_PAYLOAD_BYTES } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
@@ -132,7 +132,7 @@ export class EventTree {
     const stored = new SubscribedCatalog(bus);
     const catalog = bus.catalog ?? stored;
     this.#latest = new LatestEvents(bus, stored);
-    const publisher = { publish: this.#publish.bind(this) };
+    const publisher = this.#wrapPublisher();
     const files: Readonly<Record<FileName, readonly [permissions: number, open: File["open"]] | MakeDirectory>> = {
       "event": [0o666, (how) => this.#openEvents(TEXT, how, "event is there to be read: publish into pub")],
       "event.json": [
@@ -185,16 +185,28 @@ export class EventTree {
     this.#latest.forget();
   }
 
-  async #publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
-    const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
-    const published = await this.#bus.publish(topic, payload, options).catch((error) => {
-      const isTooLong = error instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES;
-      throw isTooLong ? new NinepError(`${REFUSED}${error.message}`, Errno.EFBIG, { cause: error }) : error;
-    });
-    // The result may be that of an earlier event with another topic and payload, or of one that is published later.
-    if ((options?.deduplicationId ?? options?.due ?? options?.cron) !== undefined) return published;
-    this.#latest.published({ ...published, topic, bytes });
-    return published;
+  /** Returns the bus as a publisher whose events `topics/` shows at once. */
+  #wrapPublisher(): Pick<Bus, "publish" | "enqueue"> {
+    const wrap = (publish: Bus["publish"]): Bus["publish"] => (topic, payload, options) => {
+      const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
+      const refuse = (error: unknown): never => {
+        const isTooLong = error instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES;
+        throw isTooLong ? new NinepError(`${REFUSED}${error.message}`, Errno.EFBIG, { cause: error }) : error;
+      };
+      const record = (published: Published) => {
+        // The result may be that of an earlier event with another topic and payload, or of one that is published later.
+        const isThisEvent = (options?.deduplicationId ?? options?.due ?? options?.cron) === undefined;
+        if (isThisEvent) this.#latest.published({ ...published, topic, bytes });
+        return published;
+      };
+      try {
+        return publish(topic, payload, options).then(record, refuse);
+      } catch (error) {
+        return refuse(error);
+      }
+    };
+    const bus = this.#bus;
+    return { publish: wrap((...event) => bus.publish(...event)), enqueue: bus.enqueue && wrap(bus.enqueue.bind(bus)) };
   }
 
   #openEvents(format: EventFormat, how: OpenMode, refused: string): OpenFile | Promise<OpenFile> {

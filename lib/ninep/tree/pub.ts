@@ -6,6 +6,7 @@
 import type { Bus, Published } from "../../bus/bus.ts";
 import { type EventLine, EventLineError, parseEventLine } from "../../bus/event/line.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
+import { publishInOrder } from "../../bus/publish_in_order.ts";
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { Queue } from "../../internal/async/queue.ts";
 import { IncompleteBytes, type MemoryBudget, type MemoryOwner } from "../../internal/memory.ts";
@@ -59,7 +60,7 @@ class Lines {
 
 /** The publisher of one fid. */
 export class LinePublisher implements OpenFile {
-  readonly #bus: Pick<Bus, "publish">;
+  readonly #bus: Pick<Bus, "publish" | "enqueue">;
   readonly #parse: (line: Uint8Array) => EventLine;
   readonly #counters: Counters;
   readonly #reads: RecordReads | undefined;
@@ -77,7 +78,7 @@ export class LinePublisher implements OpenFile {
    * @param memory limits the bytes of all lines without a newline
    */
   constructor(
-    bus: Pick<Bus, "publish">,
+    bus: Pick<Bus, "publish" | "enqueue">,
     parse: (line: Uint8Array) => EventLine,
     how: OpenMode,
     counters: Counters,
@@ -189,14 +190,13 @@ export class LinePublisher implements OpenFile {
         count++;
       }
       await before;
-      for (const line of lines) {
-        // The subscribers of these events need their turns, too.
-        if (isTurnOver()) await yieldToEventLoop();
-        const { topic, payload, ...options } = events[published] ?? this.#parse(line);
-        const result = await this.#bus.publish(topic, payload, options);
+      const series = Iterator.from(lines).map((line, at) => events[at] ?? this.#parse(line));
+      for await (const result of publishInOrder(this.#bus, series)) {
         if (this.#reads !== undefined) this.#results.add(result);
         this.#counters.published++;
         published++;
+        // The subscribers of these events need their turns, too.
+        if (isTurnOver()) await yieldToEventLoop();
       }
     } catch (error) {
       // After an error, a client does not continue the line that it had begun.

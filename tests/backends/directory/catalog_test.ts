@@ -63,5 +63,6 @@ Deno.test("callers that ask a catalog at once share a listing, which has all eve
   const others = await Promise.all(Array.from({ length: 20 }, () => bus.catalog.days()));
   for (const days of others) assert.equal(days[0], DAY);
   await first;
-  assert(listings.count <= 2, `${listings.count} listings`);
+  // A listing reads a changing directory up to three times.
+  assert(listings.count <= 2 * 3, `${listings.count} listings`);
 });

@@ -386,10 +386,10 @@ Deno.test("a directory bus refuses what it cannot do", async () => {
   assert.equal((await subscription.next()).done, true);
 });
 
-Deno.test("an event published with sync is the same as others", async () => {
+Deno.test("an event published without sync is the same as others", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(`${directory.path}/bus`);
-  const { id } = await bus.publish("a", "1", { sync: true });
+  const { id } = await bus.publish("a", "1", { sync: false });
   assert.deepEqual(filesIn(`${directory.path}/bus/events`), [id]);
 });
 

@@ -25,9 +25,10 @@ Deno.test("events for the same moment keep their order and get names of their ow
   using directory = temporaryDirectory();
   const { path } = directory;
   const [one, other] = [new DirectoryDelayedEvents(path), new DirectoryDelayedEvents(path)];
-  const ids = Array.from({ length: 100 }, (_, i) => one.add("n", new Uint8Array([i]), DUE, {}).id);
+  const added = await Promise.all(Array.from({ length: 100 }, (_, i) => one.add("n", new Uint8Array([i]), DUE, {})));
+  const ids = added.map(({ id }) => id);
   assert.deepEqual(ids, ids.toSorted());
-  for (let i = 0; i < 100; i++) ids.push(other.add("n", new Uint8Array(), DUE, {}).id);
+  for (let i = 0; i < 100; i++) ids.push((await other.add("n", new Uint8Array(), DUE, {})).id);
   assert.equal(new Set(ids).size, 200);
   const { published } = await tick(path);
   assert.deepEqual(published, namesIn(path));
@@ -37,7 +38,7 @@ Deno.test("a publisher ignores links and directories in later/", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
   Deno.writeTextFileSync(`${path}/secret`, "secret");
-  new DirectoryDelayedEvents(path).add("n", new Uint8Array(), DUE, {});
+  await new DirectoryDelayedEvents(path).add("n", new Uint8Array(), DUE, {});
   Deno.symlinkSync(`${path}/secret`, `${path}/later/events/${NAME}+00:00_link`);
   Deno.mkdirSync(`${path}/later/events/${NAME}+00:00_directory`);
   const { published, errors } = await tick(path);
@@ -67,7 +68,7 @@ Deno.test("a link in the place of later/, or of a directory in it, is refused", 
 Deno.test("a publisher moves no event out of a directory that has replaced later/ since the listing", async () => {
   using directory = temporaryDirectory();
   const [path, other] = [`${directory.path}/bus`, `${directory.path}/other`];
-  for (const bus of [path, other]) new DirectoryDelayedEvents(bus).add("n", new Uint8Array(), DUE, {});
+  for (const bus of [path, other]) await new DirectoryDelayedEvents(bus).add("n", new Uint8Array(), DUE, {});
   const errors: unknown[] = [];
   await using publisher = new DuePublisher(path, { onFailure: (error) => void errors.push(error) });
   const names = await publisher.delayed.list();
@@ -81,9 +82,19 @@ Deno.test("a publisher moves no event out of a directory that has replaced later
 Deno.test("an event whose headers are damaged is published without them", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const { id } = new DirectoryDelayedEvents(path).add("n", new Uint8Array(), DUE, { headers: { a: "b" } });
+  const { id } = await new DirectoryDelayedEvents(path).add("n", new Uint8Array(), DUE, { headers: { a: "b" } });
   Deno.writeTextFileSync(`${path}/later/headers/${id}`, "{");
   const { published: [published], errors } = await tick(path);
   assert.deepEqual(errors, []);
   assert.match(published, /\+00:00_n$/);
+});
+
+Deno.test("a cancel keeps the headers of a new event that takes the same name", async () => {
+  using directory = temporaryDirectory();
+  const [one, other] = [new DirectoryDelayedEvents(directory.path), new DirectoryDelayedEvents(directory.path)];
+  const add = (delayed: DirectoryDelayedEvents, a: string) =>
+    delayed.add("n", new Uint8Array(), DUE, { headers: { a } });
+  const { id } = await add(one, "1");
+  const [, added] = await Promise.all([one.cancel(id), add(other, "2")]);
+  assert.deepEqual([added.id, (await one.read(id))?.headers], [id, { a: "2" }]);
 });

@@ -39,8 +39,8 @@ function filesIn(path: string): string[] {
  * @returns whether the action had so many changes
  */
 async function interrupted(step: number, interrupt: () => boolean, action: () => Promise<unknown>): Promise<boolean> {
-  const { writeFileSync, writeTextFileSync, renameSync, removeSync, mkdirSync } = Deno;
-  const originals = { writeFileSync, writeTextFileSync, renameSync, removeSync, mkdirSync };
+  const { openSync, renameSync, removeSync, mkdirSync } = Deno;
+  const originals = { openSync, renameSync, removeSync, mkdirSync };
   let changes = 0;
   let isKilled = false;
   for (const [name, original] of Object.entries(originals)) {
@@ -61,7 +61,7 @@ async function interrupted(step: number, interrupt: () => boolean, action: () =>
 Deno.test("a recurring event is published at each of its times, and keeps its id", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const { id, time } = await add(path, "01T12:00", "1", { timeZone: "Europe/Berlin", headers: { a: "b" }, sync: true });
+  const { id, time } = await add(path, "01T12:00", "1", { timeZone: "Europe/Berlin", headers: { a: "b" } });
   assert.equal(time, "2020-01-02T02:00:00.000000000Z");
   for (const [now, count] of [["02T01:59", 0], ["02T02:00", 1], ["02T02:00", 1], ["03T02:00", 2]] as const) {
     assert.deepEqual([await tick(path, now), namesIn(path).length], [[], count]);
@@ -110,12 +110,14 @@ Deno.test("a cancel ends the series at each step of an occurrence", async () => 
     const { id } = await add(path, "01T12:00");
     await using other = new DuePublisher(path);
     let published: string[] = [];
+    let cancelling: Promise<boolean> | undefined;
     const cancel = () => {
-      assert(other.delayed.recurring.cancel(id));
+      cancelling = other.delayed.recurring.cancel(id);
       published = namesIn(path);
       return false;
     };
     if (!await interrupted(step, cancel, async () => assert.deepEqual(await tick(path, "02T03:00"), []))) break;
+    assert(await cancelling);
     await tick(path, "09T03:00");
     assert.deepEqual([namesIn(path), filesIn(`${path}/later/recurring`)], [published, []], `step ${step}`);
   }

@@ -68,7 +68,6 @@ for (const part of ["tmp", "events", "via", "headers"] as const) {
     await assert.rejects(prune(path, { keep: 1 }), refusal);
     await using bus = new DirectoryBus(path);
     await assert.rejects(bus.publish("n", "x", { via: ["0".repeat(32)], headers: { a: "1" } }), refusal);
-    if (part === "tmp") await assert.rejects(new DirectoryBus(path).identity(), refusal);
     if (part === "events") {
       await using events = bus.subscribe(">", { ...REJECT, from: "start" });
       await assert.rejects(events.next(), refusal);
@@ -235,10 +234,10 @@ Deno.test("only users who may write to a bus can open the files that processes l
     for (const { name } of Deno.readDirSync(`${path}/keys`)) {
       if (name.length === 32) modes.add(modeOf(`${path}/keys/${name}`));
     }
-    if (directoryMode === 0o755) assert.equal(modeOf(`${path}/index`), 0o700);
+    assert.equal(modeOf(`${path}/index`), directoryMode === 0o755 ? 0o700 : 0o2770);
     assert.deepEqual([...modes], [fileMode], directoryMode.toString(8));
     await useCursor(`${directory.path}/cursor`);
-    assert.equal(modeOf(`${directory.path}/cursor`), 0o600);
+    assert.equal(modeOf(`${directory.path}/cursor`), fileMode);
   }
 });
 
@@ -258,6 +257,17 @@ Deno.test("files in a directory of a group get the group's permissions with any 
   } finally {
     Deno.umask(umask);
   }
+});
+
+Deno.test("headers and delayed events are hidden from the users who may not enter events/", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.chmodSync(path, 0o755);
+  Deno.mkdirSync(`${path}/events`);
+  Deno.chmodSync(`${path}/events`, 0o750);
+  await using bus = new DirectoryBus(path);
+  for (const due of [undefined, "2999-01-01"]) await bus.publish("n", "x", { headers: { a: "b" }, due });
+  assert.deepEqual(["tmp", "headers", "later"].map((part) => modeOf(`${path}/${part}`)), [0o750, 0o750, 0o750]);
 });
 
 Deno.test("a server does not read an `id` of 2 GB, and the message says how to continue", async () => {

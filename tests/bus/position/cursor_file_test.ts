@@ -77,37 +77,44 @@ Deno.test("a cursor records ids with any characters", async () => {
   for (const name of strange) assert(cursor.state.has(event(1, name)));
 });
 
-Deno.test("a cursor ignores a line that a kill has cut, and reports any other damage", async () => {
+/** Writes a cursor with a position and the events 1 to 3. Returns its text. */
+async function writeCursor(path: string): Promise<string> {
+  using cursor = await CursorFile.open(path);
+  for (const record of [START, event(1), event(2), event(3)]) cursor.record(record);
+  return Deno.readTextFileSync(path);
+}
+
+Deno.test("a cursor resumes from the last good record after a kill or a power cut", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/cursor`;
-  {
-    using cursor = await CursorFile.open(path);
-    cursor.record(START);
-    for (const at of [0, 10, 20]) cursor.record(event(at));
-  }
-  const good = Deno.readTextFileSync(path);
-  Deno.writeTextFileSync(path, good.slice(0, -5));
-  {
-    using cursor = await CursorFile.open(path);
-    assert(cursor.state.has(event(10)) && !cursor.state.has(event(20)));
-  }
-
+  const good = await writeCursor(path);
   const lines = good.split("\n");
+  const cases: [text: string, events: number][] = [
+    [good.slice(0, -1), 2],
+    [good.slice(0, -20) + "\0".repeat(20), 2],
+    [good + "\0".repeat(4096), 3],
+    [`${good}blocks of\nanother file\n`, 3],
+    [lines.with(3, "\0".repeat(lines[3].length)).join("\n"), 1],
+    [lines.toSpliced(2, 1).join("\n"), 0],
+  ];
+  for (const [text, events] of cases) {
+    Deno.writeTextFileSync(path, text);
+    using cursor = await CursorFile.open(path);
+    assert.deepEqual(cursor.state.compact(), [START, event(1), event(2), event(3)].slice(0, events + 1));
+  }
+});
+
+Deno.test("a cursor without a good record is reported, and left as it is", async () => {
+  using directory = temporaryDirectory();
+  const path = `${directory.path}/cursor`;
+  const good = await writeCursor(path);
   const damaged: [text: string, what: RegExp][] = [
     ["", /it does not begin with "ollie cursor 2"/],
     ["garbage\n", /does not begin/],
-    ["2026-05-03T03:09:37,123456789+00:00_n\n", /does not begin/],
-    ["ollie cursor 2\n", /it ends after its first line/],
-    ["ollie cursor 2\nx\n", /line 2 does not match its checksum/],
-    [good.replace("p0", "p1"), /line 2 does not match its checksum/],
-    [lines.toSpliced(3, 1).join("\n"), /line 4 does not/],
-    [lines.toSpliced(1, 1).join("\n"), /line 2 does not/],
-    [lines.toSpliced(3, 0, lines[3]).join("\n"), /line 5 does not/],
     [good.replace("\n", "\r\n"), /does not begin/],
     ["\0".repeat(good.length), /does not begin/],
-    [good.slice(0, -20) + "\0".repeat(20), /its end does not match its checksum/],
-    [good + "garbage that was never a cursor", /its end does not/],
-    [good.slice(0, 130) + "\0\0\0", /its end does not/],
+    ["ollie cursor 2\n", /it has no valid position/],
+    [good.replace("p0", "p1"), /it has no valid position/],
   ];
   for (const [text, what] of damaged) {
     Deno.writeTextFileSync(path, text);
@@ -117,24 +124,23 @@ Deno.test("a cursor ignores a line that a kill has cut, and reports any other da
       assert.match(error.message, what);
       return true;
     });
-    assert.equal(Deno.readTextFileSync(path), text, "a damaged file is left as it is");
+    assert.equal(Deno.readTextFileSync(path), text);
   }
 });
 
-Deno.test("a cursor reports each changed byte", async () => {
+Deno.test("a cursor uses no record with a changed byte", async () => {
   using directory = temporaryDirectory();
   const path = `${directory.path}/cursor`;
-  {
-    using cursor = await CursorFile.open(path);
-    cursor.record(START);
-    for (const at of [0, 10]) cursor.record(event(at));
-  }
-  const good = Deno.readFileSync(path);
-  for (let at = 0; at < good.length - 1; at++) {
-    const bad = good.slice();
-    bad[at] ^= 1;
-    Deno.writeFileSync(path, bad);
-    await assert.rejects(CursorFile.open(path), /is damaged|another version/, `byte ${at}`);
+  const good = new TextEncoder().encode(await writeCursor(path));
+  for (let at = 0; at < good.length; at++) {
+    Deno.writeFileSync(path, good.with(at, good[at] ^ 1));
+    const records = good.subarray(0, at).filter((byte) => byte === 10).length - 1;
+    if (records < 1) {
+      await assert.rejects(CursorFile.open(path), /is damaged|another version/, `byte ${at}`);
+    } else {
+      using cursor = await CursorFile.open(path);
+      assert.deepEqual(cursor.state.compact(), [START, event(1), event(2)].slice(0, records), `byte ${at}`);
+    }
   }
 });
 

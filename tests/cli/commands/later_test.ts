@@ -22,7 +22,7 @@ Deno.test("a subscriber publishes an event when it is due", async () => {
 Deno.test("ollie tick publishes an event that is due, with its headers, when no other ollie runs", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const delayed = await ollie(["pub", "--sync", "--in", "300ms", "--header", "number=1", "-d", "1", path, "n"]);
+  const delayed = await ollie(["pub", "--in", "300ms", "--header", "number=1", "-d", "1", path, "n"]);
   assert.deepEqual([delayed.code, delayed.stderr], [0, ""]);
   const due = Date.now() + 300;
   await ollie(["pub", "--at", "2999-12-24T18:00Z", "-d", "2", path, "n"]);

@@ -31,7 +31,7 @@ Deno.test("--data publishes a text, --verbose prints the id", async () => {
   assert.equal(stdout, `${name}\n`);
   assert.match(name, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d,\d{9}\+00:00_host\.web1%2Feth0$/);
   assert.deepEqual(eventsIn(bus), [{ topic: "host.web1%2Feth0", payload: "up" }]);
-  await ollie(["pub", "--sync", "--data=", bus, "empty"]);
+  await ollie(["pub", "--no-sync", "--data=", bus, "empty"]);
   assert.deepEqual(eventsIn(bus).at(-1), { topic: "empty", payload: "" });
 });
 
@@ -136,7 +136,7 @@ Deno.test("ollie pub reports a broken symbolic link", async () => {
   assert.equal(code, 1);
   assert.match(
     stderr,
-    /^ollie pub: cannot publish to .*: .*\/tmp is not a directory, or is behind a link without a target\n$/,
+    /^ollie pub: cannot publish to .*: .*\/events is not a directory, or is behind a link without a target\n$/,
   );
   Deno.removeSync(bus);
   Deno.mkdirSync(bus);
@@ -147,15 +147,17 @@ Deno.test("ollie pub reports a broken symbolic link", async () => {
   );
 });
 
-Deno.test("--sync fails before it publishes an event that it cannot sync", async () => {
+Deno.test("ollie pub fails before it publishes an event that it cannot sync", async () => {
   using directory = temporaryDirectory();
   const bus = directory.path;
   await ollie(["pub", "-d", "1", bus]);
   // The directory may be written to, but not opened to be synced.
   Deno.chmodSync(`${bus}/events`, 0o333);
-  const { code, stderr } = await ollie(["pub", "--sync", "-d", "2", bus], { under: AS_OTHERS });
+  const { code, stderr } = await ollie(["pub", "-d", "2", bus], { under: AS_OTHERS });
   Deno.chmodSync(`${bus}/events`, 0o755);
-  assert.deepEqual([code, stderr], [1, `ollie pub: cannot publish to ${bus}: permission denied\n`]);
+  const reason = "this user may not read events/, and so cannot sync it; " +
+    "see ollie doctor, or use --no-sync if the user may only write there";
+  assert.deepEqual([code, stderr], [1, `ollie pub: cannot publish to ${bus}: ${reason}\n`]);
   assert.equal(eventsIn(bus).length, 1);
 });
 

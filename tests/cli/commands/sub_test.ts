@@ -301,12 +301,12 @@ Deno.test("ollie sub reports a damaged cursor and prints nothing", async () => {
   await busWith(directory.path, COLORS);
   const cursor = `${directory.path}/cursor`;
   await ollie(["sub", "--cursor", cursor, directory.path]);
-  Deno.writeTextFileSync(cursor, Deno.readTextFileSync(cursor).replace('"number":1', '"number":2'));
+  Deno.writeTextFileSync(cursor, Deno.readTextFileSync(cursor).replace('"number":0', '"number":2'));
   const { code, stdout, stderr } = await ollie(["sub", "--cursor", cursor, directory.path]);
   assert.deepEqual([code, stdout], [1, ""]);
   assert.match(
     stderr,
-    /^ollie sub: cannot use the cursor .*: it is damaged: line 3 does not match its checksum.*\n$/,
+    /^ollie sub: cannot use the cursor .*: it is damaged: it has no valid position.*\n$/,
   );
 });
 

@@ -364,7 +364,7 @@ Deno.test("ollie work refuses a wrong command line and creates nothing", async (
     [["-g", "g", "--backoff", "5m..1s", bus, "--", "true"], "--backoff takes the shorter time first"],
     [["-g", "g", "--order", "topics", bus, "--", "true"], "--order must be none or topic"],
     [["-g", "g", "--rate", "10", bus, "--", "true"], "--rate takes a rate such as 10/s, 10/m or 5/30s, or none"],
-    [["-g", "g", "--sync", "ws://127.0.0.1:1", "--", "true"], "--sync needs a directory"],
+    [["-g", "g", "--no-sync", "ws://127.0.0.1:1", "--", "true"], "--no-sync needs a directory"],
     [["-g", "g", "mem:", "--", "true"], "cannot use mem: here: it is a bus within one process"],
     [["--handlers", "-g", "g", bus], "--handlers allows no other option and no command"],
     [["--handlers", "ws://127.0.0.1:1"], "--handlers needs a directory"],
@@ -375,4 +375,19 @@ Deno.test("ollie work refuses a wrong command line and creates nothing", async (
     assert(stderr.startsWith(`ollie work: ${message}`), stderr);
   }));
   assert(!exists(bus));
+});
+
+Deno.test("ollie work says why it cannot work on a directory with an empty id", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await ollie(["pub", "-d", "1", path]);
+  Deno.writeTextFileSync(`${path}/id`, "");
+  const { code, stderr } = await ollie(["work", "-g", "g", "--drain", path, "--", "true"]);
+  assert.equal(code, 1);
+  assert.match(stderr, /cannot read the identity .*; remove it to get a new identity/);
+
+  await using hub = new Running([...OLLIE, "hub", "--listen", "127.0.0.1:0", path]);
+  const address = (await hub.listening()).replace("http", "ws");
+  await using worker = new Running([...OLLIE, "work", "-g", "g", address, "--", "true"]);
+  assert.match((await worker.stderr.take(2)).join("\n"), /cannot run the jobs of the group g: /);
 });

@@ -23,12 +23,11 @@ const FILES = ["--allow-read", "--allow-write"];
 Deno.test("ollie names a directory that it lacks the permission to read or write, and the flag that grants it", async () => {
   using directory = temporaryDirectory();
   const bus = directory.path;
-  const event = String.raw`\d{4}-\d\d-\d\dT[\d:]+,\d{9}\+00:00_color`;
   const refusals: [permissions: string[], args: string[], said: string][] = [
     [
       ["--allow-read"],
       ["pub", "-d", "x", bus, "color"],
-      `ollie pub: cannot publish to ${bus}: Deno does not let this program write to ${bus}/tmp/${event}: ` +
+      `ollie pub: cannot publish to ${bus}: Deno does not let this program write to ${bus}/unfinished-events-\\S+: ` +
       `start it with --allow-write=${bus}`,
     ],
     [
@@ -47,7 +46,7 @@ Deno.test("ollie names a directory that it lacks the permission to read or write
       ["--allow-read", `--allow-write=${bus}`],
       ["sub", "--cursor", "/nowhere/seen", bus],
       String
-        .raw`ollie sub: cannot use the cursor /nowhere/seen: Deno does not let this program write to /nowhere/seen\.?\S*: ` +
+        .raw`ollie sub: cannot use the cursor /nowhere/seen: Deno does not let this program write to /nowhere/\S*seen\S*: ` +
       "start it with --allow-write=/nowhere/",
     ],
     [

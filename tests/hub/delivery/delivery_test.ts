@@ -1,5 +1,6 @@
 /** Which events a client of a hub receives, live or stored: each once and in order. */
 import assert from "node:assert/strict";
+import { until } from "../../support/deadline.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { HubProcess } from "../hub_process.ts";
@@ -77,7 +78,7 @@ Deno.test("a publisher that sends a ref gets the event's id, or the error", asyn
   await peer.say({ type: "color", payload: "red" }, { type: "a b", payload: 1, ref: "x" });
   const [refused, ...more] = await peer.settled();
   assert.deepEqual([refused.type, refused.payload.ref, more], ["__error", "x", []]);
-  assert.equal([...Deno.readDirSync(`${directory.path}/events`)].length, refs.length + 1);
+  await until("the last event", () => [...Deno.readDirSync(`${directory.path}/events`)].length === refs.length + 1);
 });
 
 Deno.test("a client's events are published in the order in which it sent them", async () => {

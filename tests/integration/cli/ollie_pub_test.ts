@@ -32,6 +32,7 @@ async function run(
 /** Creates a bus with one event, which `ollie pub` could have published. */
 async function newBus(): Promise<TemporaryDirectory> {
   const directory = temporaryDirectory();
+  Deno.chmodSync(directory.path, 0o755);
   await using publisher = new DirectoryPublisher(directory.path);
   await publisher.publish("first", "0");
   return directory;
@@ -141,6 +142,7 @@ for (const shell of ["bash", "zsh"] as const) {
     }
     const { stdout } = await run(shell, `export TRACEPARENT=00-1; ollie_pub "$@"`, [path, "n"]);
     assert.equal(stdout, `<pub><${path}><n>`);
+    assert.equal((await run(shell, `umask 077; ollie_pub "$@"`, [path, "n"])).stdout, `<pub><${path}><n>`);
     assert.deepEqual(namesIn(path), []);
   });
 

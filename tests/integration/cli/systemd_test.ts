@@ -89,7 +89,7 @@ Deno.test("the units serve the bus to its group, as files that the group may rea
   const { id } = await published.json();
   assert.equal(await sub.stdout.next(), "color red");
   const bus = `${root}/var/lib/ollie/shop`;
-  assert.equal(modeOf(`${bus}/events/${id}`), "660");
+  assert.equal(modeOf(`${bus}/events/${id}`), "640");
   assert.equal((await ollie(["pub", "-d", "blue", bus, "color"])).code, 0);
   assert.equal(await sub.stdout.next(), "color blue");
 

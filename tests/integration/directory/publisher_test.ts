@@ -13,7 +13,7 @@ const AS_CAPABLE_USER = [
 Deno.test("a publisher replaces no event if the system's check for files fails", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  await using other = new DirectoryPublisher(path, clockFrom(MOMENT + 1000n));
+  await using other = new DirectoryPublisher(path, { clock: clockFrom(MOMENT + 1000n) });
   const { id } = await other.publish("n", "theirs");
   Deno.chmodSync(`${path}/events`, 0o700);
   const program = `
@@ -21,7 +21,7 @@ Deno.test("a publisher replaces no event if the system's check for files fails",
     JSON.stringify(import.meta.resolve("../../../lib/backends/directory/publish/publisher.ts"))
   };
       let now = ${MOMENT}n;
-      await using publisher = new DirectoryPublisher(${JSON.stringify(path)}, () => now++);
+      await using publisher = new DirectoryPublisher(${JSON.stringify(path)}, { clock: () => now++ });
       for (let i = 0; i < 1001; i++) await publisher.publish("n", "mine");`;
   Deno.writeTextFileSync(`${path}/program.ts`, program);
   const [setpriv, ...args] = AS_CAPABLE_USER;

@@ -1,5 +1,5 @@
 /** Links that belong to another user. */
-import { make, nameAt, readStored, useCursor } from "../../backends/directory/bus_files.ts";
+import { INDEX, make, nameAt, readStored, useCursor } from "../../backends/directory/bus_files.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
@@ -17,17 +17,10 @@ Deno.test("a cursor follows no link to a directory that another user has planted
   }
 });
 
-Deno.test("root does not open the index of another user's bus, where a journal could be forged", async () => {
+Deno.test("no user can plant a journal in the index that root shares", async () => {
   using directory = temporaryDirectory();
-  const bus = `${directory.path}/bus`;
-  make(bus, [nameAt(1)]);
-  await readStored(bus, { from: "start" });
-  assert(new Deno.Command("chown", { args: ["-R", "65534", bus] }).outputSync().success);
-  // SQLite removes a journal that it cannot use.
-  Deno.writeTextFileSync(`${bus}/index/events.db-journal`, "forged");
-  const before = Deno.readFileSync(`${bus}/index/events.db`);
-  make(bus, [nameAt(2)]);
-  assert.deepEqual(await readStored(bus, { from: "start" }), [nameAt(1), nameAt(2)]);
-  assert.deepEqual(Deno.readFileSync(`${bus}/index/events.db`), before);
-  assert.equal(Deno.readTextFileSync(`${bus}/index/events.db-journal`), "forged");
+  make(directory.path, [nameAt(1)]);
+  await readStored(directory.path, { from: "start" });
+  Deno.statSync(`${directory.path}/${INDEX}`);
+  assert.throws(() => Deno.writeTextFileSync(`${directory.path}/${INDEX}-journal`, ""), /name too long/i);
 });

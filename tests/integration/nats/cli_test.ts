@@ -333,7 +333,7 @@ testOnNats("wrong options for NATS are refused before anything is done", {}, asy
         ["serve9p", "-l", "tcp:127.0.0.1:0", "--stream", "X"],
         "--stream needs nats://HOST:PORT/PREFIX, not mem:",
       ],
-      [["pub", "--sync", "-d", "x", server.url()], "--sync needs a directory"],
+      [["pub", "--no-sync", "-d", "x", server.url()], "--no-sync needs a directory"],
     ] as const
   ) {
     const { code, stderr } = await ollie(args);

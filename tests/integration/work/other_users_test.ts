@@ -45,18 +45,6 @@ Deno.test("ollie work runs no handler of another user", async () => {
   );
 });
 
-Deno.test("the owner of the groups can test the lock of root's worker", async () => {
-  using directory = temporaryDirectory();
-  const work = `${directory.path}/work`;
-  Deno.mkdirSync(work);
-  Deno.chownSync(work, 65_533, 65_533);
-  await using bus = new DirectoryBus(directory.path);
-  await using jobs = bus.work("g");
-  await jobs.ready;
-  const [{ name }] = Deno.readDirSync(`${work}/workers`);
-  assert.equal((Deno.statSync(`${work}/workers/${name}`).mode ?? 0) & 0o777, 0o644);
-});
-
 Deno.test("a user who may not open the database of the groups learns whose it is", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);

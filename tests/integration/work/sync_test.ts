@@ -1,4 +1,4 @@
-/** The system calls of `ollie work --sync`. */
+/** The system calls of `ollie work`. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { OLLIE } from "../../support/ollie.ts";
@@ -18,7 +18,7 @@ async function syncsOf(...options: string[]): Promise<number> {
   return Deno.readTextFileSync(trace).split("\n").filter((line) => line.includes(".db-wal>")).length;
 }
 
-Deno.test("with --sync, the end of each job is synced to the disk", async () => {
-  const [synced, plain] = [await syncsOf("--sync"), await syncsOf()];
+Deno.test("the end of each job is synced to the disk, unless the worker has --no-sync", async () => {
+  const [synced, plain] = [await syncsOf(), await syncsOf("--no-sync")];
   assert(synced >= JOBS && plain < JOBS, `${synced} and ${plain} calls`);
 });

@@ -10,14 +10,14 @@ import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 const MANY = 1000;
 
 /** Adds delayed events that are due already. Returns their payloads. */
-function addDue(bus: string): string[] {
+function addDue(bus: string): Promise<string[]> {
   const delayed = new DirectoryDelayedEvents(bus);
   const due = timeAt(Date.now() - 1000);
-  return Array.from({ length: MANY }, (_, i) => {
+  return Promise.all(Array.from({ length: MANY }, async (_, i) => {
     const payload = String(i).padStart(4, "0");
-    delayed.add("n", new TextEncoder().encode(payload), due, { headers: { number: payload } });
+    await delayed.add("n", new TextEncoder().encode(payload), due, { headers: { number: payload } });
     return payload;
-  });
+  }));
 }
 
 /** Returns the payloads and the headers of the events in a directory, in order. */
@@ -33,7 +33,7 @@ function twice(text: string): string {
 Deno.test("each event is published once when processes that publish it are killed", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const payloads = addDue(path);
+  const payloads = await addDue(path);
   await using subscriber = await Running.sub("-m", "-f", "{payload} {headers.number}", path);
   // The subscriber also publishes events that are due.
   subscriber.signal("SIGSTOP");
@@ -56,7 +56,7 @@ Deno.test("each event is published once when processes that publish it are kille
 Deno.test("each event is published once, in order, when several processes publish at once", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const payloads = addDue(path);
+  const payloads = await addDue(path);
   const ended = await Promise.all(Array.from({ length: 3 }, () => ollie(["tick", "-v", path])));
   assert.deepEqual(ended.map(({ code, stderr }) => [code, stderr]), [[0, ""], [0, ""], [0, ""]]);
   assert.deepEqual(ended.flatMap(({ stdout }) => stdout.split("\n").filter(Boolean)).sort(), namesIn(path));

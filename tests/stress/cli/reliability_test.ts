@@ -66,7 +66,8 @@ Deno.test("each event that 8 publishers report as published is delivered once, a
   assert.deepEqual([...delivered].sort(), files.sort());
   for (const name of files) assert.equal(Deno.readTextFileSync(`${bus}/events/${name}`).match(/x*$/)?.[0], FILLING);
   const orphans = filesIn(`${bus}/tmp`);
-  assert(orphans.length <= 12, `${orphans.length} orphans of 12 kills`);
+  // Each kill leaves at most one batch.
+  assert(orphans.length <= 12 * 100, `${orphans.length} orphans of 12 kills`);
 });
 
 Deno.test("a subscriber that is stopped while 40,000 events are published delivers each once, in order, in little memory", async () => {

@@ -3,7 +3,7 @@ import { DatabaseSync } from "node:sqlite";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { keyOf, make, nameAt, namesIn, readStored } from "../../backends/directory/bus_files.ts";
+import { INDEX, keyOf, make, nameAt, namesIn, readStored } from "../../backends/directory/bus_files.ts";
 import assert from "node:assert/strict";
 
 const UNKNOWN_POSITION = /its index does not know the subscriber's position.*all stored events follow/;
@@ -21,12 +21,12 @@ async function resume(bus: string, cursor: string, under: readonly string[] = []
 
 const DAMAGES = {
   "removed": "rm -r index",
-  "without its database": "rm index/events.db",
-  "without its log": "rm index/events.db-wal",
-  "without its shared memory": "rm index/events.db-shm",
-  "truncated": "truncate -s 0 index/events.db*",
-  "truncated in its shared memory": "truncate -s 0 index/events.db-shm",
-  "overwritten": "for f in index/events.db*; do head -c 100000 /dev/urandom > $f; done",
+  "without its database": "rm index/events*.db",
+  "without its log": "rm index/events*.db-wal",
+  "without its shared memory": "rm index/events*.db-shm",
+  "truncated": "truncate -s 0 index/events*.db*",
+  "truncated in its shared memory": "truncate -s 0 index/events*.db-shm",
+  "overwritten": "for f in index/events*.db*; do head -c 100000 /dev/urandom > $f; done",
 };
 
 for (const [what, damage] of Object.entries(DAMAGES)) {
@@ -85,8 +85,8 @@ Deno.test("a cursor that is newer than a restored backup skips none of the event
   await shell("rm -r bus && mv backup bus", { cwd: directory.path });
   makeNumbered(bus, 4, 5, 6);
   const { events, stderr } = await resume(bus, cursor);
-  assert.deepEqual(events, [1, 4, 5, 6]);
-  assert.match(stderr, UNKNOWN_POSITION);
+  assert.deepEqual(events, [4, 5, 6]);
+  assert.match(stderr, /its index has lost its last entries/);
 });
 
 Deno.test("events wait with a warning while a stopped process holds the lock, and all others go on", async () => {
@@ -96,7 +96,7 @@ Deno.test("events wait with a warning while a stopped process holds the lock, an
   assert.equal(await subscriber.stdout.next(), "1");
   await using hub = new Running([...OLLIE, "hub", "--listen", "127.0.0.1:0", bus.path]);
   const url = await hub.listening();
-  const holder = new DatabaseSync(`${bus.path}/index/events.db`);
+  const holder = new DatabaseSync(`${bus.path}/${INDEX}`);
   holder.exec("PRAGMA busy_timeout = 60000; BEGIN IMMEDIATE");
   await succeed("pub", "-d", "2\n", bus.path, "n");
   const published = await fetch(new URL("/pub/n", url), { method: "POST", body: "3\n" });
@@ -130,8 +130,8 @@ Deno.test("a subscriber that may only read keeps its position in an index beside
   }
 });
 
-for (const planted of ["index", "index/events.db", "index/events.db-wal", "index/events.db-shm"]) {
-  Deno.test(`a link at ${planted} is not followed`, async () => {
+for (const planted of ["index", INDEX, `${INDEX}-wal`, `${INDEX}-shm`]) {
+  Deno.test(`a link at ${planted.replace(/_+/, "")} is not followed`, async () => {
     using directory = temporaryDirectory();
     const [bus, outside] = [`${directory.path}/bus`, `${directory.path}/outside`];
     makeNumbered(bus, 1);
@@ -156,7 +156,7 @@ Deno.test("a row whose name leads out of the bus is neither read nor removed", a
   makeNumbered(bus, 1, 2, 3);
   await succeed("events", bus);
   for (const name of ["secret", nameAt(0)]) Deno.writeTextFileSync(`${directory.path}/${name}`, "secret\n");
-  const index = new DatabaseSync(`${bus}/index/events.db`);
+  const index = new DatabaseSync(`${bus}/${INDEX}`);
   index.exec(`UPDATE events SET key = '../../secret' WHERE seq = 1;
     UPDATE events SET key = '2020/../../../${nameAt(0)}' WHERE seq = 2`);
   index.close();
@@ -172,7 +172,7 @@ Deno.test("ollie doctor keeps the positions in a sound index, and rebuilds a dam
   await resume(bus, cursor);
   assert.match((await ollie(["doctor", bus])).stdout, /ok +index +it is sound, and has all 2 events/);
   assert.deepEqual((await resume(bus, cursor)).events, []);
-  await shell("dd if=/dev/urandom of=index/events.db bs=2048 seek=8 count=3 conv=notrunc", { cwd: bus });
+  await shell(`dd if=/dev/urandom of=${INDEX} bs=2048 seek=8 count=3 conv=notrunc`, { cwd: bus });
   assert.match(
     (await ollie(["doctor", bus])).stdout,
     /note +index +it was damaged, and has been built anew with 2 events/,

@@ -4,6 +4,7 @@
  */
 import { DatabaseSync } from "node:sqlite";
 import { isLocked } from "../../../lib/internal/sqlite.ts";
+import { SHARED_FILE } from "../../../lib/backends/directory/index/database.ts";
 import { nameOfKey, parseName } from "../../../lib/backends/directory/name.ts";
 
 /** One event. */
@@ -57,7 +58,7 @@ export class Ledger implements Disposable {
 
   /** Reads the new numbers of the index, which must exist. Call it often, since the index forgets removed events. */
   readOrder(): void {
-    this.#index ??= new DatabaseSync(`${this.#bus}/index/events.db`, { readOnly: true });
+    this.#index ??= new DatabaseSync(`${this.#bus}/index/${SHARED_FILE}`, { readOnly: true });
     try {
       const rows = this.#index.prepare("SELECT seq, key FROM events WHERE seq > ? ORDER BY seq").all(this.#lastSeq);
       for (const { seq, key } of rows) this.note(nameOfKey(String(key))).seq = this.#lastSeq = Number(seq);

@@ -4,21 +4,22 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../bus/bus.ts";
+import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import { byDueTime, type DelayedEvent, type DelayedEvents } from "../../../bus/delayed.ts";
 import { BusError } from "../../../bus/errors.ts";
 import type { EventParts } from "../../../bus/event/event.ts";
 import { momentOf } from "../../../bus/event/parse_time.ts";
-import { type Clock, formatTime, systemClock } from "../../../bus/event/time.ts";
+import { type Clock, systemClock } from "../../../bus/event/time.ts";
 import { isRecurringId } from "../../../bus/recurrence.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { openPlain } from "../../../internal/files/plain_file.ts";
+import { syncPath } from "../../../internal/files/writer.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { messageOf, reasonOf } from "../../../internal/errors.ts";
 import { EventFiles } from "../event_files.ts";
-import { formatName, isLinked, mayHaveHeaders, parseName } from "../name.ts";
-import { checkPart, makePart, type Part } from "../layout.ts";
-import { type DirectoryPublished, originOf, publishFile } from "../publish/publisher.ts";
+import { formatName, isLinked, mayHaveHeaders, parseName, timeOf } from "../name.ts";
+import { checkPart, isNameInUse, makePart, type Part } from "../layout.ts";
+import { EventWriter, findOrigin } from "../publish/event_writer.ts";
 import { RecurringEvents } from "./recurring_events.ts";
 
 /** The delayed events of one directory. */
@@ -28,6 +29,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   /** Those that recur. */
   readonly recurring: RecurringEvents;
   readonly #bus: string;
+  readonly #writer: EventWriter;
   /** The time that was asked for last, and the one that its event got. */
   #last: { readonly due: string; readonly moment: bigint } | undefined;
 
@@ -39,6 +41,11 @@ export class DirectoryDelayedEvents implements DelayedEvents {
     this.recurring = new RecurringEvents(bus, clock);
     this.#bus = bus;
     this.path = `${bus}/later`;
+    this.#writer = new EventWriter(this.path, () => {
+      // Without `events/`, the directory is not a bus yet, and subscribers would not look into `later/`.
+      makePart(bus, "events");
+      makePart(bus, "later");
+    });
   }
 
   /**
@@ -50,21 +57,19 @@ export class DirectoryDelayedEvents implements DelayedEvents {
    * @param options of the event, which have been checked
    * @throws {Error} If it cannot be written. Then no part of it is left.
    */
-  add(topic: string, payload: Uint8Array, due: string, options: PublishOptions): DirectoryPublished {
-    // Without `events/`, the directory is not a bus yet, and subscribers would not look into `later/`.
-    makePart(this.#bus, "events");
-    makePart(this.#bus, "later");
-    for (const part of ["tmp", "events"] as const) makePart(this.path, part);
-    using parent = options.sync ? Deno.openSync(`${this.#bus}/..`) : undefined;
+  async add(topic: string, payload: Uint8Array, due: string, options: PublishOptions): Promise<Published> {
+    const { sync, via, headers } = options;
+    const names = this.#namesAt(due, topic, options);
+    const name = await this.#writer.write({ payload, sync, via, headers, names });
+    return { id: name, time: timeOf(name) };
+  }
+
+  *#namesAt(due: string, topic: string, options: PublishOptions): Generator<string, never> {
     let moment = this.#last?.due === due ? this.#last.moment + 1n : momentOf(due);
     // Many events may be due at the same second. A growing step finds a free name soon, and hardly changes their order.
     for (let step = 1;; step *= 2) {
-      const name = formatName(moment, topic, originOf(options));
-      if (publishFile(this.path, name, payload, options)) {
-        this.#last = { due, moment };
-        parent?.syncSync();
-        return { id: name, time: formatTime(moment), isNew: false };
-      }
+      this.#last = { due, moment };
+      yield formatName(moment, topic, findOrigin(options));
       moment += BigInt(Math.ceil(Math.random() * step));
     }
   }
@@ -110,12 +115,12 @@ export class DirectoryDelayedEvents implements DelayedEvents {
     });
   }
 
-  // deno-lint-ignore require-await -- so that an error becomes a rejection
   async cancel(id: string): Promise<boolean> {
     try {
-      if (isRecurringId(id)) return this.recurring.cancel(id);
+      if (isRecurringId(id)) return await this.recurring.cancel(id);
       // Another text could lead out of the directory.
       if (parseName(id) === undefined || !this.#remove("events", id)) return false;
+      await syncPath(`${this.path}/events`);
       this.removeBeside(id);
       return true;
     } catch (error) {
@@ -139,8 +144,9 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   /** Removes the files that accompanied an event, after the event itself. Prune removes those that stay. */
   removeBeside(name: string): void {
     try {
+      if (!mayHaveHeaders(name) || isNameInUse(this.path, name)) return;
       if (isLinked(name)) this.#remove("via", name);
-      if (mayHaveHeaders(name)) this.#remove("headers", name);
+      this.#remove("headers", name);
     } catch {
       // They may belong to another user.
     }

@@ -15,12 +15,16 @@ import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { EventFiles } from "../event_files.ts";
 import { formatName } from "../name.ts";
-import { DirectoryPublisher, originOf } from "../publish/publisher.ts";
+import { DirectoryPublisher } from "../publish/publisher.ts";
+import { findOrigin } from "../publish/event_writer.ts";
 import { DirectoryDelayedEvents } from "./delayed_events.ts";
 import { SETTLED_MS } from "../layout.ts";
 
 /** Number of failures after which a call publishes no more. Most have the same reason, such as a full disk. */
 const MAX_FAILURES = 100;
+
+/** Number of events that share their syncs. */
+const BATCH = 100;
 
 /** Callbacks of a {@linkcode DuePublisher}. */
 export interface DueListener {
@@ -44,7 +48,7 @@ export class DuePublisher extends DirectoryPublisher {
    * @param clock returns the time
    */
   constructor(bus: string, listener: DueListener = {}, clock: Clock = systemClock) {
-    super(bus, clock);
+    super(bus, { clock });
     this.#clock = clock;
     this.delayed = new DirectoryDelayedEvents(bus, clock);
     this.#files = new EventFiles(this.delayed.path);
@@ -62,56 +66,61 @@ export class DuePublisher extends DirectoryPublisher {
   async publishDue(events: DelayedEvent[], isCancelled: () => boolean = () => false): Promise<boolean> {
     const recurring: DelayedEvent[] = [];
     let failures = 0;
+    const publish = async (event: DelayedEvent) => {
+      try {
+        if (event.cron === undefined) return await this.#publishDelayed(event.id);
+        const time = await this.#publishOccurrence(event.id);
+        if (time !== undefined) recurring.push({ ...event, time });
+      } catch (error) {
+        failures++;
+        this.#listener.onFailure?.(this.wrapError(error));
+      }
+    };
+    const inFlight: Promise<void>[] = [];
     let done = 0;
     for (; done < events.length && failures < MAX_FAILURES && !isCancelled(); done++) {
       const event = events[done];
       if (event.time > formatTime(this.#clock())) break;
-      try {
-        if (event.cron === undefined) {
-          await this.attempt(() => this.#publishDelayed(event.id));
-        } else {
-          const time = await this.attempt(() => this.#publishOccurrence(event.id));
-          if (time !== undefined) recurring.push({ ...event, time });
-        }
-      } catch (error) {
-        failures++;
-        this.#listener.onFailure?.(error);
-      }
+      inFlight.push(publish(event));
+      // An occurrence takes several steps, so a later event would overtake it.
+      if (event.cron !== undefined || inFlight.length === BATCH) await Promise.all(inFlight.splice(0));
       if (isTurnOver()) await yieldToEventLoop();
     }
+    await Promise.all(inFlight);
     events.splice(0, done);
     for (const event of recurring) events.splice(events.findLastIndex(({ time }) => time <= event.time) + 1, 0, event);
     return failures === 0;
   }
 
-  #publishDelayed(name: string): void {
-    const path = `${this.delayed.path}/events/${name}`;
-    // Another user may have put a link to other events in the place of the directory since the listing.
-    if (this.delayed.look() === undefined || !isFile(path)) return;
+  async #publishDelayed(name: string): Promise<void> {
+    const locate = () => {
+      // Another user may have put a link to other events in the place of the directory since the listing.
+      this.delayed.look();
+      return `${this.delayed.path}/events/${name}`;
+    };
+    if (!isFile(locate())) return;
     const options = this.#files.readBeside(name);
     if (options.headers === undefined) unlessMissing(() => this.delayed.checkHeaders(name));
     // The rest of the name stays as it is: a script may have written any topic.
-    if (this.#publishFile(path, name.slice(name.indexOf("_") + 1), options)) this.delayed.removeBeside(name);
+    if (await this.#publishFile(locate, name.slice(name.indexOf("_") + 1), options)) this.delayed.removeBeside(name);
   }
 
   /** Returns when the next occurrence is due; `undefined` if the event has been cancelled. */
   #publishOccurrence(id: string): Promise<string | undefined> {
-    return this.delayed.recurring.advance(id, ({ path, topic, ...options }) => {
-      this.#publishFile(path, encodeTopic(topic), options);
+    return this.delayed.recurring.advance(id, async ({ locate, topic, ...options }) => {
+      await this.#publishFile(locate, encodeTopic(topic), options);
     });
   }
 
   /** Moves a file into `events/`. Returns `false` if another process has published or cancelled it. */
-  #publishFile(path: string, encodedTopic: string, options: PublishOptions): boolean {
+  async #publishFile(locate: () => string, encodedTopic: string, { via, headers }: PublishOptions): Promise<boolean> {
+    const nextName = () => formatName(this.nextMoment(), "", findOrigin({ via, headers })) + encodedTopic;
+    const names = { next: () => ({ value: nextName() }) };
     try {
-      for (;;) {
-        const id = formatName(this.nextMoment(), "", originOf(options)) + encodedTopic;
-        if (!this.publishAs(id, { path }, options)) continue;
-        this.#listener.onPublished?.(id);
-        return true;
-      }
+      await this.writer.write({ payload: locate, via, headers, names, onRenamed: this.#listener.onPublished });
+      return true;
     } catch (error) {
-      if (error instanceof Deno.errors.NotFound && !isFile(path)) return false;
+      if (error instanceof Deno.errors.NotFound && !isFile(locate())) return false;
       throw error;
     }
   }

@@ -14,6 +14,8 @@
  *
  * Cancelling renames the whole directory. After that, each step of an occurrence fails.
  *
+ * Each rename comes after the syncs of the files that it commits, so a power cut is like a kill.
+ *
  * @module
  */
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
@@ -26,9 +28,19 @@ import { checkTopic } from "../../../bus/event/topic.ts";
 import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../../bus/recurrence.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { reasonOf } from "../../../internal/errors.ts";
-import { syncPath, unlessMissing } from "../../../internal/files/paths.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSharedDirectory, readPlain } from "../../../internal/files/plain_file.ts";
-import { checkPart, fewFilesIn, makePart, UNFINISHED } from "../layout.ts";
+import {
+  copyPermissions,
+  createFile,
+  discard,
+  inheritPermissions,
+  storeFile,
+  syncIfReadable,
+  syncPath,
+  UNFINISHED,
+} from "../../../internal/files/writer.ts";
+import { checkPart, fewFilesIn, makePart } from "../layout.ts";
 
 const EVENT = "event.json";
 const LAST = /^last-(\d{15}-[0-9a-f-]{36})$/;
@@ -52,8 +64,8 @@ interface Series {
 
 /** An occurrence that has been claimed, and not published yet. */
 export interface Occurrence extends Pick<EventLine, "topic" | "headers" | "via"> {
-  /** The file with its payload. */
-  readonly path: string;
+  /** Checks that no link leads to the file with its payload, and returns its path. */
+  readonly locate: () => string;
 }
 
 /** The recurring events of one directory. */
@@ -85,7 +97,7 @@ export class RecurringEvents {
    * @throws {Error} If it cannot be written.
    */
   async add(topic: string, payload: Uint8Array, options: PublishOptions & Recurrence): Promise<Published> {
-    const { cron, timeZone, headers, via, sync = false } = options;
+    const { cron, timeZone, headers, via } = options;
     const schedule = await scheduleOf(topic, options);
     const id = await recurringIdOf(topic, payload, options);
     // Without `events/`, the directory is not a bus yet, and subscribers would not look into `later/`.
@@ -97,23 +109,27 @@ export class RecurringEvents {
     const kept = old?.event.cron === cron && old.event.timeZone === timeZone ? old : undefined;
     const time = kept?.event.time ?? formatTime(this.#clock());
     const line = JSON.stringify({ topic, cron, tz: timeZone, time, headers, via, payload_base64: payload.toBase64() });
-    while (!this.#store(id, `${line}\n`, sync));
-    if (sync) [`${this.#path}/${id}`, this.#path, this.#later, this.#bus, `${this.#bus}/..`].forEach(syncPath);
+    while (!await this.#store(id, `${line}\n`));
+    await syncPath(this.#path);
     return { id, time: kept?.next ?? timeAt(schedule.next(millisecondsOf(time))) };
   }
 
   /** Stores an event with one rename. Returns `false` if another process has created its directory meanwhile. */
-  #store(id: string, line: string, sync: boolean): boolean {
+  async #store(id: string, line: string): Promise<boolean> {
     // The last rename changes the time of `recurring/`, which tells running processes to list it again.
     const [file, directory] = [unfinishedName(), unfinishedName()];
     const path = (...names: string[]) => [this.#path, ...names].join("/");
     try {
-      Deno.writeTextFileSync(path(file), line, { createNew: true });
-      if (sync) syncPath(path(file));
-      if (this.#check(id) !== undefined && renamed(path(file), path(id, EVENT))) return true;
+      const permissions = inheritPermissions(checkPart(this.#later, "recurring"), "file");
+      await storeFile(path(file), line, permissions);
+      if (this.#check(id) !== undefined && renamed(path(file), path(id, EVENT))) {
+        await syncIfReadable(path(id));
+        return true;
+      }
       makePart(this.#later, `recurring/${directory}`);
       Deno.renameSync(path(file), path(directory, EVENT));
-      Deno.writeTextFileSync(path(directory, `last-${newClaim(0)}`), "", { createNew: true });
+      createFile(path(directory, `last-${newClaim(0)}`), "", permissions).close();
+      await syncPath(path(directory));
       Deno.renameSync(path(directory), path(id));
       return true;
     } catch (error) {
@@ -161,9 +177,10 @@ export class RecurringEvents {
   }
 
   /** Cancels an event, also an occurrence of it that has been claimed. Returns whether it was there. */
-  cancel(id: string): boolean {
+  async cancel(id: string): Promise<boolean> {
     const cancelled = `${this.#path}/${unfinishedName()}`;
     if (this.look() === undefined || !renamed(`${this.#path}/${id}`, cancelled)) return false;
+    await syncPath(this.#path);
     discard(cancelled);
     return true;
   }
@@ -176,37 +193,47 @@ export class RecurringEvents {
    * @param publish receives the occurrence that waits, whichever process has claimed it
    * @returns when the next one is due; `undefined` if the event has been cancelled
    */
-  async advance(id: string, publish: (occurrence: Occurrence) => void): Promise<string | undefined> {
+  async advance(id: string, publish: (occurrence: Occurrence) => Promise<void>): Promise<string | undefined> {
     const before = await this.#read(id);
     const now = formatTime(this.#clock());
     const isDue = before !== undefined && before.next <= now;
-    if (isDue) unlessMissing(() => this.#claim(id, before, now));
+    if (isDue) await this.#claim(id, before, now);
     const series = isDue ? await this.#read(id) : before;
     if (series === undefined) return undefined;
     const { claim, next } = series;
     const path = `${this.#path}/${id}/${claim}.payload`;
     const head = unlessMissing(() => Deno.lstatSync(path).isFile ? this.#readLine(id, `${claim}.json`) : undefined);
-    if (head !== undefined) publish({ path, topic: head.topic, headers: head.headers, via: head.via });
+    const locate = () => {
+      this.#check(id);
+      return path;
+    };
+    if (head !== undefined) await publish({ locate, topic: head.topic, headers: head.headers, via: head.via });
     return next;
   }
 
-  /** @throws {Deno.errors.NotFound} If another process was faster, or has cancelled the event. */
-  #claim(id: string, { event: { topic, payload, headers, via }, files, claim: last }: Series, now: string): void {
+  /** Claims an occurrence, unless another process is faster or has cancelled the event. */
+  async #claim(id: string, { event, files, claim: last }: Series, now: string): Promise<void> {
+    const { topic, payload, headers, via } = event;
     const path = (name: string) => `${this.#path}/${id}/${name}`;
     const claim = newClaim(millisecondsOf(now));
-    // A process with more rights must not show a private event to other users.
-    const options = { createNew: true, mode: (Deno.lstatSync(path(EVENT)).mode ?? 0o666) & 0o666 };
     try {
-      const bytes = typeof payload === "string" ? new TextEncoder().encode(payload) : payload;
-      Deno.writeFileSync(path(`${claim}.payload`), bytes, options);
-      Deno.writeTextFileSync(path(`${claim}.json`), JSON.stringify({ topic, headers, via, payload: "" }), options);
+      // A process with more rights must not show a private event to other users.
+      const permissions = copyPermissions(Deno.lstatSync(path(EVENT)));
+      await Promise.all([
+        storeFile(path(`${claim}.payload`), payload, permissions),
+        storeFile(path(`${claim}.json`), JSON.stringify({ topic, headers, via, payload: "" }), permissions),
+        syncPath(path(".")),
+      ]);
+      if (this.#check(id) === undefined) return;
       Deno.renameSync(path(`last-${last}`), path(`last-${claim}`));
     } catch (error) {
       for (const ending of ["payload", "json"]) discard(path(`${claim}.${ending}`));
+      if (error instanceof Deno.errors.NotFound) return;
       throw error;
     }
     // These files were there before the rename, so their claims can never succeed.
     for (const name of files) if (name !== EVENT) discard(path(name));
+    await syncIfReadable(path("."));
   }
 
   /**
@@ -271,12 +298,4 @@ function renamed(from: string, to: string): boolean {
     Deno.renameSync(from, to);
     return true;
   }) ?? false;
-}
-
-function discard(path: string): void {
-  try {
-    Deno.removeSync(path, { recursive: true });
-  } catch {
-    // It is missing, or the next occurrence or prune removes it.
-  }
 }

@@ -5,18 +5,34 @@
  * @module
  */
 import { isDiskFull } from "../../../internal/errors.ts";
-import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
+import { openLockFile } from "../../../internal/files/locked_file.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame } from "../../../internal/files/plain_file.ts";
+import {
+  createFile,
+  inheritPermissions,
+  PRIVATE_FILE,
+  syncParent,
+  syncPath,
+  temporaryPath,
+} from "../../../internal/files/writer.ts";
 import { isCorrupt, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
-import { openLockFile } from "../lock_file.ts";
+import {
+  checkConnection,
+  checkDatabaseFiles,
+  DATABASE_ENDINGS,
+  padDatabaseName,
+  resolveDatabasePath,
+} from "../database_file.ts";
 
-const FILE = "events.db";
+/** The name of the database of the shared index. */
+export const SHARED_FILE: string = padDatabaseName("events");
+
+/** Maximum time to wait for another process that creates the database, in milliseconds. It has to sync. */
+export const LOCK_WAIT_MS = 5000;
 
 /** Time for which a check of the files holds, in milliseconds. One event takes several statements. */
 const VERIFY_MS = 0.5;
-
-/** The endings of the database and of the files that SQLite keeps beside it. */
-const ENDINGS = ["", "-wal", "-shm", "-journal"];
 
 /**
  * Files that hold room on the disk. Once two of them are removed, the side files have their inodes and some blocks.
@@ -38,25 +54,22 @@ export class DamagedIndexError extends Error {
   override name = "DamagedIndexError";
 }
 
-/** One of the files of an index is a link, or another kind of file that must not be opened. */
-export class PlantedFileError extends Error {
-  override name = "PlantedFileError";
-}
-
 /** The open database of an index. */
 export class Database extends Sqlite {
   /** Its directory; `undefined` if it is in memory. */
   readonly directory: string | undefined;
   /** Whether it was created in the place of a damaged one. */
   wasDamaged = false;
+  readonly #path: string;
   /** The database and its side files, as they were last seen. */
   #files: (Deno.FileInfo | undefined)[] = [];
   #verifiedAt = -Infinity;
   #isClosed = false;
 
-  private constructor(directory: string | undefined, location: string) {
-    super(location);
+  private constructor(directory: string | undefined, path: string) {
+    super(path);
     this.directory = directory;
+    this.#path = path;
   }
 
   /** Creates a database in memory. */
@@ -70,25 +83,34 @@ export class Database extends Sqlite {
    * Opens the database in a directory. Replaces one that is missing, damaged or has another schema.
    *
    * @param directory exists, and is not a link
+   * @param name of the database there
    * @param schema the statements that create the tables
    * @throws {PlantedFileError} If one of the files is not a plain one.
    */
-  static async open(directory: string, schema: readonly string[]): Promise<Database> {
-    const attempt = () => withRoom(directory, () => Database.#openExisting(directory, schema));
+  static async open(directory: string, name: string, schema: readonly string[]): Promise<Database> {
+    const path = resolveDatabasePath(directory, name);
+    const attempt = () => withRoom(directory, () => Database.#openExisting(directory, path, schema));
     const existing = attempt();
     if (existing !== undefined) return existing;
-    using _lock = await openLockFile(`${directory}/lock`);
-    return attempt() ?? Database.#create(directory, schema);
+    using _lock = await openLockFile(`${directory}/lock`, LOCK_WAIT_MS);
+    const other = attempt();
+    if (other !== undefined) return other;
+    const wasDamaged = checkDatabaseFiles(path)[0] !== undefined;
+    await createDatabase(directory, path, schema);
+    const created = attempt();
+    if (created === undefined) throw new DamagedIndexError("it was changed while it was created");
+    created.wasDamaged = wasDamaged;
+    return created;
   }
 
-  static #openExisting(directory: string, schema: readonly string[]): Database | undefined {
-    if (!lookAt(directory)[0]?.size) return undefined;
-    const database = Database.#connect(directory);
+  static #openExisting(directory: string, path: string, schema: readonly string[]): Database | undefined {
+    if (!checkDatabaseFiles(path)[0]?.size) return undefined;
+    const database = checkConnection(new Database(directory, path), path);
     try {
       database.#configure();
       // Another user may have added a trigger or a view that never ends.
       const found = database.schema();
-      database.#files = lookAt(directory);
+      database.#files = checkDatabaseFiles(path);
       if (found === schema.join()) return database;
     } catch (error) {
       if (!isDamaged(error)) {
@@ -98,39 +120,6 @@ export class Database extends Sqlite {
     }
     database.close();
     return undefined;
-  }
-
-  static #create(directory: string, schema: readonly string[]): Database {
-    const wasDamaged = lookAt(directory)[0] !== undefined;
-    removeDatabase(directory);
-    // Build it under another name, so that no process opens a database without tables.
-    const path = `${directory}/${FILE}.new`;
-    unlessMissing(() => Deno.removeSync(path));
-    Deno.writeFileSync(path, new Uint8Array(), { createNew: true, mode: 0o600 });
-    const database = Database.#connect(directory, `${FILE}.new`);
-    try {
-      // Small pages, since each event changes several of them.
-      database.exec(`PRAGMA page_size = 2048; PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
-        BEGIN; ${schema.join(";")}; COMMIT; PRAGMA journal_mode = WAL`);
-    } finally {
-      database.close();
-    }
-    Deno.renameSync(path, `${directory}/${FILE}`);
-    fillReserve(directory);
-    const opened = withRoom(directory, () => Database.#openExisting(directory, schema));
-    if (opened === undefined) throw new DamagedIndexError("it was changed while it was created");
-    opened.wasDamaged = wasDamaged;
-    return opened;
-  }
-
-  static #connect(directory: string, file = FILE): Database {
-    const parent = Deno.realPathSync(directoryOf(directory)).replace(/\/$/, "");
-    const path = `${parent}/${directory.slice(directory.lastIndexOf("/") + 1)}/${file}`;
-    const database = new Database(directory, path);
-    // SQLite follows a link that was planted since the last look.
-    if (database.path === path) return database;
-    database.close();
-    throw new PlantedFileError(`${directory}/${file} is behind a symbolic link`);
   }
 
   #configure(): void {
@@ -149,11 +138,10 @@ export class Database extends Sqlite {
     if (this.#isClosed) throw new DamagedIndexError("it has been closed");
     const now = performance.now();
     if (now - this.#verifiedAt < VERIFY_MS) return;
-    // A journal exists only if it was planted.
-    this.#files = this.#files.slice(0, 3).map((before, at) => {
-      const info = unlessMissing(() => Deno.lstatSync(`${this.directory}/${FILE}${ENDINGS[at]}`));
+    this.#files = this.#files.map((before, at) => {
+      const info = unlessMissing(() => Deno.lstatSync(this.#path + DATABASE_ENDINGS[at]));
       // SQLite itself shortens the log, but only a long one.
-      const size = ENDINGS[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
+      const size = DATABASE_ENDINGS[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
       if (before === undefined || (info !== undefined && isSame(info, before) && info.size >= size)) return info;
       throw new DamagedIndexError("its files were removed or changed");
     });
@@ -178,6 +166,17 @@ export class Database extends Sqlite {
     });
   }
 
+  /** Runs a transaction that writes. Other processes see the change only once it would survive a power cut. */
+  writeDurably<Result>(change: () => Result): Result {
+    this.verify();
+    this.exec("PRAGMA synchronous = FULL");
+    try {
+      return this.write(change);
+    } finally {
+      this.attempt("PRAGMA synchronous = NORMAL");
+    }
+  }
+
   override snapshot(): Disposable {
     this.verify();
     return super.snapshot();
@@ -187,8 +186,8 @@ export class Database extends Sqlite {
   discard(): void {
     const [mine] = this.#files;
     try {
-      const now = unlessMissing(() => Deno.lstatSync(`${this.directory}/${FILE}`));
-      if (this.directory !== undefined && mine && now && isSame(mine, now)) removeDatabase(this.directory);
+      const now = unlessMissing(() => Deno.lstatSync(this.#path));
+      if (this.directory !== undefined && mine && now && isSame(mine, now)) removeDatabase(this.#path);
     } finally {
       this.#files = [];
       this.close();
@@ -209,23 +208,34 @@ export class Database extends Sqlite {
   }
 }
 
-/** Returns the database and its side files, as far as they exist. */
-function lookAt(directory: string): (Deno.FileInfo | undefined)[] {
-  return ENDINGS.map((ending) => {
-    const path = `${directory}/${FILE}${ending}`;
-    const info = unlessMissing(() => Deno.lstatSync(path));
-    if (info === undefined || (info.isFile && (info.nlink ?? 1) <= 1)) return info;
-    throw new PlantedFileError(`${path} is a link, or not a plain file`);
-  });
+/** Builds a database under another name, so that no process opens one without tables, even after a power cut. */
+async function createDatabase(directory: string, path: string, schema: readonly string[]): Promise<void> {
+  removeDatabase(path);
+  // The name keeps its length, which protects it.
+  const temporary = path.replace(/db$/, "nu");
+  unlessMissing(() => Deno.removeSync(temporary));
+  createFile(temporary, "", inheritPermissions(Deno.statSync(directory), "writers' file")).close();
+  const database = checkConnection(new Sqlite(temporary), temporary);
+  try {
+    // Small pages, since each event changes several of them. The switch to WAL cannot use a journal file.
+    database.exec(`PRAGMA page_size = 2048; PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;
+      BEGIN; ${schema.join(";")}; COMMIT; PRAGMA journal_mode = WAL`);
+  } finally {
+    database.close();
+  }
+  await syncPath(temporary);
+  Deno.renameSync(temporary, path);
+  syncParent(path);
+  fillReserve(directory);
 }
 
 /** Removes a database. The processes that use it notice that, and make a new one. */
-export function removeDatabase(directory: string): void {
-  for (const ending of ENDINGS) unlessMissing(() => Deno.removeSync(`${directory}/${FILE}${ending}`));
+export function removeDatabase(path: string): void {
+  for (const ending of DATABASE_ENDINGS) unlessMissing(() => Deno.removeSync(path + ending));
 }
 
 /** Runs an action. If the disk is full, gives up the reserve and runs it again. */
-export function withRoom<Result>(directory: string | undefined, action: () => Result): Result {
+function withRoom<Result>(directory: string | undefined, action: () => Result): Result {
   try {
     return action();
   } catch (error) {
@@ -237,9 +247,9 @@ export function withRoom<Result>(directory: string | undefined, action: () => Re
 
 /** Whether a disk is full indeed. SQLite reports some other errors in the same words. */
 export function isFull(directory: string): boolean {
-  const probe = `${directory}/probe.${crypto.randomUUID()}`;
+  const probe = temporaryPath(`${directory}/probe`);
   try {
-    Deno.writeFileSync(probe, new Uint8Array(16 * RESERVE_BYTES), { createNew: true });
+    createFile(probe, new Uint8Array(16 * RESERVE_BYTES), PRIVATE_FILE).close();
     return false;
   } catch (error) {
     return isDiskFull(error);
@@ -261,7 +271,8 @@ export function fillReserve(directory: string): void {
       if (unlessMissing(() => Deno.lstatSync(path))?.size === RESERVE_BYTES) continue;
       unlessMissing(() => Deno.removeSync(path));
       // Some file systems need no room for zeros.
-      Deno.writeFileSync(path, crypto.getRandomValues(new Uint8Array(RESERVE_BYTES)), { createNew: true });
+      const content = crypto.getRandomValues(new Uint8Array(RESERVE_BYTES));
+      createFile(path, content, inheritPermissions(Deno.statSync(directory), "writers' file")).close();
     } catch {
       // The next prune tries again.
     }

@@ -6,21 +6,28 @@
  * - A removed event stays as a tombstone until a later one of its topic is removed. A subscription meets it in its
  *   place, and reports a gap. Each removal takes a number, too, which shows whether it came before a subscription.
  * - Each process that writes begins an epoch. After a restored backup or a power cut, numbers are given again, but in
- *   another epoch. So the index knows which positions belong to its own history.
+ *   another epoch. So the index knows which positions belong to its own history. The first commit of an epoch is
+ *   synced. So after a power cut, the index knows the epoch of each position, and how much of it is lost.
+ * - If prune has removed an event that this index has never numbered, a tombstone for all topics stands for it.
  *
  * @module
  */
 import type { TopicCount } from "../../../bus/catalog.ts";
+import type { EventParts } from "../../../bus/event/event.ts";
 import { decodeTopic, encodeTopic } from "../../../bus/event/topic.ts";
 import { isRetained } from "../../../bus/retained.ts";
 import { isLiteral } from "../../../filter/filter.ts";
 import { EventFiles } from "../event_files.ts";
 import { isEventName, keyOf, nameOfKey, timeOf, topicOfName } from "../name.ts";
 import { DamagedIndexError, type Database } from "./database.ts";
+import { readLastPruned } from "./last_pruned.ts";
 
-/** The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. */
+/**
+ * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `pruned` has the names from
+ * `DIR/pruned` that have been checked, with slashes between them.
+ */
 export const SCHEMA: readonly string[] = [
-  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL) STRICT",
+  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL, pruned TEXT NOT NULL) STRICT",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT",
   "CREATE TABLE events (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, retained INTEGER NOT NULL, removed INTEGER NOT NULL) STRICT",
@@ -111,16 +118,15 @@ export class EventIndex {
     return head;
   }
 
-  /** Whether the numbers up to one of an epoch mean the same events here. */
-  vouchesFor({ epoch, seq }: Head): boolean {
-    if (epoch === "0") return seq === 0;
+  /** Returns the last number that means the same event here as in an epoch; `undefined` if the epoch is unknown. */
+  findEpochEnd(epoch: string): number | undefined {
+    if (epoch === "0") return 0;
     this.database.verify();
-    const found = this.database.get<{ last: number }>(
+    return this.database.get<{ last: number }>(
       `SELECT coalesce((SELECT min(first) - 1 FROM epochs WHERE first > own.first), (SELECT last FROM state)) AS last
        FROM epochs AS own WHERE id = ?`,
       epoch,
-    );
-    return found !== undefined && seq <= found.last;
+    )?.last;
   }
 
   get freshness(): Freshness {
@@ -131,7 +137,7 @@ export class EventIndex {
   set freshness({ stamp, complete }: Freshness) {
     this.database.write(() => {
       this.database.run(
-        "INSERT INTO state VALUES (1, 0, ?, ?) ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
+        "INSERT INTO state VALUES (1, 0, ?, ?, '') ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
         stamp,
         complete,
       );
@@ -150,19 +156,25 @@ export class EventIndex {
 
   // Changes.
 
-  /** Numbers the events that exist and have no number, in the given order. */
-  add(names: readonly string[]): void {
+  /**
+   * Numbers the events that exist and have no number, in the given order.
+   *
+   * @param known some of the events, whose headers need not be read
+   */
+  add(names: readonly string[], known?: ReadonlyMap<string, EventParts>): void {
     if (names.length === 0) return;
     this.#change((last) => {
       const topics = new Map<string, { id: number; events: number; bytes: number }>();
       const values: (string | number)[] = [];
-      for (const name of this.unnumbered([...new Set(names)])) {
-        const info = this.#file(name);
+      const files = this.unnumbered([...new Set(names)]).map((name) => ({ name, info: this.#file(name) }));
+      if (files.some(({ info }) => info === undefined)) last = this.#checkPruned(last);
+      for (const { name, info } of files) {
         if (info === undefined) continue;
         const topic = topicOfName(name);
         let count = topics.get(topic);
         if (count === undefined) topics.set(topic, count = { id: this.#topicId(topic), events: 0, bytes: 0 });
-        values.push(++last, keyOf(name), count.id, info.size, Number(isRetained(this.#files.headersOf(name))));
+        const { headers } = known?.get(name) ?? { headers: this.#files.headersOf(name) };
+        values.push(++last, keyOf(name), count.id, info.size, Number(isRetained(headers)));
         count.events++;
         count.bytes += info.size;
       }
@@ -180,7 +192,9 @@ export class EventIndex {
   remove(names: readonly string[]): void {
     const gone = names.filter((name) => this.has(name) && this.#file(name) === undefined);
     if (gone.length === 0) return;
-    this.#change((last) => {
+    this.#change((before) => {
+      // Check while the tombstones that this deletes are still there.
+      const last = this.#checkPruned(before);
       for (const name of gone) {
         const row = this.database.get<StoredRow>(
           "UPDATE events SET removed = ? WHERE key = ? AND removed = 0 RETURNING *",
@@ -197,6 +211,35 @@ export class EventIndex {
       }
       return last + 1;
     });
+  }
+
+  /** Records a gap if prune has removed an event without a number. Call it after a listing, before its additions. */
+  checkPruned(): void {
+    if (this.#readPruned() !== undefined) this.#change((last) => this.#checkPruned(last));
+  }
+
+  /** Returns the new last number. */
+  #checkPruned(last: number): number {
+    const pruned = this.#readPruned();
+    if (pruned === undefined) return last;
+    const sql = "INSERT INTO state VALUES (1, 0, '', 0, ?) ON CONFLICT DO UPDATE SET pruned = excluded.pruned";
+    this.database.run(sql, pruned.all.join("/"));
+    const missed = pruned.unchecked.filter((name) => this.seqOf(name) === undefined).map(keyOf).sort().at(-1);
+    if (missed === undefined) return last;
+    this.database.run("DELETE FROM events WHERE topic = 0");
+    this.database.run("INSERT INTO events VALUES (?, ?, 0, 0, 0, ?)", last + 1, missed, last + 1);
+    return last + 1;
+  }
+
+  /** Returns the names in `DIR/pruned`; `undefined` if all have been checked. */
+  #readPruned(): { readonly all: string[]; readonly unchecked: string[] } | undefined {
+    const last = readLastPruned(this.bus);
+    if (last === undefined) return undefined;
+    this.database.verify();
+    const checked = this.database.get<{ pruned: string }>("SELECT pruned FROM state")?.pruned.split("/");
+    const all = [last.byNumber, last.byTime];
+    const unchecked = all.filter((name) => !checked?.includes(name));
+    return unchecked.length === 0 ? undefined : { all, unchecked };
   }
 
   /** Keeps a bus whose topics come and go from filling its index with tombstones. */
@@ -216,7 +259,7 @@ export class EventIndex {
 
   /** Runs a transaction that takes numbers. `change` receives the last number, and returns the new one. */
   #change(change: (last: number) => number): void {
-    this.#hasEpoch = this.database.write(() => {
+    const transaction = () => {
       const before = this.database.get<{ last: number }>("SELECT last FROM state")?.last ?? 0;
       const last = change(before);
       if (last === before) return this.#hasEpoch;
@@ -224,9 +267,13 @@ export class EventIndex {
         const id = crypto.getRandomValues(new BigUint64Array(1))[0] >> 16n;
         this.database.run("INSERT OR REPLACE INTO epochs VALUES (?, ?)", before + 1, id.toString(36));
       }
-      this.database.run("INSERT INTO state VALUES (1, ?, '', 0) ON CONFLICT DO UPDATE SET last = excluded.last", last);
+      this.database.run(
+        "INSERT INTO state VALUES (1, ?, '', 0, '') ON CONFLICT DO UPDATE SET last = excluded.last",
+        last,
+      );
       return true;
-    });
+    };
+    this.#hasEpoch = this.#hasEpoch ? this.database.write(transaction) : this.database.writeDurably(transaction);
   }
 
   #file(name: string): Deno.FileInfo | undefined {

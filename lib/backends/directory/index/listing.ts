@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { EventParts } from "../../../bus/event/event.ts";
 import { formatTime, systemClock } from "../../../bus/event/time.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { checkPart, SETTLED_MS } from "../layout.ts";
@@ -28,6 +29,9 @@ const FOLLOWER_MS = 100;
  */
 const LARGE_BATCH = 20_000;
 const BATCH = 500;
+
+/** Maximum number of times that a listing reads a changing directory. A link can add old events without end. */
+const MAX_PASSES = 3;
 
 /** Options of {@linkcode refresh} and {@linkcode list}. */
 export interface ListingOptions {
@@ -75,9 +79,14 @@ export async function whenUnlocked(index: EventIndex, write: () => void, signal?
 }
 
 /** Numbers events in the given order. On a full disk, it numbers as many as there is room for, and then throws. */
-export async function addAll(index: EventIndex, names: readonly string[], signal?: AbortSignal): Promise<void> {
+export async function addAll(
+  index: EventIndex,
+  names: readonly string[],
+  signal?: AbortSignal,
+  known?: ReadonlyMap<string, EventParts>,
+): Promise<void> {
   try {
-    await whenUnlocked(index, () => index.add(names), signal);
+    await whenUnlocked(index, () => index.add(names, known), signal);
   } catch (error) {
     if (!lacksRoom(error) || names.length === 1) throw error;
     await addAll(index, names.slice(0, names.length >> 1), signal);
@@ -107,7 +116,8 @@ export async function refresh(index: EventIndex, options: ListingOptions = {}): 
  * Lists the directory. Numbers the new events by date, and records the removed ones.
  *
  * A listing may show an event that arrives meanwhile, and miss the one before it. So it leaves out the events that are
- * dated since it began. Their publishers had renamed all earlier ones by then.
+ * dated since it began. The others may still have waited for their syncs then. So if the directory has changed, it is
+ * read again until no more of them appear.
  *
  * @param index the index
  * @param options of the listing
@@ -131,17 +141,28 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   }
 
   const found = new SortedKeys();
+  const seen = new NameSet();
   let listed = 0;
-  for await (const { name, isDirectory } of Deno.readDir(`${index.bus}/events`)) {
-    if (!isDirectory && known.mark(name) === "missing" && isEventName(name)) found.add(keyOf(name));
-    if (++listed % 200 !== 0 || !isTurnOver()) continue;
-    await turn();
-    onProgress?.("listing", listed, undefined);
-    if (isNeedless()) return;
+  let hasChanged = false;
+  for (let pass = 1, hasNew = true; hasNew && pass <= MAX_PASSES; pass++) {
+    hasNew = false;
+    for await (const { name, isDirectory } of Deno.readDir(`${index.bus}/events`)) {
+      if (!isDirectory && known.mark(name) === "missing" && isEventName(name) && seen.add(name)) {
+        const key = keyOf(name);
+        found.add(key);
+        hasNew ||= key < began && !index.has(name);
+      }
+      if (++listed % 200 !== 0 || !isTurnOver()) continue;
+      await turn();
+      onProgress?.("listing", listed, undefined);
+      if (isNeedless()) return;
+    }
+    hasChanged = before.stamp === "" || before.stamp !== freshnessNow(index.bus).stamp;
+    if (!hasChanged) break;
   }
 
-  const hasChanged = before.stamp === "" || before.stamp !== freshnessNow(index.bus).stamp;
   const ended = keyBefore(formatTime(systemClock()));
+  await whenUnlocked(index, () => index.checkPruned(), signal);
   let done = 0;
   let reached = seq;
   let isWhole = true;

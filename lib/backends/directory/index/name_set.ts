@@ -37,13 +37,14 @@ export class NameSet {
     return this.#size - this.#marked;
   }
 
-  /** Adds a name. Add none after the first call of {@linkcode mark}. */
-  add(name: string): void {
+  /** Adds a name, and returns whether it is new. Add none after the first call of {@linkcode mark}. */
+  add(name: string): boolean {
     this.#read(name);
     const slot = this.#find();
-    if (this.#entries[slot] !== 0) return;
+    if (this.#entries[slot] !== 0) return false;
     this.#entries.set(this.#key, slot);
     if (isFull(++this.#size, this.#entries.length / ENTRY)) this.#grow();
+    return true;
   }
 
   /** Marks a name, if the set has it. Returns what the name was before. */

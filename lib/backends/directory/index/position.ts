@@ -5,7 +5,7 @@
  */
 import { BusError } from "../../../bus/errors.ts";
 import type { Position } from "../../../bus/position/position.ts";
-import type { Head } from "./event_index.ts";
+import type { EventIndex, Head } from "./event_index.ts";
 
 /** The stored events with which a subscription begins. */
 export interface Selection {
@@ -49,9 +49,22 @@ export function parsePosition(text: string): Place {
   return { epoch, seq: Number(seq), selection: { upTo: Number(upTo), isLatest: latest !== undefined, floor } };
 }
 
-/** Returns the last number that a position depends on. */
-export function reachOf({ epoch, seq, selection }: Place): Head {
-  return { epoch, seq: Math.max(seq, selection?.upTo ?? 0) };
+/**
+ * Finds a position in an index. After a power cut or a restore, the index may have lost the last rows before it.
+ *
+ * @returns the same object if the index has all of them; an earlier position if it has lost some; `undefined` if it
+ * does not know the epoch
+ */
+export function locatePosition(index: EventIndex, place: Place): Place | undefined {
+  const { epoch, seq, selection } = place;
+  const end = index.findEpochEnd(epoch);
+  if (end === undefined) return undefined;
+  if (Math.max(seq, selection?.upTo ?? 0) <= end) return place;
+  return {
+    epoch,
+    seq: Math.min(seq, end),
+    selection: selection && { ...selection, upTo: Math.min(selection.upTo, end) },
+  };
 }
 
 /** Whether an event is before the first one of a selection. */

@@ -5,7 +5,8 @@
  */
 import { reasonOf } from "../../../internal/errors.ts";
 import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
-import { fillReserve, isDamaged, PlantedFileError } from "./database.ts";
+import { PlantedFileError } from "../database_file.ts";
+import { fillReserve, isDamaged } from "./database.ts";
 import type { EventIndex } from "./event_index.ts";
 import { list, type ListingOptions, whenUnlocked } from "./listing.ts";
 import { openSharedIndex } from "./open.ts";

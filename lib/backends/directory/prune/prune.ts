@@ -2,7 +2,8 @@
  * Removes old events from a directory, so that it can be used for years.
  *
  * An event is numbered before its file is removed. So a subscriber that has yet to receive it learns of the gap, even if
- * this process is killed before it records the removal. Several processes may prune at once.
+ * this process is killed before it records the removal. Other indexes learn of it from `DIR/pruned`. Several
+ * processes may prune at once.
  *
  * @module
  */
@@ -10,15 +11,27 @@ import { BusError } from "../../../bus/errors.ts";
 import { timeAt } from "../../../bus/event/time.ts";
 import { warn } from "../../../bus/subscription/subscription.ts";
 import { TimeSlice } from "../../../internal/async/event_loop.ts";
-import { reasonOf } from "../../../internal/errors.ts";
+import { isDiskFull, reasonOf } from "../../../internal/errors.ts";
+import { openLockFile } from "../../../internal/files/locked_file.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame } from "../../../internal/files/plain_file.ts";
+import { syncPath, UNFINISHED } from "../../../internal/files/writer.ts";
 import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
-import { fillReserve, isDamaged, isFull, LOCKED, releaseReserve, removeDatabase } from "../index/database.ts";
+import {
+  fillReserve,
+  isDamaged,
+  isFull,
+  LOCK_WAIT_MS,
+  LOCKED,
+  releaseReserve,
+  removeDatabase,
+  SHARED_FILE,
+} from "../index/database.ts";
 import type { EventIndex, Row } from "../index/event_index.ts";
+import { recordPruned, type Removal } from "../index/last_pruned.ts";
 import { refresh, whenUnlocked } from "../index/listing.ts";
 import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
-import { checkPart, fewFilesIn, type Part, UNFINISHED } from "../layout.ts";
+import { checkPart, isNameInUse, type Part } from "../layout.ts";
 import { isLinked, keyBefore, mayHaveHeaders } from "../name.ts";
 import { unfinishedEvents } from "../work/unfinished_events.ts";
 
@@ -122,8 +135,8 @@ export async function prune(directory: string, options: PruneOptions): Promise<P
 /** The shared index, while no run uses it. */
 export interface KeptIndex {
   index?: EventIndex;
-  /** Whether the warnings of a first run have been given. */
-  hasRun?: boolean;
+  /** Whether a run has warned that it cannot record its removals. */
+  hasWarned?: boolean;
 }
 
 /** The result of a run, and its cost. */
@@ -178,6 +191,8 @@ class Pruning {
   #shared: EventIndex | undefined;
   /** Whether the shared index is to be created as soon as there is room for it. */
   #lacksIndex = false;
+  /** Why some removals are not in `DIR/pruned`, if that is so. */
+  #unrecorded: string | undefined;
   readonly #bus: string;
   readonly #options: PruneOptions;
   readonly #timeSlice = new TimeSlice();
@@ -232,9 +247,14 @@ class Pruning {
     let index: EventIndex | undefined;
     try {
       index = await this.#timeSlice.waiting(this.#freshIndex());
-      if (!kept?.hasRun) this.#warnOfOthers();
-      if (kept !== undefined) kept.hasRun = true;
       await this.#removeFrom(index);
+      if (this.#unrecorded !== undefined && !kept?.hasWarned) {
+        if (kept !== undefined) kept.hasWarned = true;
+        warn({
+          message: `cannot write ${this.#bus}/pruned: ${this.#unrecorded}; ` +
+            "subscribers without the shared index get no gap error for events that they have not seen",
+        });
+      }
       if (this.#shared?.database.directory === undefined || this.#options.dryRun) return;
       fillReserve(this.#shared.database.directory);
       await this.#record((shared) => shared.forgetOldTopics());
@@ -280,29 +300,14 @@ class Pruning {
       const path = sharedIndexPath(this.#bus);
       return path !== undefined && Deno.lstatSync(path).isDirectory ? path : undefined;
     } catch {
-      // It is missing, or the disk is too full to find out which one is this user's.
+      // It is missing.
       return undefined;
     }
   }
 
   #releaseReserve(): void {
-    const path = this.#indexPath ?? `${this.#bus}/index`;
-    if (unlessMissing(() => Deno.lstatSync(path))?.isDirectory) releaseReserve(path, "prune");
-  }
-
-  /** Warns if the bus has an index that does not learn of the removals. */
-  #warnOfOthers(): void {
-    // The first removal reports that this permission is missing.
-    if (Deno.permissions.querySync({ name: "write", path: this.#bus }).state !== "granted") return;
-    const own = this.#shared?.database.directory ?? this.#indexPath;
-    const other = fewFilesIn(this.#bus).find(({ name }) =>
-      /^index(?:\.\d+)?$/.test(name) && own !== `${this.#bus}/${name}`
-    );
-    if (other === undefined || this.#options.dryRun) return;
-    warn({
-      message: `${this.#bus}/${other.name} is another user's index, whose subscribers get no gap error for removed ` +
-        "events that they had not seen; prune as that user",
-    });
+    const path = this.#indexPath;
+    if (path !== undefined) releaseReserve(path, "prune");
   }
 
   /** Removes a shared index that cannot record the removals. Subscribers then learn that their positions are lost. */
@@ -310,7 +315,7 @@ class Pruning {
     if (this.#options.dryRun) return;
     const path = this.#indexPath;
     if (this.#shared !== undefined) this.#shared.database.discard();
-    else if (path !== undefined) removeDatabase(path);
+    else if (path !== undefined) removeDatabase(`${path}/${SHARED_FILE}`);
     this.#shared = undefined;
     this.#lacksIndex = true;
   }
@@ -399,14 +404,19 @@ class Pruning {
       if (this.#shared !== undefined) this.#giveUpIndex();
     }
     const before = this.#timeSlice.worked;
+    const removals = this.#options.dryRun ? [] : slice.flatMap(({ name, seq }) => {
+      const info = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`));
+      return info === undefined ? [] : { name, seq, time: info.ctime?.getTime() ?? 0 };
+    });
+    const obstacle = await this.#recordPruned(removals, index);
+    const removed: string[] = [];
     let sinceRest = 0;
     try {
       for (const { name, bytes } of slice) {
         signal?.throwIfAborted();
         onProgress?.({ doing: "removing", done: this.removed.events, total });
         if (!this.#remove("events", name)) continue;
-        if (isLinked(name)) this.#remove("via", name);
-        if (mayHaveHeaders(name)) this.#remove("headers", name);
+        removed.push(name);
         this.removed.events++;
         this.removed.bytes += bytes;
         const rest = this.#timeSlice.turn(++sinceRest * REMOVING_REST_MS);
@@ -415,9 +425,40 @@ class Pruning {
         await rest;
       }
     } finally {
+      await this.#removeSidecars(removed);
+      // On a full disk, there may be room now.
+      if (obstacle !== undefined) this.#unrecorded = await this.#recordPruned(removals, index);
       // If there is no room for the record, the next listing makes up for it.
       if (this.#shared !== undefined) await this.#record((shared) => shared.remove(names));
       this.#removing += this.#timeSlice.worked - before;
+    }
+  }
+
+  /** Records removals in `DIR/pruned`. Returns the reason if the disk is full, or this user may not write the file. */
+  async #recordPruned(removals: readonly Removal[], index: EventIndex): Promise<string | undefined> {
+    if (removals.length === 0) return undefined;
+    const directory = this.#shared?.database.directory;
+    try {
+      // Another prune must not replace this record by an older one.
+      using _lock = directory === undefined ? undefined : await openLockFile(`${directory}/lock`, LOCK_WAIT_MS);
+      await this.#timeSlice.waiting(recordPruned(this.#bus, removals, (name) => index.seqOf(name)));
+    } catch (error) {
+      if (!isDiskFull(error) && !(error instanceof Deno.errors.PermissionDenied)) throw error;
+      return reasonOf(error, this.#bus);
+    }
+  }
+
+  /** Removes the sidecar files of removed events. A power cut must not bring back an event without them. */
+  async #removeSidecars(removed: readonly string[]): Promise<void> {
+    const names = removed.filter(mayHaveHeaders);
+    if (names.length === 0 || this.#options.dryRun) return;
+    await this.#timeSlice.waiting(syncPath(`${this.#bus}/events`));
+    for (const name of names) {
+      // A link may have copied the event again meanwhile.
+      if (isNameInUse(this.#bus, name)) continue;
+      if (isLinked(name)) this.#remove("via", name);
+      this.#remove("headers", name);
+      await this.#timeSlice.turn();
     }
   }
 

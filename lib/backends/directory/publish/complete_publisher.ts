@@ -4,118 +4,100 @@
  *
  * @module
  */
-import type { PublishOptions } from "../../../bus/bus.ts";
+import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import { RefusedEventError } from "../../../bus/errors.ts";
 import { checkedHeaders } from "../../../bus/event/headers.ts";
 import { canonicalTime, dueTime, momentOf } from "../../../bus/event/parse_time.ts";
 import { checkedPayload, payloadBytes } from "../../../bus/event/payload.ts";
-import { type Clock, formatTime } from "../../../bus/event/time.ts";
 import { checkTopic } from "../../../bus/event/topic.ts";
 import { recurrenceOf } from "../../../bus/recurrence.ts";
-import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
+import { isTurnOver } from "../../../internal/async/event_loop.ts";
+import { Semaphore } from "../../../internal/async/semaphore.ts";
+import { isOutOfFiles } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
-import { readPlain } from "../../../internal/files/plain_file.ts";
+import { openPlain, readPlain } from "../../../internal/files/plain_file.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
-import { formatName, timeOf } from "../name.ts";
+import { formatName } from "../name.ts";
+import { ABANDONED_MS } from "./event_writer.ts";
 import { IdempotencyKey, removeOldKeys } from "./idempotency_key.ts";
-import { type DirectoryPublished, DirectoryPublisher, originOf } from "./publisher.ts";
+import { DirectoryPublisher, type DirectoryPublisherOptions, type WriteOptions } from "./publisher.ts";
 
-/**
- * Time after which a temporary file counts as left by a killed process, in milliseconds. Writing an event takes less
- * than a millisecond.
- */
-const ABANDONED_MS = 2000;
+/** Maximum time to wait for a process that is alive and writes the same event, in milliseconds. It may be stopped. */
+const WRITER_MS = 10_000;
 
-/** Time between two looks at the temporary file of another process, in milliseconds. */
-const LOOK_MS = 1;
+/** Maximum number of idempotency keys that are open at once. */
+const MAX_OPEN_KEYS = 64;
 
 /** Publishes into one directory, with all options. */
 export class CompletePublisher extends DirectoryPublisher {
   /** The delayed events of the directory. */
   readonly delayed: DirectoryDelayedEvents;
+  readonly #keys = new Semaphore(MAX_OPEN_KEYS);
 
-  /**
-   * @param path the directory
-   * @param clock as {@linkcode DirectoryPublisher} takes it
-   */
-  constructor(path: string, clock?: Clock) {
-    super(path, clock);
-    this.delayed = new DirectoryDelayedEvents(path, clock);
+  /** @param path the directory */
+  constructor(path: string, options: DirectoryPublisherOptions = {}) {
+    super(path, options);
+    this.delayed = new DirectoryDelayedEvents(path, options.clock);
   }
 
   /**
-   * Publishes one event, of any length.
-   *
    * With `time`, an event of the same time, topic and payload is not written again. `deduplicationId` then has no
-   * effect. With `due` or `cron`, the event waits in `later/`, and `isNew` is `false`.
+   * effect. With `due` or `cron`, the event waits in `later/`.
    *
    * @throws {RefusedEventError} If the headers or the time are not valid.
-   * @throws as {@linkcode DirectoryPublisher.publish} does
    */
-  override async publish(
+  protected override begin(
     topic: string,
     payload: Uint8Array | string,
-    options: PublishOptions = {},
-  ): Promise<DirectoryPublished> {
-    const { headers, time, deduplicationId } = options;
+    options: WriteOptions = {},
+  ): Promise<Published> {
+    const { headers, time, deduplicationId, sync = this.sync } = options;
     checkTopic(topic);
     const bytes = payloadBytes(topic, payload);
-    const checked = headers === undefined ? options : { ...options, headers: checkedHeaders(topic, headers) };
+    const checked = { ...options, sync, headers: headers && checkedHeaders(topic, headers) };
     const recurrence = recurrenceOf(topic, options);
     if (recurrence !== undefined) {
-      const add = () => this.delayed.recurring.add(topic, checkedPayload(topic, bytes), { ...checked, ...recurrence });
-      return { ...await this.attempt(add), isNew: false };
+      const { recurring } = this.delayed;
+      return recurring.add(topic, checkedPayload(topic, bytes), { ...checked, ...recurrence });
     }
     const due = dueTime(topic, options);
-    if (due !== undefined) return await this.attempt(() => this.delayed.add(topic, bytes, due, checked));
-    if (time !== undefined) return await this.#copy(topic, bytes, time, checked);
-    if (deduplicationId === undefined) return await super.publish(topic, bytes, checked);
-    return await this.attempt(async () => {
-      const published = await this.#publishOnce(topic, bytes, deduplicationId, checked);
-      if (published.isNew) await removeOldKeys(this.path, options.deduplicationWindow);
-      return published;
-    });
+    if (due !== undefined) return this.delayed.add(topic, bytes, due, checked);
+    if (time !== undefined) {
+      const names = this.#namesOfCopy(topic, bytes, parseMoment(topic, time), checked);
+      return this.write(topic, bytes, checked, { names });
+    }
+    if (deduplicationId === undefined) return super.begin(topic, bytes, checked);
+    return this.#publishOnce(topic, bytes, deduplicationId, checked);
   }
 
-  /** Publishes a copy, unless the directory has it. */
-  async #copy(
+  /** Yields the names that a copy may have. Returns that of the same event, if the directory has it. */
+  *#namesOfCopy(
     topic: string,
     payload: Uint8Array,
-    time: string,
+    first: bigint,
     options: PublishOptions,
-  ): Promise<DirectoryPublished> {
-    const canonical = canonicalTime(time);
-    if (canonical === undefined) {
-      const expected = "such as 2026-05-08T12:34:56.123456789Z";
-      throw new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)}: ${JSON.stringify(time)} is not a time ${expected}`,
-      );
-    }
+  ): Generator<string | undefined, string> {
     // The directory may have the event from elsewhere: `ollie pub --json` may have copied it before a link does, or the
     // reverse.
     const unlinked = options.headers === undefined ? "published" : "headed";
     const [origin, other] = options.via === undefined ? [unlinked, "linked"] as const : ["linked", unlinked] as const;
-    return await this.attempt(async () => {
-      // An attempt to publish takes longer than a look at the name. So look first, unless the time is probably free.
-      let isLikelyFree = true;
-      const waitUntil = performance.now() + ABANDONED_MS;
-      for (let moment = momentOf(canonical);;) {
-        // This loop can take long: ten thousand events may have the same time, and each payload may have 10 MiB.
-        if (isTurnOver()) await yieldToEventLoop();
-        const name = formatName(moment, topic, origin);
-        const otherName = formatName(moment, topic, other);
-        if (isLikelyFree && !this.#has(otherName) && this.publishAs(name, payload, options)) {
-          return { id: name, time: formatTime(moment), isNew: true };
-        }
-        const there = [name, otherName].filter((name) => this.#has(name));
-        const same = there.find((name) => this.#hasPayload(name, payload));
-        if (same !== undefined) return { id: same, time: formatTime(moment), isNew: false };
-        isLikelyFree = there.length === 0;
-        // Another user may change the temporary file again and again.
-        const mayWait = isLikelyFree && performance.now() < waitUntil;
-        if (!mayWait || !await awaitWriter(`${this.path}/tmp/${name}`)) moment++;
-      }
-    });
+    // An attempt to publish takes longer than a look at the name. So look first, unless the time is probably free.
+    let isLikelyFree = true;
+    const began = performance.now();
+    for (let moment = first;;) {
+      const name = formatName(moment, topic, origin);
+      const otherName = formatName(moment, topic, other);
+      while (this.writer.isStaged(name) || this.writer.isStaged(otherName)) yield undefined;
+      if (isLikelyFree && !this.#has(otherName)) yield name;
+      const there = [name, otherName].filter((name) => this.#has(name));
+      const same = there.find((name) => this.#hasPayload(name, payload));
+      if (same !== undefined) return same;
+      isLikelyFree = there.length === 0;
+      const writer = isLikelyFree ? checkWriter(`${this.path}/tmp/${name}`, performance.now() - began) : "stuck";
+      if (writer === "stuck") moment++;
+      // This loop can take long: ten thousand events may have the same time, and each payload may have 10 MiB.
+      if (writer === "writing" || isTurnOver()) yield undefined;
+    }
   }
 
   /** Publishes an event, unless one with the same deduplication id was published lately. */
@@ -123,18 +105,27 @@ export class CompletePublisher extends DirectoryPublisher {
     topic: string,
     payload: Uint8Array,
     deduplicationId: string,
-    options: PublishOptions,
-  ): Promise<DirectoryPublished> {
-    using key = await IdempotencyKey.open(this.path, deduplicationId, options.deduplicationWindow);
-    const now = this.nextMoment();
-    const known = key.published(now, (name) => this.#has(name));
-    if (known !== undefined) return { id: known, time: timeOf(known), isNew: false };
-    for (let moment = now;; moment = this.nextMoment()) {
-      const name = formatName(moment, topic, originOf(options));
+    options: WriteOptions,
+  ): Promise<Published> {
+    const published = await this.#keys.run(async () => {
+      using key = await IdempotencyKey.open(this.path, deduplicationId, options.deduplicationWindow);
+      const names = this.#namesUnderKey(key, topic, options);
+      const published = await this.write(topic, payload, options, { names, syncFirst: () => key.sync() });
+      await key.commit(options.sync !== false);
+      return published;
+    });
+    await removeOldKeys(this.path, options.deduplicationWindow);
+    return published;
+  }
+
+  /** Yields fresh names, and records each in a key. Returns the name that the key has already, if any. */
+  *#namesUnderKey(key: IdempotencyKey, topic: string, options: PublishOptions): Generator<string, string> {
+    const known = key.published(this.nextMoment(), (name) => this.#has(name));
+    if (known !== undefined) return known;
+    for (const names = this.freshNames(topic, options);;) {
+      const { value: name } = names.next();
       key.begin(name);
-      if (!this.publishAs(name, payload, options)) continue;
-      key.end();
-      return { id: name, time: formatTime(moment), isNew: true };
+      yield name;
     }
   }
 
@@ -147,7 +138,8 @@ export class CompletePublisher extends DirectoryPublisher {
     try {
       const there = readPlain(`${this.path}/events/${name}`, true, payload.length);
       return there.length === payload.length && isSameBytes(there, payload);
-    } catch {
+    } catch (error) {
+      if (isOutOfFiles(error)) throw error;
       return false;
     }
   }
@@ -159,24 +151,44 @@ function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
   return true;
 }
 
+function parseMoment(topic: string, time: string): bigint {
+  const canonical = canonicalTime(time);
+  if (canonical !== undefined) return momentOf(canonical);
+  const reason = `${JSON.stringify(time)} is not a time such as 2026-05-08T12:34:56.123456789Z`;
+  throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: ${reason}`);
+}
+
 /**
- * Waits a moment for another process that writes the same event. Removes what a killed one has left.
+ * Checks on another process that writes the same event. Removes the file of a killed one.
  *
  * @param temporary the path of the file that is being written
- * @returns `false` if the file stays, since it belongs to another user
+ * @param waitedMs how long the caller has waited, in milliseconds
+ * @returns `"stuck"` if waiting is of no use
  */
-async function awaitWriter(temporary: string): Promise<boolean> {
+function checkWriter(temporary: string, waitedMs: number): "writing" | "gone" | "stuck" {
   const info = unlessMissing(() => Deno.lstatSync(temporary));
-  if (info === undefined) return true;
+  if (info === undefined) return "gone";
+  if (isLocked(temporary)) return waitedMs < WRITER_MS ? "writing" : "stuck";
   // A date far in the future is wrong, so do not wait until then.
   if (Math.abs(Date.now() - (info.mtime?.getTime() ?? 0)) <= ABANDONED_MS) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
-    return true;
+    // Another user may change the file again and again.
+    return waitedMs < 2 * ABANDONED_MS ? "writing" : "stuck";
   }
   try {
     unlessMissing(() => Deno.removeSync(temporary));
-    return true;
+    return "gone";
   } catch {
+    // It belongs to another user.
+    return "stuck";
+  }
+}
+
+function isLocked(path: string): boolean {
+  try {
+    using file = openPlain(path);
+    return !file.tryLockSync(false);
+  } catch (error) {
+    if (isOutOfFiles(error)) throw error;
     return false;
   }
 }

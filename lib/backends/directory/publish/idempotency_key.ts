@@ -3,8 +3,9 @@
  * published with it. Ids that last for days are in `DIR/deliveries/`, which is larger, and so is listed less often.
  *
  * A process locks the file while it publishes, so another one with the same id waits. The system unlocks the file of a
- * killed process. The name gets a newline once the event is published. Without one, `events/` shows how far the killed
- * process came.
+ * killed process. The name is synced before its event is published, and gets a newline once the event is synced. So a
+ * key never outlives its event: without the newline, `events/` shows how far the process came before a kill or a power
+ * cut.
  *
  * @module
  */
@@ -12,9 +13,9 @@ import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop
 import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
 import { formatTime, millisecondsOf } from "../../../bus/event/time.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
-import { readLocked } from "../../../internal/files/locked_file.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { openLockFile } from "../lock_file.ts";
+import { openLockFile, readLocked } from "../../../internal/files/locked_file.ts";
+import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
+import { createFile, inheritPermissions, syncPath } from "../../../internal/files/writer.ts";
 import { timeOf } from "../name.ts";
 import { makePart } from "../layout.ts";
 
@@ -32,13 +33,18 @@ const SPARE_MS = 120_000;
 /** Maximum bytes of a file: a name and a newline. */
 const MAX_BYTES = 256;
 
+/** Maximum time to wait for another publisher with the same id, in milliseconds. It has to sync twice. */
+const LOCK_WAIT_MS = 10_000;
+
 /** The locked file of one deduplication id. */
 export class IdempotencyKey implements Disposable {
   readonly #file: Deno.FsFile;
+  readonly #directory: string;
   readonly #windowMs: number;
 
-  private constructor(file: Deno.FsFile, window: Window) {
+  private constructor(file: Deno.FsFile, directory: string, window: Window) {
     this.#file = file;
+    this.#directory = directory;
     this.#windowMs = 1000 * WINDOW_SECONDS[window];
   }
 
@@ -55,7 +61,8 @@ export class IdempotencyKey implements Disposable {
     const digits = Array.from(new Uint8Array(hash, 0, 16), (byte) => byte.toString(16).padStart(2, "0"));
     const { part } = WINDOWS[window];
     makePart(bus, part);
-    return new IdempotencyKey(await openLockFile(`${bus}/${part}/${digits.join("")}`), window);
+    const directory = `${bus}/${part}`;
+    return new IdempotencyKey(await openLockFile(`${directory}/${digits.join("")}`, LOCK_WAIT_MS), directory, window);
   }
 
   /**
@@ -66,7 +73,8 @@ export class IdempotencyKey implements Disposable {
    */
   published(now: bigint, isPublished: (name: string) => boolean): string | undefined {
     const text = this.#file.statSync().size > MAX_BYTES ? "" : readLocked(this.#file);
-    const [name, ...rest] = text.split("\n");
+    // After a power cut, a NUL byte may stand in the place of the newline.
+    const [name, ...rest] = text.replaceAll("\0", "").split("\n");
     const age = millisecondsOf(formatTime(now)) - millisecondsOf(timeOf(name));
     // The age is NaN if the file is new, or does not hold a name.
     return Math.abs(age) < this.#windowMs && (rest.length > 0 || isPublished(name)) ? name : undefined;
@@ -79,9 +87,15 @@ export class IdempotencyKey implements Disposable {
     writeAllSync(this.#file, name);
   }
 
-  /** Records that the event is published. */
-  end(): void {
-    writeAllSync(this.#file, "\n");
+  /** Resolves when the name would survive a power cut. */
+  async sync(): Promise<void> {
+    await Promise.all([this.#file.sync(), syncPath(this.#directory)]);
+  }
+
+  /** Records that the event is stored, so that the key still counts after prune has removed the event. */
+  async commit(sync: boolean): Promise<void> {
+    if (!readLocked(this.#file).includes("\n")) writeAllSync(this.#file, "\n");
+    if (sync) await this.#file.syncData();
   }
 
   /** Unlocks the file. */
@@ -93,7 +107,7 @@ export class IdempotencyKey implements Disposable {
 /** Creates a file, unless it exists. Returns whether it is new. */
 function create(path: string): boolean {
   try {
-    Deno.openSync(path, { write: true, createNew: true }).close();
+    createFile(path, "", inheritPermissions(Deno.statSync(directoryOf(path)), "file")).close();
     return true;
   } catch (error) {
     if (error instanceof Deno.errors.AlreadyExists) return false;

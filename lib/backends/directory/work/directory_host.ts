@@ -4,6 +4,7 @@
  * ```
  * DIR/work/groups___.db   the groups, their jobs and the history
  * DIR/work/workers/       a locked file for each process with workers
+ * DIR/work/lock           is locked while the database is created
  * DIR/work/reserve        room on the disk for the database
  * DIR/work/spare          an empty file, which becomes a worker's if the disk has no inode left
  * ```
@@ -15,12 +16,12 @@ import type { BusEvent, EventHead } from "../../../bus/event/event.ts";
 import { formatTime, systemClock } from "../../../bus/event/time.ts";
 import { isDiskFull } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
-import { openPlain, setMode } from "../../../internal/files/plain_file.ts";
+import { openPlain } from "../../../internal/files/plain_file.ts";
+import { createFile, createLockFile, inheritPermissions } from "../../../internal/files/writer.ts";
 import type { EventPage, GroupHost, GroupListener, GroupPlace, Lease } from "../../../work/group_host.ts";
 import { type Follower, PAGE } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkPart, makePart } from "../layout.ts";
-import { createLockFile } from "../lock_file.ts";
 import { isEventName, keyBefore, parseName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";
 import { GroupPosition } from "./group_position.ts";
@@ -88,10 +89,6 @@ export class DirectoryHost implements GroupHost {
     });
     this.#opening = opened.catch(() => {});
     return opened;
-  }
-
-  sync(): void {
-    this.#database?.sync();
   }
 
   /** Closes the database. The next use opens it again. */
@@ -202,10 +199,7 @@ export class DirectoryHost implements GroupHost {
   /** Without a worker, prune would keep all events of a disk that has no inode left. */
   #createLease(path: string): Deno.FsFile {
     try {
-      const file = createLockFile(path);
-      const info = file.statSync();
-      // The owner of the groups must be able to test the lock of root's worker. To give the file away would be unsafe.
-      if (info.uid === 0 && checkPart(this.name, "work").uid !== 0) setMode(path, info, 0o644);
+      const file = createFile(path, "", inheritPermissions(checkPart(this.name, "work/workers"), "writers' file"));
       this.#keepSpare();
       return file;
     } catch (error) {
@@ -220,9 +214,9 @@ export class DirectoryHost implements GroupHost {
   #keepSpare(): void {
     try {
       checkPart(this.name, "work");
-      createLockFile(`${this.name}/work/spare`).close();
+      createLockFile(`${this.name}/work/spare`);
     } catch {
-      // It exists, or the disk is full.
+      // The disk is full.
     }
   }
 

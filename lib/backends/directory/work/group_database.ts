@@ -6,20 +6,18 @@
  */
 import { warn } from "../../../bus/subscription/subscription.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
-import { syncPath, unlessMissing } from "../../../internal/files/paths.ts";
+import { openLockFile } from "../../../internal/files/locked_file.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame, openPlain } from "../../../internal/files/plain_file.ts";
+import { createLockFile, inheritPermissions, putFile, syncIfReadable } from "../../../internal/files/writer.ts";
 import { isLocked, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
 import type { GroupDatabase } from "../../../work/group_host.ts";
 import { SCHEMA } from "../../../work/job_store.ts";
+import { checkConnection, checkDatabaseFiles, padDatabaseName, resolveDatabasePath } from "../database_file.ts";
 import { isOnNetwork } from "../index/open.ts";
 import { checkPart } from "../layout.ts";
-import { createLockFile } from "../lock_file.ts";
 
-/**
- * The name of the file. SQLite obeys any `NAME-journal` that it finds, and a forged one makes it remove any file. This
- * name has 248 bytes, so no user can create that file, while `NAME-wal` and `NAME-shm` still fit into 255.
- */
-const FILE = Deno.build.os === "windows" ? "groups.db" : `${"groups".padEnd(245, "_")}.db`;
+const FILE = padDatabaseName("groups");
 
 /**
  * Size of `DIR/work/reserve` in bytes, and of the parts in which it gives up room. Publishers may fill the disk. If
@@ -49,7 +47,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     this.#file = file;
     this.#reserve = new Reserve(bus);
     try {
-      this.sql = new Sqlite(path);
+      this.sql = checkConnection(new Sqlite(path), path);
     } catch (error) {
       throw explained(error, bus, path, file);
     }
@@ -64,7 +62,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
    */
   static async open(bus: string, create = false): Promise<DirectoryGroupDatabase> {
     const work = checkPart(bus, "work");
-    const path = `${Deno.realPathSync(bus).replace(/\/$/, "")}/work/${FILE}`;
+    const path = resolveDatabasePath(`${bus}/work`, FILE);
     if (!create) Deno.lstatSync(path);
     if (isOnNetwork(bus, work)) {
       throw new Error(
@@ -72,16 +70,15 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
           "run ollie hub on the machine that has the disk and let the workers use its URL, or use NATS or Redis",
       );
     }
-    // Its readers can lock it, and can read the output of jobs. So it has the permissions of a lock file.
-    if (create) createUnlessThere(path);
-    const file = Deno.lstatSync(path);
-    for (const ending of ["", "-wal", "-shm"]) {
-      const info = unlessMissing(() => Deno.lstatSync(path + ending));
-      if (info && (!info.isFile || (info.nlink ?? 1) > 1)) throw new Error("their database is a link, or not a file");
+    if (create && checkDatabaseFiles(path)[0] === undefined) {
+      using _lock = await openLockFile(`${bus}/work/lock`, LOCKED_MS);
+      // Its readers can lock it, and can read the output of jobs.
+      const permissions = inheritPermissions(work, "writers' file");
+      if (checkDatabaseFiles(path)[0] === undefined) putFile(path, "", permissions, "replace").close();
     }
+    const file = checkDatabaseFiles(path)[0] ?? Deno.lstatSync(path);
     const database = new DirectoryGroupDatabase(bus, path, file);
     try {
-      if (Deno.build.os !== "windows" && database.sql.path !== path) throw new Error("their database is behind a link");
       await database.#retried(() => database.#prepare(), create);
       return database;
     } catch (error) {
@@ -114,10 +111,9 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     return this.#reserve.isLow;
   }
 
-  /** Makes each change from now on survive a power cut. */
-  sync(): void {
-    this.sql.exec("PRAGMA synchronous = FULL");
-    for (const path of [`${this.#bus}/work`, this.#bus]) syncPath(path);
+  /** SQLite itself would block the event loop while it syncs. It holds no lock on its log, so this may open that. */
+  sync(): Promise<void> {
+    return syncIfReadable(`${this.#path}-wal`);
   }
 
   read<Result>(query: () => Result): Result | undefined {
@@ -233,15 +229,8 @@ class Reserve {
   #open(): Deno.FsFile {
     checkPart(this.#bus, "work");
     const path = `${this.#bus}/work/reserve`;
-    return unlessMissing(() => openPlain(path, { read: true, write: true })) ?? createLockFile(path);
-  }
-}
-
-function createUnlessThere(path: string): void {
-  try {
-    createLockFile(path).close();
-  } catch (error) {
-    if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
+    createLockFile(path);
+    return openPlain(path, { read: true, write: true });
   }
 }
 
@@ -252,7 +241,7 @@ function explained(error: unknown, bus: string, path: string, { uid }: Deno.File
     return error;
   } catch (cause) {
     if (!(cause instanceof Deno.errors.PermissionDenied)) return cause;
-    const remedy = `run this as that user, or take it with chown -R USER ${bus}/work`;
+    const remedy = `run this as that user, or see ollie doctor ${bus}`;
     return new Error(`their database belongs to the user ${uid}; ${remedy}`, { cause });
   }
 }

@@ -10,10 +10,10 @@
 import { timeAt } from "../../../bus/event/time.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import type { EventIndex } from "../index/event_index.ts";
-import { formatPosition, isBelowFloor, parsePosition, type Place, reachOf } from "../index/position.ts";
+import { formatPosition, isBelowFloor, locatePosition, parsePosition, type Place } from "../index/position.ts";
 import { keyBefore, keyOf } from "../name.ts";
 
-/** Maximum number of indexes. Each process of a user without a shared index has its own. */
+/** Maximum number of indexes. While the shared one has stalled, each process has its own. */
 const MAX_PLACES = 100;
 
 /** A position, as one index sees it. Its text is the group's earliest date, or `-`, and the places. */
@@ -36,7 +36,11 @@ export class GroupPosition {
 
   constructor(index: EventIndex, text: string) {
     const [since, ...places] = text.split(" ");
-    const own = places.find((place) => index.vouchesFor(reachOf(parsePosition(place))));
+    const own = places.find((text) => {
+      const place = parsePosition(text);
+      // If the index has lost rows, they may be those of events before the group began.
+      return locatePosition(index, place) === place;
+    });
     this.#index = index;
     this.#since = since;
     this.#others = places.filter((place) => place !== own);

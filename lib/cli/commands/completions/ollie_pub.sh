@@ -1,5 +1,6 @@
 # ollie_pub [-d TEXT] DIR TOPIC publishes an event from bash 5 or zsh, as `ollie pub` does, but without starting ollie.
-# It leaves all that it does not know to `ollie pub`: other options, buses and topics, and a missing directory.
+# It leaves all that it does not know to `ollie pub`: other options, buses and topics, a missing directory, and a umask
+# that would hide the event from other users of the bus.
 # This function was printed by `ollie completions --pub`.
 ollie_pub() {
   local bus='' topic='' name now second file state
@@ -20,7 +21,7 @@ ollie_pub() {
   if [[ -z $bus || $bus == -* || ${bus%%/*} == *[:\!]* || -z ${EPOCHREALTIME-} || -n ${TRACEPARENT-} ||
     ! -d $bus/events || -L $bus/events || ! -d $bus/tmp || -L $bus/tmp ||
     .$topic. == *..* || $topic == -* || $topic == __* || $topic == *[^!-~]* || $topic == *[\*\>]* ||
-    ${#name} -gt 200 ]]; then
+    ${#name} -gt 200 || $(umask) != *[0-3][0-3] ]]; then
     ollie pub "$@"
     return
   fi
@@ -43,13 +44,17 @@ ollie_pub() {
         if [[ ! -e $bus/events/$file ]]; then
           state=failed
           if [[ $# == 2 ]]; then command cat; else printf %s "$2"; fi >&3 2>&4 &&
-            command mv -f -- "$bus/tmp/$file" "$bus/events/" 2>&4 && return
+            command sync -- "$bus/tmp/$file" 2>&4 && command mv -f -- "$bus/tmp/$file" "$bus/events/" 2>&4 &&
+            state=published && command sync -- "$bus/events" 2>&4 && return
         fi
-        command rm -f -- "$bus/tmp/$file"
+        [[ $state == published ]] || command rm -f -- "$bus/tmp/$file"
       } 3> "$bus/tmp/$file"
     } 4>&2 2> /dev/null || true
     if [[ $state == failed ]]; then
       printf 'ollie_pub: cannot publish to %s: see the message above\n' "$bus" >&2
+      return 1
+    elif [[ $state == published ]]; then
+      printf 'ollie_pub: published as %s, but it may not survive a power cut: see the message above\n' "$file" >&2
       return 1
     elif [[ -z $state && ! -e $bus/tmp/$file ]]; then
       # `ollie pub` says why a file cannot be created.

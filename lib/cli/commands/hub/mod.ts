@@ -14,6 +14,7 @@ import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { readOptionFile } from "../../options/file.ts";
 import { RETAIN_OPTION } from "../../options/limits.ts";
+import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { parseListen, parseListenPort, parseMode } from "../../options/network.ts";
 import { parseBytes, parseCount } from "../../options/quantity.ts";
 import { logLine } from "../../output/failure.ts";
@@ -90,6 +91,7 @@ const options = {
   "max-subscriptions": { value: "N", help: "accept at most N filters a connection (default: 10000)" },
   ...IROH_OPTIONS,
   ...RETAIN_OPTION,
+  ...NO_SYNC_OPTION,
   ...LOG_OPTION,
   verbose: { short: "v", help: "report connections and refused requests on standard error" },
   ...HELP_OPTION,

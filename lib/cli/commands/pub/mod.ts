@@ -5,8 +5,7 @@
  * @module
  */
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
-import { BusError } from "../../../bus/errors.ts";
-import type { Publisher, PublishOptions } from "../../../bus/bus.ts";
+import type { Published, Publisher, PublishOptions } from "../../../bus/bus.ts";
 import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
 import { checkTopic } from "../../../bus/event/topic.ts";
 import { RETAIN_HEADER } from "../../../bus/retained.ts";
@@ -17,7 +16,8 @@ import { BUS_VARIABLE, busAddress, findBus, looksLikeBus, parseBusArgs, shellWor
 import { CommandError, UsageError } from "../../errors.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { optionalVariable, traceOf } from "../../options/environment.ts";
-import { inputLines, readInput } from "../../input.ts";
+import { NO_SYNC_OPTION, parseSync } from "../../options/sync.ts";
+import { readInput } from "../../input.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";
 
 const options = {
@@ -45,7 +45,7 @@ const options = {
   at: { value: "TIME", help: "publish at TIME, such as 2026-12-24T18:00 (local)" },
   cron: { value: "EXPRESSION", help: "publish at each time of EXPRESSION, such as '0 3 * * *' for 3:00 each day" },
   tz: { value: "ZONE", help: "read the times of --cron in ZONE, such as Europe/Berlin (default: your time zone)" },
-  sync: { help: "wait until the event would survive a power cut; only a directory supports this" },
+  ...NO_SYNC_OPTION,
   verbose: { short: "v", help: "print each event's id" },
   ...HELP_OPTION,
 } as const;
@@ -54,7 +54,9 @@ const options = {
 export const command: Command = {
   name: "pub",
   operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
-  description: `Read standard input to its end and publish it as one event.
+  description:
+    `Read standard input to its end and publish it as one event. In a directory, the event survives a power cut once ollie
+has exited with 0.
 
 BUS is a directory or another address (default: $OLLIE_BUS, or . if that is a bus). A missing directory is made if it
 is written as a path, such as /tmp/a or ./a. TOPIC is made of segments joined by dots, such as session.abc123.state (default: event).
@@ -86,7 +88,7 @@ their time. It does not store an event again that it already has, even if a hub 
     ["ollie pub --in 10m -d 'tea is ready' /tmp/a reminder", "publish in ten minutes"],
     ["ollie pub --cron '0 3 * * *' --id nightly -d all /tmp/a backup", "publish at 3:00 each day"],
     ["ollie events -f json /tmp/a | ollie pub --json /tmp/b", "copy all events, with their times"],
-    ["ollie pub --sync -v /tmp/a order < order.json", "publish a file, safely on the disk, and print its id"],
+    ["ollie pub -v /tmp/a order < order.json", "publish a file, and print its id"],
   ],
 };
 
@@ -110,11 +112,11 @@ export async function run(args: readonly string[]): Promise<number> {
   const topic = operands[1] ?? values.topic ?? "event";
   checkTopic(topic);
   const found = await findBus(address, given);
-  if (found.path === undefined && values.sync) throw new UsageError("--sync needs a directory");
+  const sync = parseSync(values, found.path);
   const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
   const isPlain = headers === undefined && values.id === undefined && !values.json && timing === undefined;
-  const publisher = found.path === undefined ? found.bus : await openDirectory(found.path, isPlain);
-  const eventLines = values.json ? await loadEventLines() : undefined;
+  const publisher = found.path === undefined ? found.bus : await openDirectory(found.path, isPlain, sync);
+  const lines = values.json || values.lines ? await loadLines() : undefined;
   const shown = values.verbose && found.path === undefined && Deno.stdout.isTerminal()
     // A server chose the id, and could put control characters into it.
     ? (await import("../../../internal/text/printable.ts")).printable
@@ -123,8 +125,7 @@ export async function run(args: readonly string[]): Promise<number> {
 
   if (values.data === undefined) noteInput("ollie pub");
   let isFirst = true;
-  const publish = async (payload: Uint8Array | string, to = topic, options: PublishOptions = {}) => {
-    const published = await publisher.publish(to, payload, { ...options, ...timing?.(), sync: values.sync });
+  const report = async (published: Published, payload: Uint8Array | string) => {
     if (isFirst && found.path === undefined && found.bus.noStream !== undefined) {
       await warn(`published, but ${found.bus.noStream}`);
     }
@@ -136,14 +137,18 @@ export async function run(args: readonly string[]): Promise<number> {
     }
     if (values.verbose) print(shown(published.id));
   };
-  if (eventLines !== undefined) {
-    await eventLines.publishEventLines(({ topic, payload, ...options }) => publish(payload, topic, options));
-  } else if (values.lines) {
-    await publishLines((line) => publish(line, topic, { headers }));
-  } else {
-    await publish(values.data ?? await readInput(), topic, { headers, deduplicationId: values.id });
+  if (lines === undefined) {
+    const payload = values.data ?? await readInput();
+    await report(
+      await publisher.publish(topic, payload, { headers, deduplicationId: values.id, ...timing?.() }),
+      payload,
+    );
     return 0;
   }
+  const parse = values.json
+    ? lines.parseJsonLine
+    : (payload: Uint8Array) => ({ topic, payload, headers, ...timing?.() });
+  await lines.publishLines(publisher, parse, report);
   // The publisher may still hold the last events.
   await publisher.close();
   return 0;
@@ -250,12 +255,12 @@ export function headersOf(texts: readonly string[], isTraced = true): EventHeade
 }
 
 /** Opens a directory. Most publishers do not need the modules for headers, keys and copies. */
-async function openDirectory(path: string, isPlain: boolean): Promise<Publisher> {
-  if (isPlain) return new DirectoryPublisher(path);
+async function openDirectory(path: string, isPlain: boolean, sync: boolean): Promise<Publisher> {
+  if (isPlain) return new DirectoryPublisher(path, { sync });
   const complete: typeof import("../../../backends/directory/publish/complete_publisher.ts") = await import(
     new URL("../../../backends/directory/publish/complete_publisher.ts", import.meta.url).href
   );
-  return new complete.CompletePublisher(path);
+  return new complete.CompletePublisher(path, { sync });
 }
 
 async function loadTiming(topic: string, values: OptionValues<typeof options>): Promise<() => PublishOptions> {
@@ -263,8 +268,8 @@ async function loadTiming(topic: string, values: OptionValues<typeof options>): 
   return await parseTiming(topic, values);
 }
 
-function loadEventLines(): Promise<typeof import("./json_lines.ts")> {
-  return import(new URL("./json_lines.ts", import.meta.url).href);
+function loadLines(): Promise<typeof import("./lines.ts")> {
+  return import(new URL("./lines.ts", import.meta.url).href);
 }
 
 async function warn(message: string): Promise<void> {
@@ -281,18 +286,5 @@ function print(id: string): void {
     throw new CommandError(`published ${id}, but cannot write to standard output: ${reasonOf(error)}`, {
       cause: error,
     });
-  }
-}
-
-async function publishLines(publish: (line: Uint8Array) => Promise<void>): Promise<void> {
-  let number = 0;
-  for await (const line of inputLines()) {
-    number++;
-    try {
-      await publish(line);
-    } catch (error) {
-      if (!(error instanceof BusError)) throw error;
-      throw new BusError(`line ${number}: ${error.message}`, { cause: error });
-    }
   }
 }

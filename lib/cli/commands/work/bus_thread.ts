@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../../bus/bus.ts";
 import { BusError } from "../../../bus/errors.ts";
 import type { EventHeaders } from "../../../bus/event/event.ts";
@@ -12,6 +13,8 @@ import { answerJob, isLost, type Job, type JobAnswer, type JobOutput } from "../
 import { reply } from "../../../bus/request.ts";
 import { TopicError } from "../../../bus/event/topic.ts";
 import type { Jobs } from "../../../bus/work.ts";
+import { oncePerMinute } from "../../../internal/network/accept.ts";
+import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
 import { Drain } from "./drain.ts";
 import type { WorkerSettings } from "./handler.ts";
@@ -68,6 +71,7 @@ class RemoteWorker {
   readonly #jobs: Jobs;
   /** The jobs that the other thread has, by their numbers. */
   readonly #handling = new Map<number, { readonly job: Job; readonly resolve: (handled: Handled) => void }>();
+  readonly #warn = oncePerMinute((message) => logLine("ollie work", message, { level: "warning" }));
   #count = 0;
   #isStopping = false;
   #died: number | undefined;
@@ -154,7 +158,10 @@ class RemoteWorker {
     this.#handling.set(number, { job, resolve });
     try {
       const key = await this.#keyOf(job);
-      if (key instanceof BusError) return await job.release(IDENTITY_MS, key.message);
+      if (key instanceof BusError) {
+        this.#warn("identity", `cannot run the jobs of the group ${job.group}: ${key.message}; trying again`);
+        return await job.release(IDENTITY_MS, key.message);
+      }
       if (job.signal.aborted) return await job.release();
       // The bus may still need its own copy.
       const payload = job.payload.slice();
@@ -200,6 +207,8 @@ class RemoteWorker {
 async function begin(bus: Bus, worker: NewWorker): Promise<void> {
   const { drains, group } = worker.settings;
   try {
+    // Each job needs the identity. A server may be back in a moment, but a directory stays as it is.
+    if (bus instanceof DirectoryBus) await bus.identity();
     new RemoteWorker(bus, worker, drains ? await Drain.begin(bus, group) : undefined);
   } catch (error) {
     if (!(error instanceof BusError)) throw error;

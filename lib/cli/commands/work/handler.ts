@@ -40,7 +40,7 @@ export const HANDLER_OPTIONS = {
   "no-announce": { help: "undo --announce" },
   history: { value: "N", help: `remember N finished jobs (default: ${HISTORY})` },
   reply: { help: "answer requests with the output of the command" },
-  sync: { help: "record the jobs so that they survive a power cut" },
+  "no-sync": { help: "do not wait for the disk; a power cut can then repeat the last jobs" },
 } as const satisfies OptionTable;
 
 /** The jobs that a worker takes. */
@@ -81,7 +81,7 @@ export function readHandler(
   values: OptionValues<typeof HANDLER_OPTIONS>,
   command: readonly string[],
 ): Handler {
-  const { group, event, jobs, timeout, retries, backoff, order, rate, limit, announce, history, reply, sync } = values;
+  const { group, event, jobs, timeout, retries, backoff, order, rate, limit, announce, history, reply } = values;
   if (group === undefined) throw new UsageError("name the work group: -g GROUP");
   if (announce && values["no-announce"]) throw new UsageError("use either --announce or --no-announce");
   try {
@@ -106,7 +106,7 @@ export function readHandler(
       ...limit === undefined ? {} : { limit: limit === "none" ? null : parseCount(limit, "--limit") },
       ...announce || values["no-announce"] ? { announce } : {},
       ...history === undefined ? {} : { history: parseCount(history, "--history", 0) },
-      sync,
+      ...values["no-sync"] ? { sync: false } : {},
     },
   };
 }

@@ -13,6 +13,7 @@ import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
 import { requireBus } from "../../options/missing_bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
+import { parseSync } from "../../options/sync.ts";
 import { readServedBus, runSandboxed } from "../../sandbox/supervisor.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { logLine, reportFailure } from "../../output/failure.ts";
@@ -83,7 +84,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkSystem();
   // Reading the options of the bus may change NO_PROXY.
   const environment = workerEnvironment(address, given);
-  const served = await readServedBus(address, given, undefined);
+  const served = await readServedBus(address, given);
 
   using signals = stopSignals();
   const { stopped, cancelled } = signals;
@@ -140,8 +141,9 @@ function findHandler(
   command: readonly string[],
   address: string,
 ): Handler | undefined {
-  const isDirectory = pathOfBus(address) !== undefined;
-  if (values.sync && !isDirectory) throw new UsageError("--sync needs a directory");
+  const path = pathOfBus(address);
+  // This only refuses another bus. The handler has the value.
+  parseSync(values, path);
   if (!handlers) {
     if (command.length === 0) throw new UsageError("name the command after --");
     return { ...readHandler(values, command), drains: values.drain };
@@ -150,7 +152,7 @@ function findHandler(
   if (isGiven || command.length > 0) {
     throw new UsageError("--handlers allows no other option and no command: each file has its own options");
   }
-  if (!isDirectory) throw new UsageError(`--handlers needs a directory, not ${address}`);
+  if (path === undefined) throw new UsageError(`--handlers needs a directory, not ${address}`);
   return undefined;
 }
 

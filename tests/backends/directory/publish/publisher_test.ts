@@ -7,8 +7,8 @@ import { clockFrom, MOMENT, namesIn } from "../bus_files.ts";
 Deno.test("a publisher whose clock is behind replaces no event of another one", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  await using ahead = new DirectoryPublisher(path, clockFrom(MOMENT + 1000n));
-  await using behind = new DirectoryPublisher(path, clockFrom(MOMENT));
+  await using ahead = new DirectoryPublisher(path, { clock: clockFrom(MOMENT + 1000n) });
+  await using behind = new DirectoryPublisher(path, { clock: clockFrom(MOMENT) });
   const texts: string[] = [];
   const publish = async (publisher: DirectoryPublisher, text: string) => {
     texts.push(text);

@@ -1,0 +1,67 @@
+/**
+ * The files of a SQLite database that all users who may write to a bus share: the index, and the work groups. Each of
+ * these users could plant a file there, with which SQLite would change files elsewhere.
+ *
+ * @module
+ */
+import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
+import type { Sqlite } from "../../internal/sqlite.ts";
+
+/** The endings of a database and of the files that SQLite keeps beside it. */
+export const DATABASE_ENDINGS = ["", "-wal", "-shm"] as const;
+
+/** Maximum bytes of the path of a database. SQLite has room for 512, with `-journal`. */
+export const MAX_DATABASE_PATH_BYTES = 503;
+
+/** One of the files of a database is a link, or another kind of file that must not be opened. */
+export class PlantedFileError extends Error {
+  override name = "PlantedFileError";
+}
+
+/**
+ * Returns the name of a shared database. SQLite obeys any `NAME-journal` that it finds, and a forged one makes it
+ * remove any file. This name has 248 bytes, so no user can create that file, while `NAME-wal` still fits into 255.
+ */
+export function padDatabaseName(stem: string): string {
+  return `${Deno.build.os === "windows" ? stem : stem.padEnd(245, "_")}.db`;
+}
+
+/**
+ * Returns the database and the files beside it, as far as they exist.
+ *
+ * @throws {PlantedFileError} If one of them is not a plain file.
+ */
+export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] {
+  return DATABASE_ENDINGS.map((ending) => {
+    const info = unlessMissing(() => Deno.lstatSync(path + ending));
+    if (info === undefined || (info.isFile && (info.nlink ?? 1) <= 1)) return info;
+    throw new PlantedFileError(`${abbreviatePath(path + ending)} is a link, or not a plain file`);
+  });
+}
+
+/**
+ * Returns the path of a database as SQLite must report it. It resolves all links but those in the last two names.
+ *
+ * @param directory that of the database, without a slash at its end
+ */
+export function resolveDatabasePath(directory: string, name: string): string {
+  const parent = Deno.realPathSync(directoryOf(directory)).replace(/\/$/, "");
+  return `${parent}/${directory.slice(directory.lastIndexOf("/") + 1)}/${name}`;
+}
+
+/**
+ * Closes a new connection if SQLite has followed a link that was planted since the last check.
+ *
+ * @param path the result of {@linkcode resolveDatabasePath}
+ * @throws {PlantedFileError} If so.
+ */
+export function checkConnection<Connection extends Sqlite>(connection: Connection, path: string): Connection {
+  if (Deno.build.os === "windows" || connection.path === path) return connection;
+  connection.close();
+  throw new PlantedFileError(`${abbreviatePath(path)} is behind a symbolic link`);
+}
+
+/** Replaces the padding in the path of a database by `*`, so that it fits into a message and a shell finds it. */
+export function abbreviatePath(path: string): string {
+  return path.replace(/_{200,}/g, "*");
+}

@@ -1,0 +1,63 @@
+/**
+ * `ollie pub --lines` and `--json`: publishes an event for each line of standard input.
+ *
+ * @module
+ */
+import type { Published, Publisher } from "../../../bus/bus.ts";
+import { BusError } from "../../../bus/errors.ts";
+import { EventLineError, parseEventLine } from "../../../bus/event/line.ts";
+import { TopicError } from "../../../bus/event/topic.ts";
+import { publishInOrder, type SeriesEvent } from "../../../bus/publish_in_order.ts";
+import { CommandError } from "../../errors.ts";
+import { inputLineBatches } from "../../input.ts";
+
+const utf8 = new TextDecoder("utf-8", { fatal: true });
+
+/**
+ * Publishes each line as it comes. The lines that come together share their syncs.
+ *
+ * @param parse returns the event of a line
+ * @param report receives each result, with the payload
+ * @throws {CommandError} If a line is not an event, or cannot be published. The message says which one, and what was
+ * published.
+ */
+export async function publishLines(
+  publisher: Publisher,
+  parse: (line: Uint8Array) => SeriesEvent,
+  report: (published: Published, payload: Uint8Array | string) => Promise<void>,
+): Promise<void> {
+  let number = 1;
+  for await (const lines of inputLineBatches()) {
+    const payloads: (Uint8Array | string)[] = [];
+    const events = lines.values().map((line) => {
+      const event = parse(line);
+      payloads.push(event.payload);
+      return event;
+    });
+    const first = number;
+    try {
+      for await (const published of publishInOrder(publisher, events)) {
+        await report(published, payloads[number++ - first]);
+      }
+    } catch (error) {
+      if (!(error instanceof EventLineError || error instanceof TopicError || error instanceof BusError)) throw error;
+      const before = number === 1 ? "nothing was published" : "the lines before it were published";
+      throw new CommandError(`line ${number}: ${error.message}; ${before}`, { cause: error });
+    }
+  }
+}
+
+/**
+ * Parses a line of `--json`.
+ *
+ * @throws {EventLineError} If it is not an event.
+ */
+export function parseJsonLine(line: Uint8Array): SeriesEvent {
+  let text: string;
+  try {
+    text = utf8.decode(line);
+  } catch {
+    throw new EventLineError("the line is not UTF-8: put other bytes into payload_base64");
+  }
+  return parseEventLine(text);
+}

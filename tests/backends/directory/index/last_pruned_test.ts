@@ -1,0 +1,66 @@
+/** A subscriber with a private index learns of events that prune has removed before it saw them. */
+import assert from "node:assert/strict";
+import { prune } from "../../../../lib/backends/directory/mod.ts";
+import { until } from "../../../support/deadline.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { make, nameAt, readStored } from "../bus_files.ts";
+
+/** A bus, and a cursor with a private index. */
+function privateReader() {
+  const directory = temporaryDirectory();
+  const [path, cursor] = [`${directory.path}/bus`, `${directory.path}/cursor`];
+  Deno.mkdirSync(`${cursor}.index`, { mode: 0o700 });
+  make(path, []);
+  const resume = async () => (await readStored(path, { cursor })).map((id) => id.startsWith("gap") ? "gap" : id);
+  return { ...directory, path, resume };
+}
+
+Deno.test("a private index reports events that came and went between two runs, once", async () => {
+  using reader = privateReader();
+  assert.deepEqual(await reader.resume(), []);
+  make(reader.path, [nameAt(1), nameAt(2)]);
+  await prune(reader.path, { keep: 0 });
+  assert.deepEqual([await reader.resume(), await reader.resume()], [["gap"], []]);
+});
+
+Deno.test("a private index reports no gap for events that it has delivered", async () => {
+  using reader = privateReader();
+  for (let i = 0; i < 6; i += 2) {
+    make(reader.path, [nameAt(i), nameAt(i + 1)]);
+    assert.deepEqual(await reader.resume(), [nameAt(i), nameAt(i + 1)]);
+    await prune(reader.path, { keep: i % 4 });
+  }
+  assert.deepEqual(await reader.resume(), []);
+});
+
+Deno.test("a new private index reports no gap for earlier removals", async () => {
+  using reader = privateReader();
+  make(reader.path, [nameAt(1), nameAt(2)]);
+  await prune(reader.path, { keep: 1 });
+  assert.deepEqual(await reader.resume(), [nameAt(2)]);
+});
+
+Deno.test("a private index reports a late event that was pruned together with a delivered one", async () => {
+  using reader = privateReader();
+  const changed = (name: string) => Number(Deno.statSync(`${reader.path}/events/${name}`).ctime);
+  make(reader.path, [nameAt(5)]);
+  assert.deepEqual(await reader.resume(), [nameAt(5)]);
+  await until("the next tick of the file system", () => {
+    make(reader.path, [nameAt(1)]);
+    return changed(nameAt(1)) > changed(nameAt(5));
+  });
+  await prune(reader.path, { keep: 0 });
+  assert.deepEqual(await reader.resume(), ["gap"]);
+});
+
+Deno.test("a private index reports a missed event after the clock was set back", async () => {
+  using reader = privateReader();
+  make(reader.path, [nameAt(1)]);
+  await reader.resume();
+  await prune(reader.path, { keep: 0 });
+  const record = JSON.parse(Deno.readTextFileSync(`${reader.path}/pruned`));
+  Deno.writeTextFileSync(`${reader.path}/pruned`, JSON.stringify({ ...record, time: record.time + 86_400_000 }));
+  make(reader.path, [nameAt(2)]);
+  await prune(reader.path, { keep: 0 });
+  assert.deepEqual(await reader.resume(), ["gap"]);
+});
