@@ -45,16 +45,21 @@ Deno.test("doctor finds directories that every user may replace", async () => {
   assert.match((await examine(directory.path)).links.found, /headers is a symbolic link/);
 });
 
-Deno.test("doctor finds a umask that hides events from the group of a bus", async () => {
+Deno.test("doctor names a file that the group of a bus cannot use", async () => {
   using directory = healthyBus();
-  assert.equal((await examine(directory.path, { umask: 0o077 })).umask.level, "ok");
-  Deno.chmodSync(directory.path, 0o2775);
-  Deno.chmodSync(`${directory.path}/events`, 0o2775);
-  assert.equal((await examine(directory.path, { umask: 0o077 })).umask.level, "problem");
-  assert.equal((await examine(directory.path, { umask: 0o022 })).umask.level, "ok");
-  Deno.chmodSync(`${directory.path}/events`, 0o2755);
-  const { umask } = await examine(directory.path, { umask: 0o022 });
-  assert.equal(umask.remedy, "in the bus's directory, run chmod g+ws events tmp");
+  const { path } = directory;
+  for (const part of ["", "/events", "/tmp"]) Deno.chmodSync(path + part, 0o2775);
+  await ollie(["pub", "--header", "a=b", "--id", "1", "-d", "red", path]);
+  assert.equal((await examine(path)).files.level, "ok");
+  Deno.chmodSync(`${path}/headers`, 0o2755);
+  const { files } = await examine(path);
+  assert(files.found.startsWith(`the group of the bus cannot write to ${path}/headers (`), files.found);
+});
+
+Deno.test("doctor finds an empty id", async () => {
+  using directory = healthyBus();
+  Deno.writeTextFileSync(`${directory.path}/id`, "");
+  assert.match((await examine(directory.path)).id.found, /\/id: it does not have 32 hexadecimal digits$/);
 });
 
 Deno.test("doctor finds events that are dated in the future", async () => {
@@ -88,11 +93,11 @@ Deno.test("doctor notes file systems that report no changes of other machines", 
 });
 
 Deno.test("the limits on watching files are compared with what is in use", async () => {
-  const facts = parseSystemFacts("watches\t100\ninstances\t2\nused\t90\nused\t8\numask\t0027\n");
-  assert.deepEqual([facts.watches, facts.instances, facts.umask], [
+  const facts = parseSystemFacts("watches\t100\ninstances\t2\nused\t90\nused\t8\nuser\t7\ngroups\t7 8\n");
+  assert.deepEqual([facts.watches, facts.instances, facts.account], [
     { used: 98, total: 100 },
     { used: 2, total: 2 },
-    0o27,
+    { uid: 7, groups: [7, 8] },
   ]);
   using directory = healthyBus();
   const { watches, watchers } = await examine(directory.path, {

@@ -6,19 +6,19 @@
 import { millisecondsOf } from "../../../bus/event/time.ts";
 import { isLinked, timeOf } from "../../../backends/directory/name.ts";
 import { repairIndex } from "../../../backends/directory/index/repair.ts";
+import { directoryIdentity, hasIdentity } from "../../../backends/directory/identity.ts";
 import { checkPart, type Part } from "../../../backends/directory/layout.ts";
 import { isBus } from "../../../backends/directory/presence.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
+import { GROUP_WRITE, STICKY } from "../../../internal/files/writer.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { formatDuration } from "../../../internal/text/duration.ts";
 import { ProgressBar } from "../../output/terminal.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
+import { checkPermissions } from "./permission_check.ts";
 import type { SystemFacts, Usage } from "./system_facts.ts";
 
-/** Permission bits of a directory. */
-const SET_GROUP = 0o2000;
-const STICKY = 0o1000;
-const GROUP_WRITE = 0o020;
+/** The permission of all users to write. */
 const OTHERS_WRITE = 0o002;
 
 /** Parts of a bus where several users may write. */
@@ -53,14 +53,17 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
   if (!found) {
     return [problem("bus", `there is no bus at ${path}`, "check the path, or publish an event to create one")];
   }
+  const permissions = await checkPermissions(path, facts.account);
   const isReadable = isSubset("x", facts.rights["."]) && isSubset("rx", facts.rights.events);
+  if (!isReadable && permissions.level === "problem") return [permissions];
   if (!isReadable) {
     return [problem("rights", `you may not read the events in ${path}`, "ask the owner of the directory for access")];
   }
   return [
     ok("bus", `${path} is a bus`),
     checkRights(path, facts),
-    checkUmask(path, facts),
+    permissions,
+    checkIdentity(path),
     checkLinks(path),
     await checkIndex(path),
     await checkClock(path),
@@ -101,28 +104,13 @@ function checkRights(path: string, { rights }: SystemFacts): Finding {
   );
 }
 
-/** In a directory of a group, each member must be able to read the files of the others. */
-function checkUmask(path: string, { umask }: SystemFacts): Finding {
-  const shown = umask.toString(8).padStart(3, "0");
-  const mode = Deno.statSync(path).mode ?? 0;
-  const isOfGroup = (mode & SET_GROUP) !== 0;
-  if (isOfGroup && (umask & 0o040) !== 0) {
-    return problem(
-      "umask",
-      `${shown} keeps the group from reading the events that you publish`,
-      "set umask 027 or 002",
-    );
+function checkIdentity(path: string): Finding | undefined {
+  try {
+    if (hasIdentity(path)) directoryIdentity(path);
+  } catch (error) {
+    const reason = reasonOf(error instanceof Error ? error.cause : error, path).replace(/;.*/s, "");
+    return problem("id", `cannot read ${path}/id: ${reason}`, "restore it, or remove it to get a new identity");
   }
-  const events = Deno.statSync(`${path}/events`).mode ?? 0;
-  if (isOfGroup && (mode & GROUP_WRITE) !== 0 && (events & GROUP_WRITE) === 0) {
-    return problem(
-      "umask",
-      "the group may write to the bus, but not to events/",
-      "in the bus's directory, run chmod g+ws events tmp",
-    );
-  }
-  const readers = (umask & 0o044) === 0 ? "all users" : (umask & 0o040) === 0 ? "your group" : "only you";
-  return ok("umask", `${shown} lets ${readers} read the events that you publish`);
 }
 
 /**
@@ -142,7 +130,8 @@ function checkLinks(path: string): Finding {
     try {
       const found = unlessMissing(() => checkPart(path, part));
       const mode = found?.mode ?? 0;
-      if ((mode & OTHERS_WRITE) !== 0 && (mode & STICKY) === 0) {
+      // All workers must be able to replace the files of the groups.
+      if (part !== "work" && (mode & OTHERS_WRITE) !== 0 && (mode & STICKY) === 0) {
         return problem(
           "links",
           `every user may replace the files in ${part}/`,
@@ -173,7 +162,7 @@ async function checkIndex(path: string): Promise<Finding> {
       return note(
         "index",
         "you cannot use the shared one, so each of your readers lists all events first",
-        "on a local disk, run ollie as a user other than root who may write to the directory",
+        "on a local disk, run ollie as a user who may write to the directory",
       );
     case "unusable":
       return problem("index", result.reason, result.remedy);
@@ -221,7 +210,7 @@ async function checkLeftovers(path: string): Promise<Finding> {
     if (Date.now() - changed > LEFTOVER_MS) count++;
   }
   if (count === 0) return ok("leftovers", "no killed publisher has left a file in tmp/");
-  return problem(
+  return note(
     "leftovers",
     `killed publishers have left files in tmp/: ${count}`,
     "in the bus's directory, run find tmp -mmin +60 -type f -delete; ollie prune removes them, too",

@@ -31,9 +31,9 @@ export const command: Command = {
 what to do. The exit status is 1 if there is a problem. ollie doctor changes nothing but the index of a directory:
 it brings that up to date, and builds it anew if it is damaged.
 
-For a directory, it checks your rights and umask, links that other users could plant, clocks, the files of killed
-publishers, the file system and its free space, and how many directories you may watch. For a server, it checks
-whether the server answers. For a hub, it also checks your token, the clocks and the versions.`,
+For a directory, it checks the owner and mode of each file, links that other users could plant, clocks, the
+files of killed publishers, the file system and its free space, and how many directories you may watch. For a server,
+it checks whether the server answers. For a hub, it also checks your token, the clocks and the versions.`,
   options,
   examples: [
     ["ollie doctor /tmp/a", "check a directory"],

@@ -1,5 +1,5 @@
 /**
- * What the system says of a directory: rights, umask, file system, free space, and limits on watching files.
+ * What the system says of a directory: rights, file system, free space, and limits on watching files.
  *
  * Deno reports none of this to a program with limited permissions, and does not let it read `/proc`. So a shell runs a
  * fixed script, which only reads. The directory is an argument of the script, so its name cannot become a command.
@@ -14,7 +14,8 @@ import { CommandError } from "../../errors.ts";
 const SCRIPT = `
 LC_ALL=C; export LC_ALL
 say() { printf '%s\\t%s\\n' "$1" "$2"; }
-say umask "$(umask)"
+say user "$(id -u 2>/dev/null)"
+say groups "$(id -G 2>/dev/null)"
 for part in . events tmp; do
   may=
   [ -r "$1/$part" ] && may=r
@@ -41,13 +42,20 @@ export interface Usage {
   readonly total: number;
 }
 
+/** A user, by the numbers that the system has for it. */
+export interface Account {
+  /** `null` stands for a user who owns no file. */
+  readonly uid: number | null;
+  readonly groups: readonly number[];
+}
+
 /** A part of the bus whose rights are checked; `.` is its directory. */
 export type CheckedPart = "." | "events" | "tmp";
 
 /** The facts. What the system does not report is `undefined`. */
 export interface SystemFacts {
-  /** The permissions that new files of this process do not get. */
-  readonly umask: number;
+  /** The user of this process. */
+  readonly account: Account | undefined;
   /** What this user may do with each part: some of `r`, `w` and `x`. */
   readonly rights: Readonly<Record<CheckedPart, string>>;
   /** The type of the file system, such as `ext2/ext3` or `nfs`. */
@@ -97,13 +105,16 @@ function runScript(directory: string): string {
 export function parseSystemFacts(text: string): SystemFacts {
   const lines = text.split("\n").map((line) => line.split("\t"));
   const valueOf = (name: string) => lines.find(([found]) => found === name)?.[1] || undefined;
+  const user = valueOf("user");
   const watchesUsed = lines.filter(([name]) => name === "used").map(([, count]) => Number(count));
   const limited = (name: string, used: number): Usage | undefined => {
     const total = Number(valueOf(name));
     return total > 0 ? { used, total } : undefined;
   };
   return {
-    umask: parseInt(valueOf("umask") ?? "22", 8),
+    account: user === undefined
+      ? undefined
+      : { uid: Number(user), groups: valueOf("groups")?.split(" ").map(Number) ?? [] },
     rights: { ".": valueOf("may .") ?? "", events: valueOf("may events") ?? "", tmp: valueOf("may tmp") ?? "" },
     fileSystem: valueOf("type"),
     space: parseUsage(valueOf("space")),

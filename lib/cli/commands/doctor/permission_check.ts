@@ -1,0 +1,123 @@
+/**
+ * Checks that the users of a directory can use each of its files. Ollie creates them so, but another program, a restore
+ * or a later `chmod` of the directory may not.
+ *
+ * @module
+ */
+import { abbreviatePath } from "../../../backends/directory/database_file.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
+import { UNFINISHED } from "../../../internal/files/writer.ts";
+import { type Finding, ok, problem } from "./finding.ts";
+import type { Account } from "./system_facts.ts";
+
+const READ = 4;
+const WRITE = 2;
+const ENTER = 1;
+
+/** The files of a bus that a subscriber needs, and those that only its writers need. */
+const READERS_NEED = ["events", "headers", "via", "id", "pruned"];
+const WRITERS_NEED = ["tmp", "keys", "deliveries", "cursors", "later", "index", "work"];
+
+/** The files that are changed in place: idempotency keys, and those of the databases. */
+const CHANGED_IN_PLACE = /^(?:(?:keys|deliveries)\/[0-9a-f]{32}$|index\/|work\/)/;
+
+/** The directories whose files only their creator needs. */
+const TEMPORARY = /(?:^|\/)(?:tmp|barriers)$/;
+
+/** A user of the bus. */
+interface User extends Account {
+  /** Its name in a message. */
+  readonly name: string;
+  readonly mayWrite: boolean;
+}
+
+/**
+ * Checks the files for this user, for the owner of the bus, and for a group that may write to it.
+ *
+ * @param bus the directory
+ * @param account this user
+ */
+export async function checkPermissions(bus: string, account: Account | undefined): Promise<Finding> {
+  const top = Deno.statSync(bus);
+  const users = listUsers(top, account);
+  let first: { readonly path: string; readonly info: Deno.FileInfo; readonly user: User } | undefined;
+  let count = 0;
+  for await (const { path, info } of walk(bus, [...READERS_NEED, ...WRITERS_NEED])) {
+    const user = users.find((user) => !hasRights(user, info, findNeeds(user, path, info)));
+    if (user === undefined) continue;
+    first ??= { path, info, user };
+    count++;
+  }
+  if (first === undefined) return ok("files", "the users of the bus can use all its files");
+  const { path, info, user } = first;
+  const shown = abbreviatePath(`${bus}/${path}`);
+  const verb = hasRights(user, info, info.isDirectory ? READ | ENTER : READ) ? "write to" : "read";
+  const attributes = `owner ${info.uid}, group ${info.gid}, mode ${((info.mode ?? 0) & 0o7777).toString(8)}`;
+  const more = count === 1 ? "" : `, and ${count - 1} more ${count === 2 ? "file is" : "files are"} wrong`;
+  return problem("files", `${user.name} cannot ${verb} ${shown} (${attributes})${more}`, suggestRemedy(bus, top, user));
+}
+
+function listUsers(bus: Deno.FileInfo, account: Account | undefined): User[] {
+  const groups = bus.gid === null ? [] : [bus.gid];
+  const accounts = [
+    ...account === undefined ? [] : [{ ...account, name: "you" }],
+    { uid: bus.uid, groups, name: "the owner of the bus" },
+    ...((bus.mode ?? 0) >> 3 & WRITE) === 0 ? [] : [{ uid: null, groups, name: "the group of the bus" }],
+  ];
+  // The mode does not limit root. Nor does it describe a user who enters by an access control list.
+  return accounts.filter((user) => user.uid !== 0 && hasRights(user, bus, ENTER))
+    .map((user) => ({ ...user, mayWrite: hasRights(user, bus, WRITE) }));
+}
+
+function findNeeds({ mayWrite }: User, path: string, { isDirectory }: Deno.FileInfo): number {
+  if (!mayWrite && !READERS_NEED.includes(path.split("/", 1)[0])) return 0;
+  if (isDirectory) return READ | ENTER | (mayWrite ? WRITE : 0);
+  return READ | (CHANGED_IN_PLACE.test(path) ? WRITE : 0);
+}
+
+function hasRights(user: Account, { uid, gid, mode }: Deno.FileInfo, rights: number): boolean {
+  if (mode === null || gid === null) return true;
+  const shift = user.uid === uid ? 6 : user.groups.includes(gid) ? 3 : 0;
+  return (mode >> shift & rights) === rights;
+}
+
+/** Yields some files of a bus and those below them, as far as this user can see them. It follows no link. */
+async function* walk(
+  bus: string,
+  paths: Iterable<string> | AsyncIterable<string>,
+): AsyncGenerator<{ readonly path: string; readonly info: Deno.FileInfo }> {
+  try {
+    for await (const path of paths) {
+      const info = unlessMissing(() => Deno.lstatSync(`${bus}/${path}`));
+      if (info === undefined || info.isSymlink) continue;
+      yield { path, info };
+      if (info.isDirectory && !TEMPORARY.test(path)) yield* walk(bus, listDirectory(bus, path));
+    }
+  } catch (error) {
+    // The check of the directory itself reports that.
+    if (!(error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotFound)) throw error;
+  }
+}
+
+async function* listDirectory(bus: string, path: string): AsyncGenerator<string> {
+  for await (const { name } of Deno.readDir(`${bus}/${path}`)) {
+    if (!name.startsWith(UNFINISHED)) yield `${path}/${name}`;
+  }
+}
+
+/** Returns commands that repair the parts of a bus, and leave other files there alone, such as its handlers. */
+function suggestRemedy(bus: string, { uid, gid, mode }: Deno.FileInfo, user: User): string {
+  const isOfGroup = ((mode ?? 0) >> 3 & WRITE) !== 0;
+  if (isOfGroup && user.uid === uid && gid !== null && !user.groups.includes(gid)) {
+    return `add the owner of the bus to the group ${gid}`;
+  }
+  const needed = user.mayWrite ? [...READERS_NEED, ...WRITERS_NEED] : READERS_NEED;
+  const parts = needed.filter((part) => unlessMissing(() => Deno.lstatSync(`${bus}/${part}`))).join(" ");
+  // A writer may plant a link before the command runs. `chmod` follows it, so root must not run that.
+  const chmod = !user.mayWrite
+    ? `chmod -R a+rX ${parts}`
+    : isOfGroup
+    ? `chmod -R ug+rwX ${parts} && find ${parts} -type d -exec chmod g+s {} +`
+    : `chmod -R u+rwX ${parts}`;
+  return `in the bus's directory, run as root: chown -hR ${uid}:${gid} ${parts}; then as its owner: ${chmod}`;
+}
