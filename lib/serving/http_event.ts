@@ -140,8 +140,10 @@ async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Pr
     new HttpError(503, "too much is being received at once: send it again later", { "retry-after": "5" });
   if (Number(request.headers.get("content-length")) > maxBytes) throw tooLarge(maxBytes);
   const body = new IncompleteBytes(maxBytes, memory);
+  // `for await` would release the reader, which creates two errors with their stacks: 5 % of the time of a POST.
+  const reader = request.body?.getReader();
   try {
-    for await (const piece of request.body ?? []) {
+    for (let piece; (piece = (await reader?.read())?.value) !== undefined;) {
       if (body.size + piece.length > maxBytes) throw tooLarge(maxBytes);
       if (!body.add(piece)) throw tooMuch();
     }
@@ -151,6 +153,7 @@ async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Pr
     if (body.isDropped) throw tooMuch();
     return body.take();
   } catch (error) {
+    await reader?.cancel().catch(() => {});
     if (error instanceof HttpError) throw error;
     throw new HttpError(400, "the connection closed before the end of the body");
   } finally {
