@@ -4,6 +4,7 @@
  */
 import { dashboard } from "./dashboard.ts";
 import { directory } from "./directory.ts";
+import { durable } from "./durable.ts";
 import { filters } from "./filters.ts";
 import { hub } from "./hub.ts";
 import type { Row } from "./measure.ts";
@@ -19,6 +20,7 @@ import { work } from "./work.ts";
 /** The parts by name. Each receives an empty directory for its files, which the caller removes. */
 export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>> = {
   directory,
+  durable,
   million,
   retention,
   work,

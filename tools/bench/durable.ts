@@ -1,0 +1,122 @@
+/**
+ * The rate at which a hub on a disk acknowledges events, by protocol, with and without a token. A token adds a header
+ * to each event.
+ */
+import { connectAsync } from "mqtt";
+import { TOKEN_PROTOCOL_PREFIX } from "../../lib/auth/credentials.ts";
+import { PLAIN_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
+import { OLLIE } from "../../tests/support/ollie.ts";
+import { execute, inTurn, perSecond, type Row, temporaryDirectory } from "./measure.ts";
+import { Server } from "./server.ts";
+import { freePort } from "../../tests/support/ports.ts";
+
+/** A directory that is on a disk, also where `/tmp` is in memory. See file-hierarchy(7). */
+const DISK = "/var/tmp";
+
+const ROUNDS = 3;
+const IN_FLIGHT = 100;
+const EVENTS = 10_000;
+const WARM_UP_EVENTS = 2000;
+const PAYLOAD = "x".repeat(100);
+
+/** The ports of a hub, and the token that it needs. */
+interface Hub {
+  readonly port: number;
+  readonly mqttPort: number;
+  readonly token: string | undefined;
+}
+
+/** A connection to a hub. `publish` resolves with the acknowledgement. */
+interface Client extends Disposable {
+  publish(): Promise<unknown>;
+}
+
+const CLIENTS = { WebSocket: connectWebSocket, POST: connectHttp, MQTT: connectMqtt };
+
+/** Runs the benchmarks of a hub on a disk. */
+export async function durable(scratch: string): Promise<Row[]> {
+  const tokens = `${scratch}/tokens`;
+  const token = (await execute([...OLLIE, "token", "add", tokens, "bench"], { stderr: "null" })).trim();
+  // To remove the files of one round would slow the next one.
+  using disk = temporaryDirectory(DISK);
+  const rows: Row[] = [];
+  for (const [protocol, connect] of Object.entries(CLIENTS)) {
+    for (const hasToken of [false, true]) {
+      const options = hasToken ? ["--tokens", tokens] : [];
+      const rate = (...more: string[]) => () =>
+        measure(Deno.makeTempDirSync({ dir: disk.path }), connect, [...options, ...more], hasToken ? token : undefined);
+      const [value, unsynced] = await inTurn(ROUNDS, rate(), rate("--no-sync"));
+      const what = `${protocol}${hasToken ? ", with a token" : ""}`;
+      rows.push({ what, unit: "/s", value, against: ["`--no-sync`", unsynced] });
+    }
+  }
+  return rows;
+}
+
+async function measure(
+  bus: string,
+  connect: (hub: Hub) => Promise<Client>,
+  options: readonly string[],
+  token: string | undefined,
+): Promise<number> {
+  // The writes of the last round would slow the syncs of this one.
+  await execute(["sync", "-f", bus]);
+  const mqttPort = await freePort();
+  const command = [...OLLIE, "hub", "--listen", "127.0.0.1:0", "--mqtt", `${mqttPort}`, ...options, bus];
+  await using server = await Server.start(command, "stderr", {}, "any core");
+  using client = await connect({ port: server.port, mqttPort, token });
+  const publishMany = (count: number) =>
+    Promise.all(Array.from({ length: IN_FLIGHT }, async () => {
+      while (count-- > 0) await client.publish();
+    }));
+  await publishMany(WARM_UP_EVENTS);
+  return await perSecond(EVENTS, () => publishMany(EVENTS));
+}
+
+async function connectWebSocket({ port, token }: Hub): Promise<Client> {
+  const socket = new WebSocket(
+    `ws://127.0.0.1:${port}/`,
+    token === undefined ? [] : [PLAIN_PROTOCOL, TOKEN_PROTOCOL_PREFIX + token],
+  );
+  await new Promise((resolve, reject) => Object.assign(socket, { onopen: resolve, onerror: reject }));
+  const waiting = new Map<number, () => void>();
+  socket.onmessage = ({ data }) => {
+    const { type, payload } = JSON.parse(data);
+    if (type !== "__published") throw new Error(`cannot publish: the hub sent ${data}`);
+    waiting.get(payload.ref)?.();
+    waiting.delete(payload.ref);
+  };
+  let ref = 0;
+  return {
+    publish: () =>
+      new Promise<void>((resolve) => {
+        waiting.set(++ref, resolve);
+        socket.send(JSON.stringify({ type: "color", id: "", payload: PAYLOAD, ref }));
+      }),
+    [Symbol.dispose]: () => socket.close(),
+  };
+}
+
+function connectHttp({ port, token }: Hub): Promise<Client> {
+  const client = Deno.createHttpClient({ poolMaxIdlePerHost: IN_FLIGHT });
+  const headers = token === undefined ? undefined : { authorization: `Bearer ${token}` };
+  // A text would get a content type, which is a header of the event.
+  const body = new TextEncoder().encode(PAYLOAD);
+  return Promise.resolve({
+    async publish() {
+      const response = await fetch(`http://127.0.0.1:${port}/pub/color`, { method: "POST", body, headers, client });
+      const answer = await response.text();
+      if (!response.ok) throw new Error(`cannot publish: the hub answered ${answer}`);
+    },
+    [Symbol.dispose]: () => client.close(),
+  });
+}
+
+async function connectMqtt({ mqttPort, token }: Hub): Promise<Client> {
+  const login = token === undefined ? {} : { username: "bench", password: token };
+  const client = await connectAsync(`mqtt://127.0.0.1:${mqttPort}`, { reconnectPeriod: 0, ...login });
+  return {
+    publish: () => client.publishAsync("color", PAYLOAD, { qos: 1 }),
+    [Symbol.dispose]: () => void client.end(true),
+  };
+}
