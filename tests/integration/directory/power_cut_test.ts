@@ -265,7 +265,7 @@ Deno.test("a group that began without the stored events gets none of them after 
   const drain = async (...options: string[]) =>
     (await ollie(["work", "-g", "g", "--drain", ...options, path, "--", "cat"])).stdout;
   {
-    await using subscriber = await Running.sub("-m", path);
+    await using subscriber = await Running.sub("-m", "-f", "text", path);
     for (let i = 0; i < 3; i++) {
       await succeed("pub", "-d", "old", path);
       await subscriber.stdout.next();
