@@ -8,7 +8,7 @@
  * @module
  */
 import { isOutOfFiles } from "../../../internal/errors.ts";
-import { readPlain } from "../../../internal/files/plain_file.ts";
+import { readPlainText } from "../../../internal/files/plain_file.ts";
 import { discard, inheritPermissions, storeFile, syncPath, temporaryPath } from "../../../internal/files/writer.ts";
 import { makePart } from "../layout.ts";
 import { isEventName } from "../name.ts";
@@ -37,7 +37,7 @@ export interface Removal {
 /** Reads the file. Returns `undefined` if it is missing, or another program has written it. */
 export function readLastPruned(bus: string): LastPruned | undefined {
   try {
-    const text = new TextDecoder().decode(readPlain(`${bus}/pruned`, false, MAX_BYTES));
+    const text = readPlainText(`${bus}/pruned`, MAX_BYTES);
     const { byNumber, byTime, time } = JSON.parse(text);
     const isValid = [byNumber, byTime].every((name) => typeof name === "string" && isEventName(name));
     return isValid && typeof time === "number" ? { byNumber, byTime, time } : undefined;
