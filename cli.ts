@@ -6,7 +6,6 @@
 import { UsageError } from "./lib/cli/errors.ts";
 import { listed, nearest } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
-import { isSet } from "./lib/cli/options/environment.ts";
 
 /**
  * All subcommands, in the order of the help and the manual.
@@ -116,14 +115,15 @@ export async function main(args: readonly string[]): Promise<number> {
   const known = name !== undefined && Object.hasOwn(SUBCOMMANDS, name);
   try {
     if (!known) return await general(name, rest);
-    // The programs that ollie starts must get the user's own $TZ.
-    if (!STARTING_PROGRAMS.includes(name) && isSet("TZ")) {
+    const subcommand = await SUBCOMMANDS[name].load();
+    // The programs that ollie starts must get the user's own $TZ. `pub` settles it only if it reads a time.
+    if (!STARTING_PROGRAMS.includes(name) && name !== "pub") {
       const zone: typeof import("./lib/cli/options/time_zone.ts") = await import(
         beside("./lib/cli/options/time_zone.ts")
       );
       zone.settleTimeZone();
     }
-    return await (await SUBCOMMANDS[name].load()).run(rest, SUBCOMMANDS);
+    return await subcommand.run(rest, SUBCOMMANDS);
   } catch (error) {
     const { reportFailure } = await import("./lib/cli/output/failure.ts");
     return reportFailure(known ? `ollie ${name}` : "ollie", error);

@@ -19,7 +19,7 @@ import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from 
 const MAX_GROUP_FILTERS = 100;
 
 /**
- * Base class of a bus. A subclass implements `publish`, `subscribeTo`, `identity` and `close`.
+ * Base class of a bus. A subclass implements `publish`, `subscribeTo`, `identity` and `closeBackend`.
  *
  * @example
  * ```ts
@@ -38,7 +38,7 @@ const MAX_GROUP_FILTERS = 100;
  *   identity() {
  *     return this.#bus.identity();
  *   }
- *   close() {
+ *   protected closeBackend() {
  *     return this.#bus.close();
  *   }
  * }
@@ -50,11 +50,15 @@ const MAX_GROUP_FILTERS = 100;
  * ```
  */
 export abstract class AbstractBus implements Bus {
+  /** The subscriptions whose cursors are open. */
+  readonly #durable = new Set<DurableSubscription>();
+
   abstract publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
 
   abstract identity(): Promise<string>;
 
-  abstract close(): Promise<void>;
+  /** Cancels the subscriptions of `subscribeTo` and the workers, and releases what the backend holds. */
+  protected abstract closeBackend(): Promise<void>;
 
   /**
    * Subscribes, without a cursor.
@@ -88,7 +92,10 @@ export abstract class AbstractBus implements Bus {
       throw new BusError("cannot follow the retained events: live events do not continue them; add until=now");
     }
     if (cursor === undefined) return this.subscribeTo(filters, dated);
-    return new DurableSubscription({ ...dated, cursor }, (from) => this.subscribeTo(filters, from, cursor));
+    const durable = new DurableSubscription({ ...dated, cursor }, (from) => this.subscribeTo(filters, from, cursor));
+    this.#durable.add(durable);
+    durable.closed.then(() => this.#durable.delete(durable));
+    return durable;
   }
 
   request(topic: string, payload: Uint8Array | string, options: RequestOptions = {}): Promise<BusEvent> {
@@ -116,6 +123,10 @@ export abstract class AbstractBus implements Bus {
    */
   protected workOn(group: string, _filters: readonly string[] | undefined, _options: WorkOptions): Jobs {
     throw new BusError(`cannot work on the group ${group}: this bus has no work groups`);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...Array.from(this.#durable, (subscription) => subscription.return()), this.closeBackend()]);
   }
 
   /** Closes the bus. */

@@ -33,7 +33,11 @@ export class CronSchedule {
   constructor(expression: string, timeZone: string) {
     this.#format = formatOf(timeZone);
     this.#isInterval = patternOf(expression).hour.every((matches) => matches === 1);
-    this.#cron = new Cron(expression, { mode: MODE, ...this.#isInterval ? { timezone: timeZone } : { utcOffset: 0 } });
+    // In crontab(5), a day must match both DAY and WEEKDAY if one of them begins with a star, and otherwise either.
+    const [day, , weekday = ""] = expression.split(" ").slice(-3);
+    const domAndDow = day.startsWith("*") || weekday.startsWith("*");
+    const zone = this.#isInterval ? { timezone: timeZone } : { utcOffset: 0 };
+    this.#cron = new Cron(expression, { mode: MODE, domAndDow, ...zone });
     this.#matchAfter(Date.now());
   }
 

@@ -56,10 +56,10 @@ export class Sqlite {
     return this.get<{ file: string }>("PRAGMA database_list")?.file;
   }
 
-  /** Returns the statements that have created the tables, with commas between them. */
+  /** Returns the statements that have created the tables, sorted, with commas between them. VACUUM reorders them. */
   schema(): string {
     return this.all<{ sql: string }>(
-      "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND name != 'sqlite_sequence' ORDER BY rowid",
+      "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND name != 'sqlite_sequence' ORDER BY sql",
     ).map(({ sql }) => sql).join();
   }
 

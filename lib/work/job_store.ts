@@ -15,7 +15,7 @@
  */
 import { BusError, checkGroupFilters, checkGroupOrder, missingGroup } from "../bus/errors.ts";
 import type { EventHead } from "../bus/event/event.ts";
-import { timeAt } from "../bus/event/time.ts";
+import { MAX_SKEW_MS, timeAt } from "../bus/event/time.ts";
 import { decodeTopic, encodeTopic } from "../bus/event/topic.ts";
 import { type JobAnswer, type JobOutput, joinOutput, NO_OUTPUT } from "../bus/job.ts";
 import { warn } from "../bus/subscription/subscription.ts";
@@ -72,9 +72,6 @@ const SWEPT = 16;
 
 /** The latest time that a `Date` can have. */
 const MAX_TIME = 8.64e15;
-
-/** Maximum difference of two readings of the clock, in milliseconds. Beyond it, the clock has been set back. */
-const SET_BACK_MS = 60_000;
 
 /** A group. */
 export interface Group extends GroupPlace {
@@ -200,12 +197,15 @@ export class JobStore {
 
   /** Keeps jobs from waiting until a clock that has been set back reaches their times again. */
   #followClock({ name, clock }: GroupRow): void {
-    const back = clock - this.#now;
-    if (back > SET_BACK_MS) {
+    const now = this.#now;
+    const back = clock - now;
+    if (back > MAX_SKEW_MS) {
       this.#sql.run("UPDATE jobs SET at = at - ? WHERE name = ? AND state = 'retrying'", back, name);
+      // Jobs that ended in the future would push all others out of the history.
+      this.#sql.run("UPDATE jobs SET at = ? WHERE name = ? AND state != 'retrying' AND at > ?", now, name, now);
       this.#sql.run("UPDATE starts SET at = at - ? WHERE name = ?", back, name);
     }
-    if (Math.abs(back) > SET_BACK_MS) this.#sql.run("UPDATE groups SET clock = ? WHERE name = ?", this.#now, name);
+    if (Math.abs(back) > MAX_SKEW_MS) this.#sql.run("UPDATE groups SET clock = ? WHERE name = ?", now, name);
   }
 
   #setGroup(name: string, column: "position" | "paused" | "definition", value: string | number): void {
@@ -336,7 +336,7 @@ export class JobStore {
     const rows = this.#sql.all<{ name: string }>(
       `SELECT name FROM groups WHERE NOT paused AND (clock > ? OR EXISTS (
          SELECT 1 FROM jobs WHERE name = groups.name AND state IN ('waiting', 'retrying') AND at <= ?))`,
-      now + SET_BACK_MS,
+      now + MAX_SKEW_MS,
       now,
     );
     return new Set(rows.map(({ name }) => name));

@@ -12,7 +12,7 @@ const [WORKER, PUBLISHER, HANDLER, REPLIER] = Array.from(DOCUMENT.matchAll(/^```
 async function start(example: string, bus: string): Promise<Running> {
   const script = example.replace("ollie", `exec ${OLLIE_IN_SHELL}`).replace("/tmp/a", bus);
   const running = new Running(["bash", "-c", script]);
-  assert.match(await running.stderr.next() ?? "", /^ollie work: .*(working on|is missing)/);
+  assert.match(await running.stderr.next() ?? "", /^ollie work: .*(working|works) on/);
   return running;
 }
 
@@ -33,16 +33,14 @@ Deno.test("the two terminals of the first example show what the comments say", a
   assert.equal((await shell(drop)).stdout, "dropped: 1\n");
 });
 
-Deno.test("the example of a handler works once its file is in handlers/", async () => {
+Deno.test("the example of a handler works once its file is in the directory", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  await using bus = new DirectoryBus(path);
+  await using bus = new DirectoryBus(`${path}/bus`);
   await bus.publish("color", "red");
-  await using worker = await start("ollie work --handlers /tmp/a", path);
   Deno.mkdirSync(`${path}/handlers`);
-  Deno.writeTextFileSync(`${path}/handler`, HANDLER);
-  Deno.chmodSync(`${path}/handler`, 0o755);
-  Deno.renameSync(`${path}/handler`, `${path}/handlers/colors`);
+  Deno.writeTextFileSync(`${path}/handlers/colors`, HANDLER, { mode: 0o755 });
+  await using worker = await start(`ollie work --handlers ${path}/handlers /tmp/a`, `${path}/bus`);
   assert.equal(await worker.stdout.next(), "red is a color");
 });
 

@@ -230,7 +230,7 @@ class FailingBus extends AbstractBus {
     return this.inner.identity();
   }
 
-  override close(): Promise<void> {
+  protected override closeBackend(): Promise<void> {
     return this.inner.close();
   }
 }

@@ -48,7 +48,7 @@ export class ScriptedBus extends AbstractBus {
     return Promise.reject(new Error("the test does not use it"));
   }
 
-  override close(): Promise<void> {
+  protected override closeBackend(): Promise<void> {
     return Promise.resolve();
   }
 }

@@ -13,6 +13,7 @@ export const UNLINKED = [
   "docs/systemd/ollie-hub-front@.service",
   "docs/systemd/ollie-hub-front@.socket",
   "docs/systemd/ollie-serve9p@.service",
+  "docs/systemd/ollie-work@.service",
   "docs/systemd/ollie.conf",
 ];
 

@@ -23,7 +23,13 @@ export const FORMATS = ["deb", "rpm"] as const;
 /** The names of processors in Go, which nfpm translates to those of the formats. */
 const PROCESSORS = { x64: "amd64", arm64: "arm64" } as const;
 
-const UNITS = ["ollie-hub@.service", "ollie-hub-front@.service", "ollie-hub-front@.socket", "ollie-serve9p@.service"];
+const UNITS = [
+  "ollie-hub@.service",
+  "ollie-hub-front@.service",
+  "ollie-hub-front@.socket",
+  "ollie-serve9p@.service",
+  "ollie-work@.service",
+];
 
 /** The destinations of the files in an archive. */
 const INSTALLED = [

@@ -322,7 +322,7 @@ export class DirectoryBus extends AbstractBus {
   }
 
   /** Cancels all subscriptions. Published events stay. */
-  override async close(): Promise<void> {
+  protected override async closeBackend(): Promise<void> {
     await this.#workers.close();
     await this.#host.close();
     this.#closing.abort();

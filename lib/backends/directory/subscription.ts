@@ -174,8 +174,11 @@ export class DirectorySubscription extends PulledSubscription {
       // The number of an event is forgotten some time after its removal. Then its date has to do.
       return { seq: index.seqOf(from.after) ?? (index.firstAfter(keyOf(from.after)) ?? upTo + 1) - 1 };
     }
-    const first = "last" in from ? await this.#firstOfLast(index, from.last, upTo) : undefined;
-    if (first === "none") return { seq: upTo };
+    if ("last" in from && from.last === 0) return { seq: upTo };
+    const newest = "last" in from && this.#end === LAST_KEY ? await this.#findFirstOfLast(index, 1, upTo) : undefined;
+    const order = newest !== undefined && index.isSkewed(newest) ? "arrival" : "date";
+    const first = "last" in from ? await this.#findFirstOfLast(index, from.last, upTo, order) : undefined;
+    if (order === "arrival") return { seq: (first?.seq ?? 1) - 1, selection: { upTo } };
     const time = first !== undefined ? keyBefore(timeOf(first.name)) : "since" in from ? keyBefore(from.since) : "";
     if (time === "") return { seq: 0, selection: { upTo }, key: resumable ? undefined : "" };
     const selection = { upTo, floor: { time, seq: first?.seq ?? 0 } };
@@ -183,14 +186,15 @@ export class DirectorySubscription extends PulledSubscription {
   }
 
   /** Returns the first of the last few events; `undefined` if there are fewer. */
-  async #firstOfLast(index: EventIndex, count: number, upTo: number): Promise<Row | "none" | undefined> {
-    if (count === 0) return "none";
-    for (let key = this.#end, found = 0; !this.#hasEnded;) {
-      const limit = found === 0 && key === this.#end ? Math.min(count, PAGE) : PAGE;
-      const rows = index.beforeKey(key, { filters: this.filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER, limit });
+  async #findFirstOfLast(index: EventIndex, count: number, upTo: number, order: "date" | "arrival" = "date") {
+    const query = { filters: this.filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER };
+    for (let before = { key: this.#end, seq: upTo + 1 }, found = 0, limit = Math.min(count, PAGE); !this.#hasEnded;) {
+      const rows = order === "date"
+        ? index.beforeKey(before.key, { ...query, limit })
+        : index.beforeSeq(before.seq, { ...query, limit });
       for (const row of rows) if (this.#isFor(row) && ++found === count) return row;
       if (rows.length < limit) break;
-      key = rows[limit - 1].key;
+      [before, limit] = [rows[limit - 1], PAGE];
       if (isTurnOver()) await yieldToEventLoop();
     }
   }

@@ -16,7 +16,7 @@ import {
   type Clock,
   formatTime,
   increasing,
-  MAX_TIMER_MS,
+  MAX_SKEW_MS,
   millisecondsOf,
   systemClock,
   timeAt,
@@ -213,7 +213,7 @@ export class MemoryBus extends AbstractBus {
   }
 
   /** Cancels every subscription and every worker. */
-  override async close(): Promise<void> {
+  protected override async closeBackend(): Promise<void> {
     this.#delayed.close();
     await this.#workers.close();
     this.#host.close();
@@ -295,11 +295,15 @@ class MemoryDelayedEvents implements DelayedEvents {
 
   #await(waiting: Waiting): void {
     const { event, publish, next } = waiting;
-    // The system's clock may have been set back while the timer ran. If so, the event is not due yet, and waits for
-    // another timer.
     const rest = millisecondsOf(event.time) - Date.now();
     if (rest > 0) {
-      waiting.timer = setTimeout(() => this.#await(waiting), Math.min(rest, MAX_TIMER_MS));
+      // A timer does not follow the system's clock, which may be corrected meanwhile.
+      waiting.timer = setTimeout(() => {
+        const time = next?.(timeAt(Date.now()));
+        const isSetBack = time !== undefined && millisecondsOf(event.time) - Date.now() > rest + MAX_SKEW_MS;
+        if (isSetBack) waiting.event = { ...event, time };
+        this.#await(waiting);
+      }, Math.min(rest, MAX_SKEW_MS));
       return;
     }
     if (next === undefined) {

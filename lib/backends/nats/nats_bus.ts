@@ -262,7 +262,7 @@ export class NatsBus extends AbstractBus {
   }
 
   /** Ends all subscriptions. Published events have some seconds to arrive. */
-  override async close(): Promise<void> {
+  protected override async closeBackend(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
     for (const subscription of this.#subscriptions) subscription.end();

@@ -204,7 +204,7 @@ export class RedisBus extends AbstractBus {
   }
 
   /** Ends all subscriptions. Published events have some seconds to arrive. */
-  override async close(): Promise<void> {
+  protected override async closeBackend(): Promise<void> {
     if (this.#isClosed) return;
     let closing: Promise<unknown> | undefined;
     if (this.#connected !== undefined) {

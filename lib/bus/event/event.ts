@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isInFuture } from "./time.ts";
 
 /**
  * Maximum bytes of a payload that a bus takes and delivers: 10 MiB.
@@ -116,9 +117,13 @@ export type EventHead = Pick<EventParts, "id" | "time" | "topic">;
 /** The order of events: by time, then by id. */
 export type EventKey = Pick<EventParts, "id" | "time">;
 
-/** Whether an event is dated after another one. Of two with the same time, the one with the higher id is later. */
-export function isAfter(event: EventKey, other: EventKey): boolean {
-  return event.time > other.time || (event.time === other.time && event.id > other.id);
+/**
+ * Whether an event takes the place of the last one of its topic: it is dated later, or has the same time and a higher
+ * id. Any other event replaces one that is dated in the future.
+ */
+export function isNewer(event: EventKey, last: EventKey): boolean {
+  if (event.time === last.time) return event.id > last.id;
+  return event.time > last.time || isInFuture(last.time);
 }
 
 /** Returns the id of an event that has none of its own, on a bus that keeps no events. */

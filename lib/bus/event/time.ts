@@ -14,6 +14,12 @@ export type Timer = ReturnType<typeof setTimeout>;
 /** Maximum delay of a timer of the platform, in milliseconds. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
+/**
+ * Maximum difference between clocks that count as right, in milliseconds. A recorded time that is further in the future
+ * comes from a wrong clock, or this clock is wrong. Either way, Ollie does not wait for that time.
+ */
+export const MAX_SKEW_MS = 60_000;
+
 /** Maximum difference between the fine and the coarse clock of {@linkcode systemClock}, in milliseconds. */
 const TOLERANCE_MS = 2;
 
@@ -48,16 +54,17 @@ export function systemClock(): bigint {
 }
 
 /**
- * Makes a clock that never repeats a time and never goes back. Where the given one does, it returns the next
- * nanosecond.
+ * Makes a clock that returns the next nanosecond where the given one repeats a time or goes back. It follows only a step
+ * back by more than {@linkcode MAX_SKEW_MS}, which corrects a wrong clock.
  *
  * @param clock the clock to read
  */
 export function increasing(clock: Clock): Clock {
+  const maxSkew = BigInt(MAX_SKEW_MS) * 1_000_000n;
   let last = -1n;
   return () => {
     const now = clock();
-    last = now > last ? now : last + 1n;
+    last = now > last || last - now > maxSkew ? now : last + 1n;
     return last;
   };
 }
@@ -102,6 +109,11 @@ export function millisecondsOf(time: string): number {
  */
 export function timeAt(milliseconds: number): string {
   return formatTime(BigInt(Math.floor(milliseconds)) * 1_000_000n);
+}
+
+/** Whether a time is more than {@linkcode MAX_SKEW_MS} ahead of the system's clock. */
+export function isInFuture(time: string): boolean {
+  return millisecondsOf(time) > Date.now() + MAX_SKEW_MS;
 }
 
 /**

@@ -55,6 +55,9 @@ interface Returned {
 /** A subscription with a cursor. */
 export class DurableSubscription implements Subscription {
   readonly ready: Promise<void>;
+  readonly #closed = Promise.withResolvers<void>();
+  /** Resolves when another subscription can open the cursor. */
+  readonly closed: Promise<void> = this.#closed.promise;
   readonly #isManual: boolean;
   readonly #onGap: (gap: GapError) => void;
   readonly #onUnreadable: (error: UnreadableEventError) => void;
@@ -102,7 +105,7 @@ export class DurableSubscription implements Subscription {
     const opening = this.#open(options, subscribe);
     this.ready = opening.then(() => {});
     // A failure reaches next(), too.
-    this.ready.catch(() => {});
+    this.ready.catch(() => this.#closed.resolve());
     this.#opened = opening;
   }
 
@@ -277,6 +280,7 @@ export class DurableSubscription implements Subscription {
     // The caller of ack() receives the error.
     await Promise.allSettled([this.#saved]);
     cursor?.[Symbol.dispose]();
+    this.#closed.resolve();
   }
 
   get #untilEndMs(): number {

@@ -7,6 +7,7 @@ import { pathOfBus } from "../../backends/registry.ts";
 import { prune, type Pruned } from "../../backends/directory/prune/prune.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { UsageError } from "../errors.ts";
+import { resolveAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { parseLimits } from "../options/limits.ts";
 import { print } from "../output/stdout.ts";
@@ -62,7 +63,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkOperands(operands, 1);
   const [address] = operands;
   if (address === undefined) throw new UsageError("name the directory: ollie prune DIR");
-  const path = pathOfBus(address);
+  const path = pathOfBus(resolveAddress(address));
   if (path === undefined) throw new UsageError(`cannot prune ${address}: it is not a directory`);
   const limits = parseLimits(values);
   if (Object.values(limits).every((limit) => limit === undefined)) {

@@ -7,6 +7,7 @@ import { millisecondsOf } from "../../bus/event/time.ts";
 import { addToken, listTokens, revokeTokens } from "../../auth/token_file.ts";
 import { type TokenLine, TokensError } from "../../auth/tokens.ts";
 import { reasonOf } from "../../internal/errors.ts";
+import { resolveParents } from "../../internal/files/paths.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs, parseWord, printHelp } from "../options/args.ts";
 import type { Command, OptionValues } from "../options/command.ts";
 import { parseFilter, TOPIC_NAMES } from "../options/filters.ts";
@@ -77,10 +78,11 @@ secret into the file of tokens.`,
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   if (values.help) return await printHelp(command);
-  const [word, file, name] = operands;
+  const [word, path, name] = operands;
   if (word === undefined) throw new UsageError("name an action: add FILE NAME, list FILE or revoke FILE NAME");
   const action = parseWord(ACTIONS, word, "ACTION");
-  if (file === undefined) throw new UsageError(`name the file: ${action} FILE`);
+  if (path === undefined) throw new UsageError(`name the file: ${action} FILE`);
+  const file = resolveParents(path);
   checkOperands(operands, action === "list" ? 2 : 3);
   const words = wordsOf(values);
   const secretFiles = values["secret-file"];

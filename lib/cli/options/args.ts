@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { resolveParents } from "../../internal/files/paths.ts";
 import type { Command, Option, OptionTable, OptionValues, Words } from "./command.ts";
 import { UsageError } from "../errors.ts";
 
@@ -92,8 +93,9 @@ export function parseArgs<const Table extends OptionTable>(
       found[name] = true;
       return;
     }
-    const value = attached ?? rest.next().value;
-    if (value === undefined) throw new UsageError(`${spelt} needs a value: ${spelt} ${option.value}`);
+    const text = attached ?? rest.next().value;
+    if (text === undefined) throw new UsageError(`${spelt} needs a value: ${spelt} ${option.value}`);
+    const value = option.value === "FILE" || option.value === "DIR" ? resolveParents(text) : text;
     if (option.words !== undefined && !option.takesOthers) parseWord(option.words, value, spelt);
     const held = found[name];
     if (Array.isArray(held)) held.push(value);

@@ -5,6 +5,7 @@
  * @module
  */
 import { isPath, quoteAddress } from "../../bus/address.ts";
+import { resolveParents, unlessMissing } from "../../internal/files/paths.ts";
 import { UsageError } from "../errors.ts";
 import { findOption, type GivenOptions, parseArgs, type ParsedArgs } from "./args.ts";
 import type { FoundBus } from "./backend.ts";
@@ -39,7 +40,7 @@ const SCHEMES: Readonly<Record<string, string>> = { 564: "tcp:", 5640: "tcp:", 4
  * @throws {UsageError} If there is no bus to use, or the argument was probably meant as something else.
  */
 export function busAddress(operand: string | undefined, { otherwise, instead }: BusOperand = {}): string {
-  const address = operand ?? optionalVariable(BUS_VARIABLE) ?? otherwise ?? currentBus();
+  const address = resolveAddress(operand ?? optionalVariable(BUS_VARIABLE) ?? otherwise ?? currentBus());
   const isRooted = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);
   if (isRooted || address === "") return address;
   const refused = (reason: string) =>
@@ -55,11 +56,17 @@ export function busAddress(operand: string | undefined, { otherwise, instead }: 
     return address.replace(/(?<=:\/\/).*[@?].*/s, (rest) => rest.replace(/\s/g, encodeURIComponent));
   }
   // In `//example.com/a`, the first directory is probably a host.
-  if (!isMissing(address.replace(/(?<=[^/])[/\\].*/s, ""))) return address;
+  const first = address.replace(/(?<=[^/])[/\\].*/s, "");
+  if (!isMissing(first) || isLink(first)) return address;
   // The remedies would repeat a login or a query, or have a host in a path.
   if (/^\/|@|[?#]./.test(address)) throw refused("there is no such directory; for a new directory, begin with ./");
   const other = instead === undefined || operand === undefined ? "" : `${instead}; `;
   throw refused(`there is no such directory; ${other}for a new directory, write ${shellWord(`./${address}`)}`);
+}
+
+/** Applies {@linkcode resolveParents} to the path in an address, if it has one. */
+export function resolveAddress(address: string): string {
+  return isPath(address) ? resolveParents(address) : address.replace(/(?<=^(?:dir:|unix[:!])).+/s, resolveParents);
 }
 
 function currentBus(): string {
@@ -74,6 +81,10 @@ function isMissing(path: string): boolean {
   } catch (error) {
     return error instanceof Deno.errors.NotFound;
   }
+}
+
+function isLink(path: string): boolean {
+  return unlessMissing(() => Deno.lstatSync(path))?.isSymlink === true;
 }
 
 /** Whether an operand may be a bus, in a place where it is otherwise an action or an id. */

@@ -12,12 +12,8 @@
  * @returns `undefined` if it is unset or empty
  */
 export function optionalVariable(name: string): string | undefined {
-  return isSet(name) ? Deno.env.get(name) || undefined : undefined;
-}
-
-/** Whether a variable is set, even to an empty text, and the process may read it. */
-export function isSet(name: string): boolean {
-  return Deno.permissions.querySync({ name: "env", variable: name }).state === "granted" && Deno.env.has(name);
+  const mayRead = Deno.permissions.querySync({ name: "env", variable: name }).state === "granted";
+  return mayRead ? Deno.env.get(name) || undefined : undefined;
 }
 
 /**

@@ -2,22 +2,64 @@
  * Gives the process the time zone that `date` would use.
  *
  * The runtime knows zones only by their names. `$TZ` may also be the path of a file, or a POSIX rule. The runtime then
- * takes a wrong zone in silence: `:/etc/localtime` loses its daylight saving time.
+ * takes a wrong zone in silence: `:/etc/localtime` loses its daylight saving time. Without `$TZ`, it goes by the target
+ * of the link `/etc/localtime`, although Docker mounts the file of the host's zone over that.
  *
+ * @see https://www.rfc-editor.org/rfc/rfc9636#section-3.3
  * @see https://man7.org/linux/man-pages/man3/tzset.3.html
  * @module
  */
 import { UNKNOWN_ZONE } from "../../bus/event/parse_time.ts";
 
+const LOCAL_TIME = "/etc/localtime";
+const ZONES = "/usr/share/zoneinfo";
+
+/** The last line of a zone file: the name and the offset of standard time, then those of daylight saving time. */
+const FOOTER = /\n(?:<.+?>|[A-Z]+)([-+\d:]+)(<.+?>|[A-Z]+)?([-+\d:]+)?.*\n$/;
+
 /**
- * Replaces `$TZ` by the name of its zone, for all threads. If the zone has no name, local times are refused from then
+ * Sets `$TZ` to the name of the local zone, for all threads. If the zone has no name, local times are refused from then
  * on. Call it before the process drops its permissions, and not in one that starts programs.
  */
 export function settleTimeZone(): void {
+  if (Deno.permissions.querySync({ name: "env", variable: "TZ" }).state !== "granted") return;
   const zone = Deno.env.get("TZ")?.replace(/^:/, "");
-  // Without the variable, the runtime finds the name of this file itself, also if it is a copy.
-  if (zone === "/etc/localtime") Deno.env.delete("TZ");
-  else if (zone !== undefined) Deno.env.set("TZ", nameOf(zone) ?? UNKNOWN_ZONE);
+  if (zone !== undefined && zone !== LOCAL_TIME) return Deno.env.set("TZ", nameOf(zone) ?? UNKNOWN_ZONE);
+  // Without the variable, the runtime finds a name itself.
+  if (zone !== undefined) Deno.env.delete("TZ");
+  const local = readZoneFile(LOCAL_TIME);
+  if (local === undefined || hasOffsets(Temporal.Now.timeZoneId(), local)) return;
+  // The name that the mount covers has the same file, too, but other offsets.
+  const isLocal = (name: string) => readZoneFile(`${ZONES}/${name}`) === local && hasOffsets(name, local);
+  Deno.env.set("TZ", ["UTC", ...Intl.supportedValuesOf("timeZone")].find(isLocal) ?? UNKNOWN_ZONE);
+}
+
+/** Returns the bytes of a zone file, one character for each; `undefined` if it cannot be read. */
+function readZoneFile(path: string): string | undefined {
+  if (Deno.permissions.querySync({ name: "read", path }).state !== "granted") return undefined;
+  try {
+    return String.fromCharCode(...Deno.readFileSync(path));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether the runtime's zone of a name has the offsets of a zone file. */
+function hasOffsets(name: string, file: string): boolean {
+  const [, standard, daylightName, daylight] = FOOTER.exec(file) ?? [];
+  if (standard === undefined) return true;
+  const offsets = [parseOffset(standard)];
+  if (daylightName !== undefined) offsets.push(daylight === undefined ? offsets[0] - 60 : parseOffset(daylight));
+  if (nameOf(name) === undefined) return false;
+  const nextYear = Temporal.Now.zonedDateTimeISO(name).add({ years: 1 });
+  const actual = [1, 7].map((month) => nextYear.with({ month }).offsetNanoseconds / -60e9);
+  return offsets.every((offset) => actual.includes(offset));
+}
+
+/** Parses an offset such as `-5:30` as minutes west of Greenwich. */
+function parseOffset(text: string): number {
+  const [hours, minutes = 0] = text.split(":").map((part) => Math.abs(Number(part)));
+  return (text.startsWith("-") ? -1 : 1) * (60 * hours + minutes);
 }
 
 function nameOf(zone: string): string | undefined {

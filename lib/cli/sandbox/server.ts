@@ -7,6 +7,7 @@
 import { findBackend } from "../../backends/registry.ts";
 import { withoutSecrets } from "../../bus/address.ts";
 import type { BusAccess } from "../../bus/backend.ts";
+import { resolveParents } from "../../internal/files/paths.ts";
 import { raiseFileLimit } from "../../internal/libc.ts";
 import { hostAndPort, hostOfUrl, isLoopback } from "../../internal/network/address.ts";
 import { hostsToReach, settleProxy } from "../../internal/network/proxy.ts";
@@ -203,7 +204,7 @@ export async function runServer(server: Server, run: RunOptions = {}): Promise<n
       access.push({ hosts: [hostAndPort(listener.hostname, listener.port)] });
       listeners.push(listener);
     } else {
-      const socket = held.use(await SocketFile.prepare(listener.path, mode));
+      const socket = held.use(await SocketFile.prepare(resolveParents(listener.path), mode));
       sockets.push(socket);
       access.push({ directories: [socket.directory], sockets: [socket.path] });
       listeners.push({ ...listener, path: socket.path });

@@ -9,6 +9,7 @@ import { type BusOptions, findBackend, pathOfBus } from "../../backends/registry
 import type { BusAccess } from "../../bus/backend.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { withoutPermission } from "../../internal/errors.ts";
+import { resolvePath } from "../../internal/files/paths.ts";
 import { createPath } from "../../internal/files/writer.ts";
 import { hostOfUrl } from "../../internal/network/address.ts";
 import { proxyVariables } from "../../internal/network/proxy.ts";
@@ -82,10 +83,10 @@ export interface SandboxedWorker<Settings, Ready> {
  * @returns the exit status
  */
 export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Settings, Ready>): Promise<number> {
-  const { who, module, served, access, settings, transferred, shutDown, signal, log, onReady } = options;
+  const { who, module, access, settings, transferred, shutDown, signal, log, onReady } = options;
+  const served = { ...options.served, address: prepareBus(options.served.address) };
   const backend = findBackend(served.address);
   const others = { hosts: await backend.otherHosts?.(served.address, served.options) };
-  prepareDirectory(pathOfBus(served.address));
   const worker = workerFor(module, await backend.access(served.address), others, ...access);
   let overdue: Timer | undefined;
   try {
@@ -130,13 +131,18 @@ export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Set
   }
 }
 
-/** Creates the directory of a bus. The worker may not read its parent, from which it inherits, and cannot sync that. */
-function prepareDirectory(path: string | undefined): void {
+/** Creates the directory of a bus, if it is one. Returns the address at which the worker opens the bus. */
+function prepareBus(address: string): string {
+  const path = pathOfBus(address);
+  if (path === undefined) return address;
   try {
-    if (path !== undefined) createPath(path);
+    // The worker may not read the parent, from which the directory inherits, and cannot sync it.
+    createPath(path);
   } catch {
     // The worker meets the same failure, and reports it.
   }
+  // Deno checks some calls against the path as it is written, and others against the path without links.
+  return `dir:${resolvePath(path)}`;
 }
 
 /** The resources that a worker may use. */

@@ -181,7 +181,7 @@ export class HubBus extends AbstractBus {
   }
 
   /** Closes every subscription and cancels every worker. Published events are still sent, for some seconds at most. */
-  override async close(): Promise<void> {
+  protected override async closeBackend(): Promise<void> {
     this.#closed = true;
     await Promise.all(Array.from([...this.#subscriptions, ...this.#workers], (open) => open.return()));
     await this.#publisher?.close();

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { isInFuture } from "../../bus/event/time.ts";
 import { ownText } from "../../internal/text/own_text.ts";
 import { payloadLine } from "./events/payload.ts";
 import type { PageEvent } from "./events/ring.ts";
@@ -75,7 +76,7 @@ export class Topics {
     if (topic === undefined) topic = { name, line: "", time: "", recent: 0 };
     else this.#topics.delete(name);
     this.#topics.set(name, topic);
-    if (time >= topic.time) {
+    if (time >= topic.time || isInFuture(topic.time)) {
       // The line can be a part of a text with all events that came in one frame.
       topic.line = line.length > MAX_CHARACTERS ? shortened(line) : ownText(line);
       topic.time = time;

@@ -9,7 +9,7 @@
 import { checkMaySubscribe } from "../../auth/client_access.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
-import { type BusEvent, type EventKey, isAfter } from "../../bus/event/event.ts";
+import { type BusEvent, type EventKey, isNewer } from "../../bus/event/event.ts";
 import { millisecondsOf } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { REJECT } from "../../bus/subscription/subscription.ts";
@@ -75,7 +75,7 @@ export async function lastEventResponse(
 async function lastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined> {
   let last: BusEvent | undefined;
   for await (const event of subscribe(bus, topic, { until: "now" })) {
-    if (last === undefined || isAfter(event, last)) last = event;
+    if (last === undefined || isNewer(event, last)) last = event;
   }
   return last;
 }
@@ -89,7 +89,7 @@ async function nextEvent(
 ): Promise<BusEvent | undefined> {
   // It may have come since the last one was read.
   for await (const event of subscribe(bus, topic, { signal })) {
-    if (last === undefined || isAfter(event, last)) return event;
+    if (last === undefined || isNewer(event, last)) return event;
   }
 }
 

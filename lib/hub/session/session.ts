@@ -320,7 +320,7 @@ export class ClientSession implements HubConnection {
   /** Refuses a request that was wrong or is not allowed. Closes the session after too many. */
   refuse(reason: string, topic: unknown, ref: unknown): void {
     this.tellError(reason, topic, ref, true);
-    const now = Date.now();
+    const now = performance.now();
     this.#refusals.push(now);
     if (this.#refusals.length < MAX_REFUSALS) return;
     if (now - this.#refusals[0] <= REFUSALS_MS) {

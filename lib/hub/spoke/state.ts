@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isAfter } from "../../bus/event/event.ts";
+import { isNewer } from "../../bus/event/event.ts";
 import { filterOfName } from "../../bus/event/typed_events.ts";
 import { parseHubAddress } from "../client/address.ts";
 import type { HubClient } from "../client/hub_client.ts";
@@ -176,7 +176,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
     // After a reconnect, the hub sends the last events again.
     if (id === last?.id) return;
     // A slow publisher's event can arrive after a later one.
-    if (isOrderedByTime(id, time) && last !== undefined && !isAfter({ id, time }, last)) return;
+    if (isOrderedByTime(id, time) && last !== undefined && !isNewer({ id, time }, last)) return;
     const event = new SpokeEvent<Detail>("change", { detail: payload as Detail, topic, id, time, headers });
     this.#events.set(topic, event);
     this.dispatchEvent(event);

@@ -28,3 +28,23 @@ export function unlessMissing<Found>(look: () => Found): Found | undefined {
     throw error;
   }
 }
+
+/**
+ * Resolves the links before each `..` of a path. For the system, `link/..` is the parent of the link's target. Deno
+ * drops both names instead, unless the program holds every permission.
+ *
+ * @param path a path that a user has written
+ * @see https://man7.org/linux/man-pages/man7/path_resolution.7.html
+ */
+export function resolveParents(path: string): string {
+  return path.split(/(?=\/\.\.(?:\/|$))/).reduce((before, rest) => resolvePath(before) + rest);
+}
+
+/** Returns the absolute path of a file without links; the same text if that fails, which its next use reports. */
+export function resolvePath(path: string): string {
+  try {
+    return Deno.realPathSync(path);
+  } catch {
+    return path;
+  }
+}

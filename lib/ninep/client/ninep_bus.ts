@@ -192,7 +192,7 @@ export class NinepBus extends AbstractBus {
   }
 
   /** Cancels all subscriptions and workers, and closes the connection. */
-  override async close(): Promise<void> {
+  protected override async closeBackend(): Promise<void> {
     await Promise.all(Array.from(this.#workers, (jobs) => jobs.return()));
     this.#closed.abort(new BusError(`the bus at ${this.#address} was closed`));
     for (const subscription of this.#subscriptions) subscription.end();

@@ -6,7 +6,7 @@
  */
 import type { Bus, Subscription } from "../../bus/bus.ts";
 import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
-import { type BusEvent, type EventHead, isAfter } from "../../bus/event/event.ts";
+import { type BusEvent, type EventHead, isNewer } from "../../bus/event/event.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { encodeTopic } from "../../bus/event/topic.ts";
 import { toNinepError } from "../protocol/bus_error.ts";
@@ -138,7 +138,7 @@ export class LatestEvents {
   #note(event: Shown): void {
     const name = fileNameOf(event.topic);
     const last = this.#entries.get(name);
-    if (last === undefined || isAfter(event, last)) this.#entries.set(name, { ...event, name });
+    if (last === undefined || isNewer(event, last)) this.#entries.set(name, { ...event, name });
   }
 }
 

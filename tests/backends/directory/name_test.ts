@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { isAfter } from "../../../lib/bus/event/event.ts";
+import { isNewer } from "../../../lib/bus/event/event.ts";
 import {
   formatName,
   isLinked,
@@ -103,7 +103,7 @@ Deno.test("property: `ls`, cursors and clients sort events in the same order", (
     for (let i = 1; i < sorted.length; i++) {
       const [before, after] = [sorted[i - 1], sorted[i]];
       assert.equal(keyOf(after) > keyOf(before), before !== after);
-      assert.equal(isAfter({ id: after, time: timeOf(after) }, { id: before, time: timeOf(before) }), before !== after);
+      assert.equal(isNewer({ id: after, time: timeOf(after) }, { id: before, time: timeOf(before) }), before !== after);
     }
   }));
 });

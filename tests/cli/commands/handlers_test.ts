@@ -1,28 +1,31 @@
 /**
- * `ollie work --handlers`: files in BUS/handlers that are added, changed and removed, and files that ollie refuses to
+ * `ollie work --handlers`: files that are added, changed and removed, and files that ollie refuses to
  * run.
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { OLLIE, Running } from "../../support/ollie.ts";
+import { OLLIE, ollie, Running, succeed } from "../../support/ollie.ts";
 
 /** A bus with a directory of handlers, and `ollie work --handlers` for it. */
 class Handlers implements AsyncDisposable {
   readonly #directory = temporaryDirectory();
-  readonly path = `${this.#directory.path}/bus`;
-  readonly bus = new DirectoryBus(this.path);
+  readonly path = this.#directory.path;
+  readonly bus = new DirectoryBus(`${this.path}/bus`);
   #running: Running | undefined;
 
+  constructor() {
+    Deno.mkdirSync(`${this.path}/handlers`);
+  }
+
   get running(): Running {
-    return this.#running ??= new Running([...OLLIE, "work", "--handlers", this.path]);
+    return this.#running ??= new Running([...OLLIE, "work", "--handlers", `${this.path}/handlers`, `${this.path}/bus`]);
   }
 
   /** Moves a complete file into its place, so that ollie never reads a part of it. */
   put(name: string, text: string, mode = 0o755): string {
     const path = `${this.path}/handlers/${name}`;
-    Deno.mkdirSync(`${this.path}/handlers`, { recursive: true });
     Deno.writeTextFileSync(`${this.path}/new`, text);
     Deno.chmodSync(`${this.path}/new`, mode);
     Deno.renameSync(`${this.path}/new`, path);
@@ -39,7 +42,6 @@ class Handlers implements AsyncDisposable {
 Deno.test("a handler works from the moment its file is added until it is removed", async () => {
   await using handlers = new Handlers();
   const { running, bus } = handlers;
-  assert.equal(await running.stderr.next(), `ollie work: ${handlers.path}/handlers is missing; waiting for it`);
   const path = handlers.put("colors.sh", '#!/bin/sh\n# ollie: -g colors -e "color" -j 2\necho "$OLLIE_GROUP $(cat)"\n');
   assert.equal(await running.stderr.next(), `ollie work: ${path} works on the group colors`);
   await bus.publish("size", "1");
@@ -100,5 +102,26 @@ Deno.test("ollie work runs no file from a directory that others could change or 
     assert(line.startsWith(`ollie work: ${handlers.path}/handlers is not run: ${message}`), line);
     Deno.chmodSync(`${handlers.path}${where}`, 0o755);
     assert.match(await handlers.running.stderr.next() ?? "", /good works on the group g$/);
+  }
+});
+
+Deno.test("ollie work refuses handlers that the server of a bus could write", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  await succeed("pub", "-d", "red", `${path}/served`, "color");
+  for (const bus of ["served", "new"]) Deno.mkdirSync(`${path}/${bus}/handlers`, { recursive: true });
+  Deno.symlinkSync("served/handlers", `${path}/link`);
+  for (
+    const [handlers, bus, owner] of [
+      ["served/handlers", "served", "served"],
+      ["served", "served", "served"],
+      ["link", "served", "served"],
+      ["served/handlers", "ws://127.0.0.1:1", "served"],
+      ["new/handlers", "new", "new"],
+    ]
+  ) {
+    const { code, stderr } = await ollie(["work", "--handlers", handlers, bus], { cwd: path });
+    const reason = `the servers of the bus ${path}/${owner} may write there; move the handlers out of the bus`;
+    assert.deepEqual([code, stderr], [1, `ollie work: cannot run the handlers in ${handlers}: ${reason}\n`]);
   }
 });

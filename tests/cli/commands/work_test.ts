@@ -366,8 +366,7 @@ Deno.test("ollie work refuses a wrong command line and creates nothing", async (
     [["-g", "g", "--rate", "10", bus, "--", "true"], "--rate takes a rate such as 10/s, 10/m or 5/30s, or none"],
     [["-g", "g", "--no-sync", "ws://127.0.0.1:1", "--", "true"], "--no-sync needs a directory"],
     [["-g", "g", "mem:", "--", "true"], "cannot use mem: here: it is a bus within one process"],
-    [["--handlers", "-g", "g", bus], "--handlers allows no other option and no command"],
-    [["--handlers", "ws://127.0.0.1:1"], "--handlers needs a directory"],
+    [["--handlers", "/", "-g", "g", bus], "--handlers allows no other option and no command"],
   ];
   await Promise.all(mistakes.map(async ([args, message]) => {
     const { code, stderr } = await ollie(["work", ...args]);

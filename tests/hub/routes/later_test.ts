@@ -5,23 +5,25 @@ import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
 import { type Bus, MemoryBus, RefusedEventError } from "../../../mod.ts";
 import { Access } from "../../../lib/auth/access.ts";
+import { type Clock, systemClock } from "../../../lib/bus/event/time.ts";
 import { MOMENT } from "../../backends/directory/bus_files.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const YEARLY = { cron: "0 3 1 1 *", timeZone: "Asia/Tokyo" };
 
 /** A year before a moment that has passed, so that the first occurrence of a yearly event is due at once. */
-const clock = () => MOMENT - 366n * 86_400_000_000_000n;
+const EARLIER = MOMENT - 366n * 86_400_000_000_000n;
 
-const BUSES: Record<string, (path: string) => Bus> = {
-  "a directory": (path) => new DirectoryBus(path, { clock }),
-  "mem:": () => new MemoryBus({ clock }),
+const BUSES: Record<string, (path: string, clock: Clock) => Bus> = {
+  "a directory": (path, clock) => new DirectoryBus(path, { clock }),
+  "mem:": (_, clock) => new MemoryBus({ clock }),
 };
 
 for (const [name, open] of Object.entries(BUSES)) {
   Deno.test(`the clients of a hub and of a 9P server add recurring events to ${name}`, async () => {
     using directory = temporaryDirectory();
-    await using bus = open(directory.path);
+    let clock = () => EARLIER;
+    await using bus = open(directory.path, () => clock());
     await using hub = await serveHub(bus, { port: 0, dashboard: false });
     await using ninep = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
     await using hubClient = new HubBus(hub.url.replace("http", "ws"));
@@ -39,6 +41,7 @@ for (const [name, open] of Object.entries(BUSES)) {
     while (texts.length < ids.length) texts.push((await events.next()).value?.text());
     assert.deepEqual(texts.sort(), ["http", "hub", "ninep"]);
 
+    clock = systemClock;
     const listed = await hubClient.later.list();
     assert.deepEqual(listed, await bus.later?.list());
     assert.deepEqual(listed.map(({ id }) => id).sort(), ids.toSorted());

@@ -71,8 +71,8 @@ export async function runPage(
 ): Promise<void> {
   using directory = temporaryDirectory();
   const home = directory.path;
-  // Examples use this bus, and read these files.
-  Deno.mkdirSync(`${home}/tmp/a/events`, { recursive: true });
+  // Examples use these buses, and read these files.
+  for (const bus of ["tmp/a", "bus"]) Deno.mkdirSync(`${home}/${bus}/events`, { recursive: true });
   Deno.writeTextFileSync(`${home}/access.log`, "GET /\n");
   Deno.writeTextFileSync(`${home}/photo.png`, "a picture");
   const examples = examplesOf(page).filter(runsHere);

@@ -1,12 +1,8 @@
 /** Installs and removes the `.deb` and the `.rpm` in a copy of this machine, in which systemd runs. */
 import assert from "node:assert/strict";
 import { ABOUT } from "../../../tools/release/about.ts";
-import { linuxPackage } from "../../../tools/release/linux_packages.ts";
-import { until } from "../../support/deadline.ts";
-import { OPTIONS, Podman } from "./podman.ts";
-import { target, unpackTo } from "./unpacked.ts";
-
-const REPOSITORY = "https://example.com/ollie";
+import { bootCopy } from "./machine_copy.ts";
+import { Podman } from "./podman.ts";
 
 /**
  * The commands that install or update, and remove each format. rpm ignores dependencies, since dpkg has installed the
@@ -18,39 +14,11 @@ const FORMATS = {
   rpm: { install: "rpm --upgrade --force --nodeps", remove: "rpm --erase" },
 } as const;
 
-/**
- * The copy takes space only for changed files. systemd needs these capabilities to confine services. The container is
- * not privileged, since systemd would then change settings of this machine's kernel.
- */
-const COPY = [
-  "--tmpfs=/tmp:notmpcopyup",
-  "--tmpfs=/run:notmpcopyup",
-  "--systemd=always",
-  "--cap-add=SYS_ADMIN,SYS_PTRACE,SYS_RESOURCE",
-  "--rootfs",
-  "/:O",
-];
-
 for (const format of ["deb", "rpm"] as const) {
   const { install, remove } = FORMATS[format];
   Deno.test(`the .${format} installs ollie, its manual, completions and units, and removes them`, async () => {
-    assert(target !== undefined);
     await using podman = new Podman();
-    const { path } = podman;
-    await unpackTo(`${path}/unpacked`);
-    await linuxPackage(format, target, `${path}/unpacked`, `${path}/ollie.${format}`, REPOSITORY);
-
-    const options = ["--detach", "--name=copy", `--volume=${path}:/mnt:ro`, ...OPTIONS, ...COPY];
-    const started = await podman.run("run", ...options, "/lib/systemd/systemd", "--unit=basic.target");
-    assert.equal(started.code, 0, started.stderr);
-    await until("systemd", async () => {
-      return (await podman.run("exec", "copy", "systemctl", "is-active", "basic.target")).code === 0;
-    });
-    const run = async (script: string) => {
-      const { code, stdout, stderr } = await podman.run("exec", "copy", "sh", "-ec", script);
-      assert.equal(code, 0, `${script}: ${stderr}`);
-      return stdout;
-    };
+    const run = await bootCopy(podman, format);
 
     // Debian 11 cannot unpack a .deb with zstd.
     if (format === "deb") assert.equal(await run("grep -ao 'data\\.tar\\.[a-z]*' /mnt/ollie.deb"), "data.tar.gz");

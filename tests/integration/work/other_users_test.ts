@@ -34,11 +34,17 @@ Deno.test("a worker shares a group whose files belong to another user", async ()
 Deno.test("ollie work runs no handler of another user", async () => {
   using directory = temporaryDirectory();
   const handler = `${directory.path}/handlers/foreign`;
-  await succeed("pub", "-d", "red", directory.path, "color");
+  await succeed("pub", "-d", "red", `${directory.path}/bus`, "color");
   Deno.mkdirSync(`${directory.path}/handlers`);
   Deno.writeTextFileSync(handler, "#!/bin/sh\n# ollie: -g g\n", { mode: 0o755 });
   Deno.chownSync(handler, 1000, 1000);
-  await using worker = new Running([...OLLIE, "work", "--handlers", directory.path]);
+  await using worker = new Running([
+    ...OLLIE,
+    "work",
+    "--handlers",
+    `${directory.path}/handlers`,
+    `${directory.path}/bus`,
+  ]);
   assert.equal(
     await worker.stderr.next(),
     `ollie work: ${handler} is not run: it belongs to the user 1000, and ollie runs as 0`,

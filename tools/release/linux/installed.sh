@@ -6,4 +6,6 @@ if command -v systemd-sysusers >/dev/null; then systemd-sysusers ollie.conf; fi
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   systemctl try-restart 'ollie-hub@*.service' 'ollie-serve9p@*.service'
+  # A worker first lets its commands finish.
+  systemctl try-restart --no-block 'ollie-work@*.service'
 fi

@@ -7,8 +7,8 @@ case $1 in
     if [ -d /run/systemd/system ]; then
       # First the sockets, since a client would start its hub again.
       systemctl stop 'ollie-hub-front@*.socket'
-      systemctl stop 'ollie-hub@*.service' 'ollie-serve9p@*.service'
-      systemctl disable ollie-hub-front@.socket ollie-hub@.service ollie-serve9p@.service
+      systemctl stop 'ollie-work@*.service' 'ollie-hub@*.service' 'ollie-serve9p@*.service'
+      systemctl disable ollie-hub-front@.socket ollie-hub@.service ollie-serve9p@.service ollie-work@.service
     fi
     ;;
 esac

@@ -9,7 +9,14 @@
  */
 import type { PublishOptions } from "../../../bus/bus.ts";
 import type { DelayedEvent } from "../../../bus/delayed.ts";
-import { type Clock, formatTime, millisecondsOf, systemClock, type Timer } from "../../../bus/event/time.ts";
+import {
+  type Clock,
+  formatTime,
+  MAX_SKEW_MS,
+  millisecondsOf,
+  systemClock,
+  type Timer,
+} from "../../../bus/event/time.ts";
 import { encodeTopic } from "../../../bus/event/topic.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
@@ -157,6 +164,8 @@ export class DueSchedule implements AsyncDisposable {
   #listed: number | undefined;
   /** When the directory may be listed again, on the clock of `performance.now()`. */
   #listAt = 0;
+  /** When it last looked at the directory, in milliseconds since 1970. */
+  #polledAt = 0;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #isClosed = false;
@@ -209,9 +218,12 @@ export class DueSchedule implements AsyncDisposable {
     const times = [delayed.look(), delayed.recurring.look()].flatMap((info) => info?.mtime?.getTime() ?? []);
     const modified = times.length === 0 ? undefined : Math.max(...times);
     if (modified === undefined) this.#events = [];
+    // The times of the recurring events come from a clock that has been set back since.
+    if (this.#polledAt - Date.now() > MAX_SKEW_MS) this.#listed = undefined;
+    this.#polledAt = Date.now();
     if (modified === undefined || modified === this.#listed || performance.now() < this.#listAt) return;
     const began = performance.now();
-    this.#listed = Date.now() - modified > SETTLED_MS ? modified : undefined;
+    this.#listed = Math.abs(Date.now() - modified) > SETTLED_MS ? modified : undefined;
     // The next listing may be able to read an event that this one cannot.
     this.#events = await delayed.list(() => this.#listed = undefined);
     this.#listAt = began + (performance.now() - began) * SHARE;

@@ -6,11 +6,15 @@
  * last-CLAIM      an empty file, whose name has the time of the last occurrence
  * CLAIM.payload   that occurrence, until a rename publishes it as any delayed event
  * CLAIM.json      its topic and headers
+ * since-TIME      an empty file: when a process found the last occurrence in the future
  * ```
  *
  * When an occurrence is due, each process writes it under a claim of its own, and renames `last-OLD` to `last-CLAIM`.
  * That succeeds in one process only, since no name is used twice. Any process may then publish the occurrence. So a
  * process holds no lock, may be killed or stopped anywhere, and never asks `events/` what has been published.
+ *
+ * If the last occurrence is in the future, the schedule goes on from `since-TIME`. The claim stays, since it may be the
+ * present clock that is wrong, as after a boot without a battery. Once that is set, the claim counts again.
  *
  * Cancelling renames the whole directory. After that, each step of an occurrence fails.
  *
@@ -23,7 +27,7 @@ import type { DelayedEvent } from "../../../bus/delayed.ts";
 import { BusError } from "../../../bus/errors.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
 import { type EventLine, parseEventLine } from "../../../bus/event/line.ts";
-import { type Clock, formatTime, millisecondsOf, timeAt } from "../../../bus/event/time.ts";
+import { type Clock, formatTime, MAX_SKEW_MS, millisecondsOf, timeAt } from "../../../bus/event/time.ts";
 import { checkTopic } from "../../../bus/event/topic.ts";
 import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../../bus/recurrence.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
@@ -44,6 +48,7 @@ import { checkPart, fewFilesIn, makePart } from "../layout.ts";
 
 const EVENT = "event.json";
 const LAST = /^last-(\d{15}-[0-9a-f-]{36})$/;
+const SINCE = /^since-(\d{1,15})$/;
 
 /** Maximum bytes of a file with an event: its payload in base64, and its headers. */
 const MAX_BYTES = 2 * MAX_PAYLOAD_BYTES;
@@ -256,7 +261,7 @@ export class RecurringEvents {
       // A listing during a rename may show both names.
       const claim = files.flatMap((name) => LAST.exec(name)?.[1] ?? []).sort().at(-1);
       if (claim === undefined) throw new Error("the file with its last occurrence is missing");
-      const next = timeAt(schedule.next(Math.max(millisecondsOf(time), parseInt(claim))));
+      const next = timeAt(schedule.next(this.#findStart(id, millisecondsOf(time), parseInt(claim), files)));
       return { event: { ...event, cron, timeZone, time }, files, claim, next };
     } catch (error) {
       if (this.#check(id)?.ino !== directory.ino) return undefined;
@@ -266,6 +271,30 @@ export class RecurringEvents {
         { cause: error },
       );
     }
+  }
+
+  /**
+   * Returns the moment after which the next occurrence is due, in milliseconds since 1970.
+   *
+   * @param added when the event got its expression
+   * @param claimed when it last occurred; 0 if it has not
+   */
+  #findStart(id: string, added: number, claimed: number, files: readonly string[]): number {
+    const now = Number(this.#clock() / 1_000_000n);
+    const isPlausible = (time: number) => time <= now + MAX_SKEW_MS;
+    if (isPlausible(claimed) && isPlausible(added)) return Math.max(added, claimed);
+    if (isPlausible(claimed) && claimed > 0) return claimed;
+    const recorded = files.map((name) => Number(SINCE.exec(name)?.[1])).filter(isPlausible);
+    if (recorded.length > 0) return Math.max(...recorded);
+    // The clock was corrected a while before this process noticed it.
+    const since = Math.max(0, now - MAX_SKEW_MS);
+    try {
+      const permissions = inheritPermissions(checkPart(this.#later, `recurring/${id}`), "file");
+      createFile(`${this.#path}/${id}/since-${since}`, "", permissions).close();
+    } catch {
+      // This process may only read, or another one was faster.
+    }
+    return since;
   }
 
   #readLine(id: string, name: string): EventLine {

@@ -111,7 +111,7 @@ export class Database extends Sqlite {
       // Another user may have added a trigger or a view that never ends.
       const found = database.schema();
       database.#files = checkDatabaseFiles(path);
-      if (found === schema.join()) return database;
+      if (found === schema.toSorted().join()) return database;
     } catch (error) {
       if (!isDamaged(error)) {
         database.close();

@@ -9,25 +9,31 @@
  *   another epoch. So the index knows which positions belong to its own history. The first commit of an epoch is
  *   synced. So after a power cut, the index knows the epoch of each position, and how much of it is lost.
  * - If prune has removed an event that this index has never numbered, a tombstone for all topics stands for it.
+ * - The newest event is the last by date, so that linked buses agree on it. But while a stored event is dated in the
+ *   future, a clock has been wrong. Among the events that have arrived by then, the newest is the last to arrive.
  *
  * @module
  */
 import type { TopicCount } from "../../../bus/catalog.ts";
 import type { EventParts } from "../../../bus/event/event.ts";
+import { MAX_SKEW_MS, timeAt } from "../../../bus/event/time.ts";
 import { decodeTopic, encodeTopic } from "../../../bus/event/topic.ts";
 import { isRetained } from "../../../bus/retained.ts";
 import { isLiteral } from "../../../filter/filter.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
 import { EventFiles } from "../event_files.ts";
-import { isEventName, keyOf, nameOfKey, timeOf, topicOfName } from "../name.ts";
+import { checkPart } from "../layout.ts";
+import { isEventName, keyBefore, keyOf, nameOfKey, timeOf, topicOfName } from "../name.ts";
 import { DamagedIndexError, type Database } from "./database.ts";
 import { readLastPruned } from "./last_pruned.ts";
 
 /**
  * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `pruned` has the names from
- * `DIR/pruned` that have been checked, with slashes between them.
+ * `DIR/pruned` that have been checked, with slashes between them. `skewed` is the last number that was given while
+ * an event was dated in the future.
  */
 export const SCHEMA: readonly string[] = [
-  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL, pruned TEXT NOT NULL) STRICT",
+  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL, pruned TEXT NOT NULL, skewed INTEGER NOT NULL) STRICT",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT",
   "CREATE TABLE events (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, retained INTEGER NOT NULL, removed INTEGER NOT NULL) STRICT",
@@ -137,7 +143,7 @@ export class EventIndex {
   set freshness({ stamp, complete }: Freshness) {
     this.database.write(() => {
       this.database.run(
-        "INSERT INTO state VALUES (1, 0, ?, ?, '') ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
+        "INSERT INTO state VALUES (1, 0, ?, ?, '', 0) ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
         stamp,
         complete,
       );
@@ -222,7 +228,7 @@ export class EventIndex {
   #checkPruned(last: number): number {
     const pruned = this.#readPruned();
     if (pruned === undefined) return last;
-    const sql = "INSERT INTO state VALUES (1, 0, '', 0, ?) ON CONFLICT DO UPDATE SET pruned = excluded.pruned";
+    const sql = "INSERT INTO state VALUES (1, 0, '', 0, ?, 0) ON CONFLICT DO UPDATE SET pruned = excluded.pruned";
     this.database.run(sql, pruned.all.join("/"));
     const missed = pruned.unchecked.filter((name) => this.seqOf(name) === undefined).map(keyOf).sort().at(-1);
     if (missed === undefined) return last;
@@ -268,8 +274,11 @@ export class EventIndex {
         this.database.run("INSERT OR REPLACE INTO epochs VALUES (?, ?)", before + 1, id.toString(36));
       }
       this.database.run(
-        "INSERT INTO state VALUES (1, ?, '', 0, '') ON CONFLICT DO UPDATE SET last = excluded.last",
+        `INSERT INTO state VALUES (1, ?, '', 0, '', ? * EXISTS (SELECT 1 FROM events WHERE key > ? AND removed = 0))
+         ON CONFLICT DO UPDATE SET last = excluded.last, skewed = max(skewed, excluded.skewed)`,
         last,
+        last,
+        findFutureKey(this.bus),
       );
       return true;
     };
@@ -334,6 +343,11 @@ export class EventIndex {
     return this.#rows(query, "by_topic", "seq > ?", seq, "seq");
   }
 
+  /** Returns the rows before a number, the last to arrive first. */
+  beforeSeq(seq: number, query: Query): Row[] {
+    return this.#rows(query, "by_topic", "seq < ?", seq, "seq DESC");
+  }
+
   /** Returns the rows after a key, by date. */
   afterKey(key: string, query: Query): Row[] {
     return this.#rows(query, "by_topic_and_key", "key > ?", key, "key");
@@ -348,7 +362,7 @@ export class EventIndex {
     this.database.verify();
     const topics = this.#topicsOf(query.filters);
     // The plus keeps SQLite from searching by number where the order is by date.
-    const range = `${condition} AND ${order === "seq" ? "" : "+"}seq <= ? AND (removed = 0 OR removed > ?)`;
+    const range = `${condition} AND ${order.startsWith("seq") ? "" : "+"}seq <= ? AND (removed = 0 OR removed > ?)`;
     const values = [value, query.upTo, query.removedAfter];
     const rows = topics === undefined
       ? this.database.all<StoredRow>(
@@ -383,23 +397,26 @@ export class EventIndex {
     return ids;
   }
 
-  /** Returns the last stored event of each topic that may match, or the last retained one, by date and in pieces. */
+  /** Whether a wrong clock may have dated an event or one before it. */
+  isSkewed({ seq }: Row): boolean {
+    return this.database.get("SELECT 1 FROM state WHERE skewed >= ?", seq) !== undefined;
+  }
+
+  /** Returns the newest stored event of each topic that may match, or the newest retained one, in pieces. */
   *latest({ filters, upTo, limit }: Omit<Query, "removedAfter">, among: "all" | "retained" = "all"): Generator<Row[]> {
-    const candidates = among === "all" ? "by_topic_and_key WHERE" : "retained WHERE retained AND";
     const latest = (topics: string) =>
-      `SELECT events.*, own.id FROM (${topics}) AS own LEFT JOIN events ON seq = (
-         SELECT seq FROM events INDEXED BY ${candidates} topic = own.id AND removed = 0 AND +seq <= ?
-         ORDER BY key DESC LIMIT 1)`;
+      `SELECT events.*, own.id FROM (SELECT ? AS last) AS bound, (${topics}) AS own
+       LEFT JOIN events ON seq = ${selectNewest(among, "own.id", "bound.last")}`;
     const stored = (rows: StoredRow[]) => rows.filter(({ seq }) => seq !== null).map(rowOf);
     this.database.verify();
     const topics = this.#topicsOf(filters);
     if (topics !== undefined) {
       const sql = latest("SELECT DISTINCT value AS id FROM json_each(?)");
-      return yield stored(this.database.all(sql, JSON.stringify(topics), upTo));
+      return yield stored(this.database.all(sql, upTo, JSON.stringify(topics)));
     }
     const sql = latest("SELECT id FROM topics WHERE id > ? AND events > 0 ORDER BY id LIMIT ?");
     for (let after = 0;; this.database.verify()) {
-      const rows = this.database.all<StoredRow & { id: number }>(sql, after, limit, upTo);
+      const rows = this.database.all<StoredRow & { id: number }>(sql, upTo, after, limit);
       yield stored(rows);
       if (rows.length < limit) return;
       after = Math.max(...rows.map(({ id }) => id));
@@ -432,31 +449,18 @@ export class EventIndex {
     ) ?? { events: 0, bytes: 0, upTo: 0 };
   }
 
-  /** Whether no stored event of the same topic is dated between an event and a key. */
-  isLatest({ seq, key }: Row, before: string): boolean {
-    return this.database.get(
-      `SELECT 1 FROM events INDEXED BY by_topic_and_key
-       WHERE topic = (SELECT topic FROM events WHERE seq = ?) AND key > ? AND key < ? AND removed = 0`,
-      seq,
-      key,
-      before,
-    ) === undefined;
+  /** Whether an event is the newest one of its topic, or the newest retained one. */
+  isLatest({ seq }: Row, among: "all" | "retained" = "all"): boolean {
+    const newest = selectNewest(among, "own.topic", "(SELECT last FROM state)");
+    return this.database.get(`SELECT 1 FROM events AS own WHERE seq = ? AND seq = ${newest}`, seq) !== undefined;
   }
 
-  /**
-   * Whether a retained event still counts: no later one of its topic is dated before a key. An empty one counts only
-   * while it hides an earlier one.
-   */
-  isInForce({ seq, key, bytes }: Row, before: string): boolean {
-    const hasBetween = (first: string, last: string) =>
-      this.database.get(
-        `SELECT 1 FROM events INDEXED BY retained
-         WHERE topic = (SELECT topic FROM events WHERE seq = ?) AND key > ? AND key < ? AND retained AND removed = 0`,
-        seq,
-        first,
-        last,
-      ) !== undefined;
-    return !hasBetween(key, before) && (bytes > 0 || hasBetween("", key));
+  /** Whether a retained event still counts: it is the newest one. An empty one counts only while it hides another. */
+  isInForce(row: Row): boolean {
+    const other = `SELECT 1 FROM events INDEXED BY retained
+      WHERE topic = (SELECT topic FROM events WHERE seq = ?) AND seq != ? AND retained AND removed = 0`;
+    return this.isLatest(row, "retained") &&
+      (row.bytes > 0 || this.database.get(other, row.seq, row.seq) !== undefined);
   }
 
   /** Returns the name of the last removed event, by date. */
@@ -485,6 +489,30 @@ export class EventIndex {
   #number(sql: string, value: string): number | undefined {
     return this.database.get<{ number: number | null }>(sql, value)?.number ?? undefined;
   }
+}
+
+/**
+ * Returns the key after which events are dated in the future. No event has arrived after the last change of `events/`.
+ * Unlike the present time, that still shows a wrong date when the date has passed.
+ */
+export function findFutureKey(bus: string): string {
+  const changed = unlessMissing(() => checkPart(bus, "events"))?.mtime?.getTime() ?? Date.now();
+  return keyBefore(timeAt(Math.max(0, changed) + MAX_SKEW_MS));
+}
+
+/**
+ * Returns the SQL for the number of the newest stored event of a topic.
+ *
+ * @param topic the SQL for the id of the topic
+ * @param upTo the SQL for the last number that counts
+ */
+function selectNewest(among: "all" | "retained", topic: string, upTo: string): string {
+  const stored = `topic = ${topic} AND removed = 0 AND +seq <= ${upTo}${among === "all" ? "" : " AND retained"}`;
+  return `(SELECT iif(seq > (SELECT skewed FROM state), seq, (
+      SELECT seq FROM events INDEXED BY by_topic WHERE ${stored} ORDER BY seq DESC LIMIT 1))
+    FROM events INDEXED BY ${
+    among === "all" ? "by_topic_and_key" : "retained"
+  } WHERE ${stored} ORDER BY key DESC LIMIT 1)`;
 }
 
 function rowOf({ seq, key, topic, bytes, retained, removed }: StoredRow): Row {

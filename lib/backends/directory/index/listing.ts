@@ -4,12 +4,13 @@
  * @module
  */
 import type { EventParts } from "../../../bus/event/event.ts";
-import { formatTime, systemClock } from "../../../bus/event/time.ts";
+import { formatTime, systemClock, timeAt } from "../../../bus/event/time.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
+import { unlessMissing } from "../../../internal/files/paths.ts";
 import { checkPart, SETTLED_MS } from "../layout.ts";
 import { isEventName, keyBefore, keyOf, nameOfKey } from "../name.ts";
 import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
-import type { EventIndex, Freshness } from "./event_index.ts";
+import { type EventIndex, findFutureKey, type Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";
 
@@ -127,6 +128,7 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   const { signal, onProgress } = options;
   const before = freshnessNow(index.bus);
   const began = keyBefore(formatTime(systemClock()));
+  let future = findFutureKey(index.bus);
   const { seq } = index.head();
   const turn = async () => {
     await yieldToEventLoop();
@@ -149,7 +151,9 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
     for await (const { name, isDirectory } of Deno.readDir(`${index.bus}/events`)) {
       if (!isDirectory && known.mark(name) === "missing" && isEventName(name) && seen.add(name)) {
         const key = keyOf(name);
-        found.add(key);
+        // An event that arrives during this listing may be later than `future`, too.
+        const isMisdated = key > future && key > (future = findFutureKey(index.bus));
+        found.add(isMisdated ? `${estimateArrival(index.bus, name, future)}/${name}` : key);
         hasNew ||= key < began && !index.has(name);
       }
       if (++listed % 200 !== 0 || !isTurnOver()) continue;
@@ -188,6 +192,13 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
     // The record only saves the next listing.
     if (!isLocked(error) && !lacksRoom(error)) throw error;
   }
+}
+
+/** Returns the key of the time when a misdated event was written. If that is wrong, too, it comes before all others. */
+function estimateArrival(bus: string, name: string, future: string): string {
+  const written = unlessMissing(() => Deno.lstatSync(`${bus}/events/${name}`))?.mtime?.getTime() ?? 0;
+  const key = keyBefore(timeAt(Math.max(0, written)));
+  return key > future ? "" : key;
 }
 
 function pause(milliseconds: number): Promise<void> {

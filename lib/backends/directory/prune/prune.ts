@@ -366,7 +366,7 @@ class Pruning {
         if (row.isRetained) {
           // An event that clears a topic may go once the earlier ones are gone.
           if (row.bytes === 0 && slice.length > 0) await this.#removeSlice(slice.splice(0), index, excess);
-          if (index.isInForce(row, now)) {
+          if (index.isInForce(row)) {
             this.removed.retained++;
             continue;
           }
@@ -374,7 +374,7 @@ class Pruning {
         if (stays === undefined) {
           const unfinished = opened.use(force ? undefined : await unfinishedEvents(this.#shared ?? index));
           stays = (row) =>
-            keepLatest && index.isLatest(row, now) ? "latest" : unfinished?.has(row.name) ? "unfinished" : undefined;
+            keepLatest && index.isLatest(row) ? "latest" : unfinished?.has(row.name) ? "unfinished" : undefined;
         }
         const reason = stays(row);
         if (reason === "unfinished") this.removed.unfinished++;

@@ -184,7 +184,7 @@ export class DirectoryHost implements GroupHost {
       key,
       renew() {
         const { nlink, mtime } = file.statSync();
-        if (Date.now() - Number(mtime) > TOUCH_MS) file.utimeSync(new Date(), new Date());
+        if (Math.abs(Date.now() - Number(mtime)) > TOUCH_MS) file.utimeSync(new Date(), new Date());
         return nlink !== 0 && database?.isRemoved === false;
       },
       [Symbol.dispose]: () => {

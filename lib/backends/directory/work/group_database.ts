@@ -98,7 +98,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
       sql.transaction(() => sql.schema() === "" && sql.exec(SCHEMA.join(";")));
     }
     // Another user may have added a trigger or a view that never ends.
-    if (sql.schema() !== SCHEMA.join()) throw new Error("their database has other tables than Ollie writes");
+    if (sql.schema() !== SCHEMA.toSorted().join()) throw new Error("their database has other tables than Ollie writes");
   }
 
   /** Whether its file has been removed or replaced. */

@@ -9,7 +9,7 @@ import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { directoryIdentity, hasIdentity } from "../../../backends/directory/identity.ts";
 import { checkPart, type Part } from "../../../backends/directory/layout.ts";
 import { isBus } from "../../../backends/directory/presence.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
+import { resolvePath, unlessMissing } from "../../../internal/files/paths.ts";
 import { GROUP_WRITE, STICKY } from "../../../internal/files/writer.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { formatDuration } from "../../../internal/text/duration.ts";
@@ -26,6 +26,9 @@ const SHARED_PARTS: readonly Part[] = ["events", "tmp", "headers", "keys", "deli
 
 /** File systems whose changes by other machines cause no watch events here. */
 const NETWORK = /^(?:nfs|cifs|smb|9p|v9fs|ceph|afs|lustre|gpfs|gfs|ocfs|fuse$|fuse\.|fuseblk|virtiofs|vboxsf)/i;
+
+/** Directories that a boot empties, or whose old files systemd-tmpfiles(8) and macOS remove. */
+const TEMPORARY = ["/tmp", "/var/tmp", "/run/user", "/var/folders"];
 
 /** How far clocks may differ before a check reports it, in milliseconds. */
 export const CLOCK_TOLERANCE_MS = 2000;
@@ -69,6 +72,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     await checkClock(path),
     isSubset("rx", facts.rights.tmp) ? await checkLeftovers(path) : undefined,
     checkFileSystem(facts),
+    checkPlace(path),
     checkUsage("space", "of the disk is", facts.space, "remove events with ollie prune, or other files"),
     checkUsage("inodes", "of the inodes are", facts.inodes, "remove events with ollie prune, or other files"),
     checkUsage(
@@ -234,6 +238,17 @@ function checkFileSystem({ fileSystem }: SystemFacts): Finding | undefined {
     );
   }
   return ok("disk", `${fileSystem} reports new events at once`);
+}
+
+function checkPlace(path: string): Finding | undefined {
+  const real = `${resolvePath(path)}/`;
+  const temporary = TEMPORARY.find((directory) => real.startsWith(`${resolvePath(directory)}/`));
+  if (temporary === undefined) return undefined;
+  return note(
+    "place",
+    `the system removes files in ${temporary} without notice, so events, schedules and work groups can vanish`,
+    "to keep them, move the bus to a directory such as ~/bus or /var/lib/ollie/NAME",
+  );
 }
 
 function checkUsage(check: string, what: string, usage: Usage | undefined, remedy: string): Finding | undefined {

@@ -105,7 +105,7 @@ async function* listDirectory(bus: string, path: string): AsyncGenerator<string>
   }
 }
 
-/** Returns commands that repair the parts of a bus, and leave other files there alone, such as its handlers. */
+/** Returns commands that repair the parts of a bus, and leave other files there alone. */
 function suggestRemedy(bus: string, { uid, gid, mode }: Deno.FileInfo, user: User): string {
   const isOfGroup = ((mode ?? 0) >> 3 & WRITE) !== 0;
   if (isOfGroup && user.uid === uid && gid !== null && !user.groups.includes(gid)) {

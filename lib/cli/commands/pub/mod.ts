@@ -113,6 +113,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkTopic(topic);
   const found = await findBus(address, given);
   const sync = parseSync(values, found.path);
+  if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).settleTimeZone();
   const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
   const isPlain = headers === undefined && values.id === undefined && !values.json && timing === undefined;
   const publisher = found.path === undefined ? found.bus : await openDirectory(found.path, isPlain, sync);
@@ -287,4 +288,8 @@ function print(id: string): void {
       cause: error,
     });
   }
+}
+
+function loadTimeZone(): Promise<typeof import("../../options/time_zone.ts")> {
+  return import(new URL("../../options/time_zone.ts", import.meta.url).href);
 }

@@ -53,9 +53,11 @@ const MARKED = IS_LINUX
 /**
  * The guard, which kills the commands when their worker vanishes, for example by SIGKILL. It sleeps until its input ends,
  * which happens when the worker exits. Then it reads a line of marks: labels, and negative numbers of process groups.
+ * It ignores the signals that a service manager sends to all processes, since SIGKILL may follow for the worker.
  */
 const GUARD = `${MARKED}
 cd /
+trap '' HUP INT TERM
 read -r _
 read -r marks <&3
 exec 2>/dev/null

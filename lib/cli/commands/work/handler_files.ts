@@ -1,6 +1,6 @@
 /**
- * Handlers as files: the executable files in `BUS/handlers`. One of the first lines of each has its options, after any
- * comment marker:
+ * Handlers as files: the executable files in the directory of `--handlers`. One of the first lines of each has its
+ * options, after any comment marker:
  *
  * ```sh
  * #!/bin/sh
@@ -9,7 +9,9 @@
  *
  * @module
  */
+import { isBus } from "../../../backends/directory/presence.ts";
 import { messageOf, reasonOf } from "../../../internal/errors.ts";
+import { resolvePath, unlessMissing } from "../../../internal/files/paths.ts";
 import { isSharedDirectory, openPlain } from "../../../internal/files/plain_file.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkOperands, parseArgs } from "../../options/args.ts";
@@ -48,16 +50,40 @@ interface Running {
 }
 
 /**
- * Runs the handlers of a bus, and follows changes of their files.
+ * Resolves the links in the path of `--handlers` once, so that a later change of one has no effect.
  *
- * @param bus the directory of the bus, which exists
+ * @param directory as the user has written it
+ * @param bus the directory of the worker's bus, if it is one
+ * @throws {CommandError} If it is missing or within a bus. A server may write to its bus, so a hole in the server could
+ * start programs.
+ */
+export function resolveHandlerDirectory(directory: string, bus: string | undefined): string {
+  const refused = (reason: string) => new CommandError(`cannot run the handlers in ${directory}: ${reason}`);
+  let path: string;
+  try {
+    path = Deno.realPathSync(directory);
+  } catch (error) {
+    throw refused(`${reasonOf(error)}; check the path, or create the directory`);
+  }
+  const ownBus = bus === undefined ? undefined : resolvePath(bus);
+  const isDirectory = (path: string) => unlessMissing(() => Deno.statSync(path))?.isDirectory === true;
+  if (!isDirectory(path)) throw refused("it is not a directory; name the directory that has the files");
+  for (const parent of [path, ...listParents(path)]) {
+    if (parent !== ownBus && !(isBus(parent) && isDirectory(`${parent}/tmp`))) continue;
+    throw refused(`the servers of the bus ${parent} may write there; move the handlers out of the bus`);
+  }
+  return path;
+}
+
+/**
+ * Runs the handlers in a directory, and follows changes of their files.
+ *
+ * @param directory the result of {@linkcode resolveHandlerDirectory}
  * @param start begins to take jobs for one
  * @param stopped ends all of them once their jobs are handled
  */
-export async function runHandlerFiles(bus: string, start: StartHandler, stopped: AbortSignal): Promise<void> {
-  // Resolve links once, so that a later change of one has no effect.
-  const path = Deno.realPathSync(bus);
-  const files = new HandlerFiles(`${path}/handlers`, libc().getuid(), start);
+export async function runHandlerFiles(directory: string, start: StartHandler, stopped: AbortSignal): Promise<void> {
+  const files = new HandlerFiles(directory, libc().getuid(), start);
   files.look();
   const looking = setInterval(() => files.look(), LOOK_MS);
   await new Promise<void>((resolve) => {
@@ -193,7 +219,7 @@ const STICKY = 0o1000;
 const ROOT_USER = 0;
 
 /**
- * Checks that a file or directory belongs to a user, and that no other user can write to it.
+ * Checks that a file or directory belongs to a user or to root, and that no other user can write to it.
  *
  * @param path the file
  * @param user id of the user
@@ -203,7 +229,9 @@ const ROOT_USER = 0;
 function checkOwn(path: string, user: number): Deno.FileInfo {
   const info = Deno.lstatSync(path);
   if (info.isSymlink) throw new CommandError("it is a symbolic link");
-  if (info.uid !== user) throw new CommandError(`it belongs to the user ${info.uid}, and ollie runs as ${user}`);
+  if (info.uid !== user && info.uid !== ROOT_USER) {
+    throw new CommandError(`it belongs to the user ${info.uid}, and ollie runs as ${user}`);
+  }
   if (isSharedDirectory(info)) throw new CommandError(`other users may write to it; remedy: chmod go-w ${path}`);
   return info;
 }
@@ -216,14 +244,17 @@ function checkOwn(path: string, user: number): Deno.FileInfo {
  * @throws {CommandError} If one of its parent directories allows that.
  */
 function checkParents(path: string, user: number): void {
-  for (let at = path.lastIndexOf("/"); at >= 0; at = path.lastIndexOf("/", at - 1)) {
-    const parent = path.slice(0, at) || "/";
+  for (const parent of listParents(path)) {
     const info = Deno.statSync(parent);
     const isOwn = info.uid === user || info.uid === ROOT_USER;
     const isSticky = ((info.mode ?? 0) & STICKY) !== 0;
     if (!isOwn || (isSharedDirectory(info) && !isSticky)) {
       throw new CommandError(`other users may replace it in ${parent}; remedy: chmod go-w ${parent}, or chmod +t`);
     }
-    if (at === 0) return;
   }
+}
+
+/** Lists the directories above an absolute path, the nearest first. */
+function listParents(path: string): string[] {
+  return Array.from(path.matchAll(/\//g), ({ index }) => path.slice(0, index) || "/").reverse();
 }

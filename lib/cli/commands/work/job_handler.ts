@@ -8,6 +8,9 @@
  * | one of `--dead-on` | is dead |
  * | any other, a signal, a timeout | is tried again, or is dead after the last attempt |
  *
+ * A service manager or a shutdown may send SIGTERM to the commands together with their worker. So while the worker is
+ * stopping, a signal or another status does not count as an attempt.
+ *
  * @module
  */
 import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
@@ -22,7 +25,7 @@ import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
 import type { Attempts } from "./attempts.ts";
 import type { Handled, ReceivedJob } from "./bus_thread.ts";
-import type { Children } from "./children.ts";
+import type { Children, ExitStatus } from "./children.ts";
 import { jobEnvironment } from "./environment.ts";
 import type { JobContext } from "./group_worker.ts";
 import type { Handler } from "./handler.ts";
@@ -31,6 +34,12 @@ import { SystemError, type Variable } from "./system.ts";
 
 /** Exit status of a command that may succeed later, from `sysexits.h`. */
 const EX_TEMPFAIL = 75;
+
+/** Exit status of a shell whose command SIGTERM has ended. */
+const TERMINATED = 143;
+
+/** Maximum time between the signals that a service manager sends to a command and to its worker, in milliseconds. */
+const SIGNAL_MS = 500;
 
 /** Maximum number of jobs whose temporary failures are counted. */
 const MAX_COUNTED = 10_000;
@@ -41,6 +50,8 @@ export interface Runner {
   readonly attempts: Attempts;
   /** The variables that all commands have. */
   readonly environment: readonly Variable[];
+  /** Aborted when the worker gets SIGINT or SIGTERM. */
+  readonly stopped: AbortSignal;
 }
 
 /** Handles jobs by one command. */
@@ -85,6 +96,10 @@ export class JobHandler {
     if (end?.endedBy === "signal") this.#log(job, "was stopped: the job is cancelled, or this worker has it no longer");
     if (end === undefined || end.endedBy === "signal") return { answer: { type: "release" } };
     const answer = this.#answerTo(job, end);
+    if (answer.type === "retry" && end.endedBy === undefined && await this.#isStopping(end.status)) {
+      this.#log(job, `does not count, since this worker is stopping: ${answer.reason?.split("\n")[0]}`);
+      return { answer: { type: "release", reason: answer.reason } };
+    }
     if (answer.type !== "release") this.#delays.delete(job.id);
     if (answer.type === "done") return { answer, ...replies ? { reply: { payload: end.output } } : {} };
     if (answer.type === "release") return { answer };
@@ -105,6 +120,14 @@ export class JobHandler {
     const environment = jobEnvironment(this.#runner.environment, group, job);
     const run = { command, input: job.payload, environment, keepsOutput: replies, log, timeoutMs, signal };
     return await runCommand(run, attempt, children);
+  }
+
+  /** Whether this worker is stopping. If SIGTERM has ended a command, its own may be on the way. */
+  async #isStopping({ code, signal }: ExitStatus): Promise<boolean> {
+    const { stopped } = this.#runner;
+    const isTerminated = signal === "SIGTERM" || code === TERMINATED;
+    if (isTerminated && !stopped.aborted) await new Promise((resolve) => setTimeout(resolve, SIGNAL_MS));
+    return stopped.aborted;
   }
 
   #postpone(job: ReceivedJob): JobAnswer {

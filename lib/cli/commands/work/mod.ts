@@ -24,7 +24,7 @@ import { Children } from "./children.ts";
 import { workerEnvironment } from "./environment.ts";
 import { GroupWorker } from "./group_worker.ts";
 import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
-import { runHandlerFiles, type StartHandler } from "./handler_files.ts";
+import { resolveHandlerDirectory, runHandlerFiles, type StartHandler } from "./handler_files.ts";
 import { JobHandler } from "./job_handler.ts";
 import { checkSystem } from "./system.ts";
 
@@ -44,7 +44,7 @@ const options = {
   jobs,
   drain: { help: "exit when no job is left, with 1 if one has died" },
   ...otherOptions,
-  handlers: { help: "run the executable files in BUS/handlers instead" },
+  handlers: { value: "DIR", help: "run the executable files in DIR instead; DIR must be outside of the bus" },
   ...HELP_OPTION,
 } as const;
 
@@ -59,7 +59,7 @@ Each event goes to one worker of each group.`,
   examples: [
     ["ollie work -g resize -e 'image.*' -j 4 /tmp/a -- ./resize.sh", "handle images, four at a time"],
     ["ollie work -g mail --rate 10/m --drain /tmp/a -- ./send.sh", "handle ten jobs a minute, until none is left"],
-    ["ollie work --handlers /tmp/a", "run the files in /tmp/a/handlers"],
+    ["ollie work --handlers ~/handlers /tmp/a", "run the files in ~/handlers"],
   ],
 };
 
@@ -80,7 +80,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const path = pathOfBus(address);
   // Otherwise a mistyped path would be a new bus, which has no work left.
   if (path !== undefined && values.drain) requireBus(path);
-  if (handler !== undefined) checkProgram(handler.command[0]);
+  if ("command" in handler) checkProgram(handler.command[0]);
   checkSystem();
   // Reading the options of the bus may change NO_PROXY.
   const environment = workerEnvironment(address, given);
@@ -95,7 +95,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { port1: thread, port2: remote } = new MessageChannel();
   let running = 0;
   const start: StartHandler = (handler) => {
-    const commands = new JobHandler(handler, { children, attempts, environment });
+    const commands = new JobHandler(handler, { children, attempts, environment, stopped });
     const options = { ...handler.options, graceMs };
     return new GroupWorker(thread, { ...handler, options }, cancelled, (job, context) => {
       running++;
@@ -106,9 +106,9 @@ export async function run(args: readonly string[]): Promise<number> {
   const finished = Promise.withResolvers<Deno.Signal>();
   const finish = () => finished.resolve(stopped.reason ?? "SIGTERM");
   const work = async () => {
-    keepPermissions("run", "ffi", ...handler === undefined ? ["read"] as const : []);
+    keepPermissions("run", "ffi", ..."directory" in handler ? ["read"] as const : []);
     try {
-      if (handler === undefined) await runHandlerFiles(path ?? address, start, stopped);
+      if ("directory" in handler) await runHandlerFiles(handler.directory, start, stopped);
       else failure = await runHandler(handler, address, start, stopped);
     } catch (error) {
       failure = reportFailure(WHO, error);
@@ -135,16 +135,16 @@ export async function run(args: readonly string[]): Promise<number> {
   return failure || status;
 }
 
-/** Reads the handler of the command line; `undefined` stands for those in files. */
+/** Reads the handler of the command line, or finds the directory of those in files. */
 function findHandler(
   { handlers, ...values }: OptionValues<typeof options>,
   command: readonly string[],
   address: string,
-): Handler | undefined {
+): Handler | { readonly directory: string } {
   const path = pathOfBus(address);
   // This only refuses another bus. The handler has the value.
   parseSync(values, path);
-  if (!handlers) {
+  if (handlers === undefined) {
     if (command.length === 0) throw new UsageError("name the command after --");
     return { ...readHandler(values, command), drains: values.drain };
   }
@@ -152,8 +152,7 @@ function findHandler(
   if (isGiven || command.length > 0) {
     throw new UsageError("--handlers allows no other option and no command: each file has its own options");
   }
-  if (path === undefined) throw new UsageError(`--handlers needs a directory, not ${address}`);
-  return undefined;
+  return { directory: resolveHandlerDirectory(handlers, path) };
 }
 
 /**

@@ -6,6 +6,8 @@
 import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
 import { waitAtMost } from "../../../internal/async/timers.ts";
 import { concatenated } from "../../../internal/bytes.ts";
+import { reasonOf } from "../../../internal/errors.ts";
+import { logLine } from "../../output/failure.ts";
 import { writeAll } from "../../output/stdout.ts";
 import type { Attempt } from "./attempts.ts";
 import type { Children, ExitStatus } from "./children.ts";
@@ -19,6 +21,12 @@ const KEPT_CHARACTERS = 3000;
  * left in the background may keep the pipe open for ever.
  */
 const REST_MS = 1000;
+
+/** Time between two checks of a timeout, in milliseconds. */
+const TICK_MS = 100;
+
+/** A script that discards its input, from the moment when the pipe with the descriptor 3 is closed. */
+const KEEPER = "cd /; exec >/dev/null 2>&1; read -r _ <&3; exec cat";
 
 /** A command and its environment. */
 export interface CommandRun {
@@ -84,15 +92,36 @@ export async function runCommand(run: CommandRun, attempt: Attempt, children: Ch
   signal.addEventListener("abort", () => aborted.resolve());
   aborted.promise.then(() => first.resolve("signal"));
   child.status.then(() => first.resolve(undefined));
-  const timer = timeoutMs === undefined ? undefined : setTimeout(first.resolve, timeoutMs, "timeout");
+  if (timeoutMs !== undefined) waitAwake(timeoutMs, first.promise).then(() => first.resolve("timeout"));
   const endedBy = await first.promise;
-  clearTimeout(timer);
 
   if (endedBy !== undefined) await attempt.end();
   const status = await child.status;
   await Promise.all([stdout.readRest(aborted.promise), stderr.readRest(aborted.promise)]);
-  if (endedBy === undefined && (status.code !== 0 || status.signal !== undefined)) await attempt.end();
+  const hasSucceeded = endedBy === undefined && status.code === 0 && status.signal === undefined;
+  if (hasSucceeded) { for (const pipe of [stdout, stderr]) pipe.keepOpen(environment); }
+  else if (endedBy === undefined) await attempt.end();
   return { status, endedBy, errors: errors.trim(), output: concatenated(output) };
+}
+
+/**
+ * Waits until a time has passed, or a promise has resolved. The time in which this process is stopped does not count:
+ * a command may have been stopped, too, or have waited for this process to read its output.
+ */
+async function waitAwake(milliseconds: number, ended: Promise<unknown>): Promise<void> {
+  const wait = Promise.withResolvers<void>();
+  let rest = milliseconds;
+  let last = performance.now();
+  const tick = () => {
+    const elapsed = performance.now() - last;
+    last += elapsed;
+    rest -= Math.min(elapsed, 2 * TICK_MS);
+    if (rest <= 0) wait.resolve();
+    else timer = setTimeout(tick, Math.min(rest, TICK_MS));
+  };
+  let timer = setTimeout(tick, Math.min(rest, TICK_MS));
+  await Promise.race([wait.promise, ended]);
+  clearTimeout(timer);
 }
 
 /** Returns a function that logs bytes, and writes them to a stream. Without a reader of the stream, the job goes on. */
@@ -108,12 +137,16 @@ function copyTo(stream: Pick<typeof Deno.stdout, "write">, log: (text: string) =
 class OutputPipe implements Disposable {
   /** The end for the command. Disposing of the pipe closes only this end. */
   readonly writer: Descriptor;
+  readonly #children: Children;
+  readonly #reader: Descriptor;
   readonly #reading: Promise<void>;
   #taking: void | Promise<void> = undefined;
 
   constructor(children: Children, take: (bytes: Uint8Array) => void | Promise<void>) {
     const [reader, writer] = openPipe();
     this.writer = writer;
+    this.#children = children;
+    this.#reader = reader;
     this.#reading = children.read(reader, (bytes) => this.#taking = take(bytes));
   }
 
@@ -127,6 +160,20 @@ class OutputPipe implements Disposable {
     await Promise.race([this.#taking, aborted]);
     await waitAtMost(REST_MS, this.#reading);
     await Promise.race([this.#taking, aborted]);
+  }
+
+  /** Starts a reader that takes over when this process exits. Otherwise SIGPIPE would kill a daemon of the command. */
+  keepOpen(environment: readonly Variable[]): void {
+    if (!this.#reader.isOpen) return;
+    try {
+      const [reader, writer] = openPipe();
+      this.#reading.finally(() => writer[Symbol.dispose]());
+      using untilClosed = reader;
+      this.#children.start(["/bin/sh", "-c", KEEPER], environment, { 0: this.#reader, 3: untilClosed });
+    } catch (error) {
+      // The job is done, and must not be repeated for this.
+      logLine("ollie work", `cannot keep the output of a daemon open: ${reasonOf(error)}`, { level: "warning" });
+    }
   }
 
   [Symbol.dispose](): void {

@@ -117,6 +117,10 @@ export class Descriptor implements Disposable {
     libc().ioctl(this.number, FIOCLEX);
   }
 
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
   /**
    * Replaces the first bytes of a file. The position of its readers stays.
    *
