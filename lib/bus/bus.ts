@@ -161,8 +161,9 @@ export interface PublishOptions {
    */
   readonly deduplicationId?: string;
   /**
-   * How long a directory or Redis remembers the `deduplicationId`: two minutes, or four days. Use the same
-   * window each time. Other backends ignore it, also the clients of a hub or a 9P server.
+   * How long a directory or Redis remembers the `deduplicationId`: two minutes, or four days. With `"days"`, a
+   * directory forgets it sooner if its event is removed. Use the same window each time. Other backends ignore it, also
+   * the clients of a hub or a 9P server.
    *
    * @default {"minutes"}
    */

@@ -63,3 +63,30 @@ Deno.test("prune knows the finished jobs of a group without the index that the g
   const { events, unfinished } = await prune(path, { keep: 0 });
   assert.deepEqual([events, unfinished], [3, 1]);
 });
+
+Deno.test("a work group warns of removed events only when they match its filters", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  for (const group of ["alerts", "sensor"]) {
+    await bus.publish(`${group}.a`, "");
+    await using jobs = bus.work(group, `${group}.>`);
+    await (await jobs.next()).value?.ack();
+  }
+  const ids: string[] = [];
+  for (const topic of ["sensor.a", "alerts.a", "sensor.a"]) ids.push((await bus.publish(topic, "")).id);
+  await prune(directory.path, { filter: "sensor.>", keep: 1, force: true });
+  const { warn } = console;
+  const warnings: string[] = [];
+  console.warn = (message) => warnings.push(message);
+  try {
+    for (const [group, id] of [["alerts", ids[1]], ["sensor", ids[2]]]) {
+      await using jobs = bus.work(group, `${group}.>`);
+      assert.equal((await jobs.next()).value?.id, id);
+    }
+  } finally {
+    console.warn = warn;
+  }
+  assert.deepEqual(warnings, [
+    `${directory.path}: events up to ${ids[0]} were removed before the group sensor took them`,
+  ]);
+});

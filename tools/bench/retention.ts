@@ -21,7 +21,7 @@ export async function retention(scratch: string): Promise<Row[]> {
 
 async function measure(subcommand: string, address: string, bus: string): Promise<Row[]> {
   Deno.mkdirSync(`${bus}/events`, { recursive: true });
-  const command = [...OLLIE, subcommand, "--listen", address, "--retain", `keep=${KEEP}`, bus];
+  const command = [...OLLIE, subcommand, "--listen", address, "--retention", `keep=${KEEP}`, bus];
   await using server = await Server.start(command, "stderr", {}, "any core");
   let most = 0;
   const counting = setInterval(() => most = Math.max(most, readdirSync(`${bus}/events`).length), BURSTS.intervalMs);

@@ -18,7 +18,7 @@ import { quoted, Stage } from "./stage.ts";
 const PORT = "8080";
 
 /** Limits for stored events, since a demo may run for days. */
-const RETAINED = "keep=5000";
+const RETENTION = "keep=5000";
 
 /** Time between two lines of a job's output, in milliseconds. A visitor should see them appear. */
 const STEP_MS = 600;
@@ -49,7 +49,7 @@ async function main(): Promise<number> {
 async function show(stage: Stage): Promise<Deno.Signal> {
   const path = `${stage.directory}/bus`;
   const socket = await stage.start("serve9p", "--listen", `unix:${stage.directory}/9p`, path);
-  const hub = (port: string) => stage.start("hub", "--listen", port, "--retain", RETAINED, path);
+  const hub = (port: string) => stage.start("hub", "--listen", port, "--retention", RETENTION, path);
   const url = await hub(PORT).catch(() => hub("0"));
   await using bus = await openBus(path);
   const { working } = await startInvoices(bus, STEP_MS);

@@ -22,7 +22,7 @@ export const directory: Backend<DirectoryOptions> = {
     `An event is a file in PATH/events. The directory is made when the first event is published, and keeps all events until
 they are removed, for example by ollie prune. A PATH that looks like another address is written dir:PATH.
 
-Only a directory takes --no-sync, and the --retain of a server.`,
+Only a directory takes --no-sync, and the --retention of a server.`,
   needsDeno: true,
   isShared: true,
   options: {},

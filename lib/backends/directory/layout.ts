@@ -10,8 +10,9 @@
 import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
 import { createDirectory, createPath, inheritPermissions } from "../../internal/files/writer.ts";
 
-/** A directory within a bus's directory. Check `work` before a directory in it. */
+/** A directory within a bus's directory. Check `work` before a directory in it. `.` is the bus's own. */
 export type Part =
+  | "."
   | "events"
   | "tmp"
   | "via"

@@ -16,6 +16,7 @@
  */
 export { DirectoryBus, type DirectoryBusOptions, type DirectorySummary } from "./directory_bus.ts";
 export type { DirectoryOptions } from "./backend.ts";
-export { prune, type Pruned, type PruneLimits, type PruneOptions, type PruneProgress } from "./prune/prune.ts";
+export { prune, type Pruned, type PruneOptions, type PruneProgress } from "./prune/prune.ts";
+export type { PruneLimits, PrunePolicy, PruneRule } from "./prune/rules.ts";
 export type { TopicCount } from "../../bus/catalog.ts";
 export { retain, type RetainOptions, type Retention } from "./prune/retention.ts";

@@ -5,10 +5,12 @@
  */
 import { pathOfBus } from "../../backends/registry.ts";
 import { prune, type Pruned } from "../../backends/directory/prune/prune.ts";
+import { hasLimit } from "../../backends/directory/prune/rules.ts";
 import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { UsageError } from "../errors.ts";
 import { resolveAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { parseLimits } from "../options/limits.ts";
 import { print } from "../output/stdout.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
@@ -16,6 +18,7 @@ import { ProgressBar } from "../output/terminal.ts";
 import { firstSignal, INTERRUPTED } from "../signals.ts";
 
 const options = {
+  event: { ...FILTER_OPTION, help: "count and remove only the events that match FILTER; can be repeated" },
   "older-than": { value: "DURATION", help: "remove events older than DURATION, such as 12h or 7d" },
   keep: { value: "N", help: "remove all but the newest N events" },
   "max-bytes": {
@@ -37,7 +40,7 @@ export const command: Command = {
 DIR/tmp that are more than an hour old are removed, too: killed writers have left them there.
 
 A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
-dated in the future stay, and do not count. The retained event of each topic stays, too: see ollie pub --retain.
+dated in the future push out no others. The retained event of each topic stays: see ollie pub --retain.
 
 Events that a work group has not finished stay, unless you give --force. \`ollie jobs DIR\` shows them.
 
@@ -47,6 +50,7 @@ On most disks, each event takes 4 KB or more. So where payloads are small, give 
     ["ollie prune --older-than 365d /tmp/a", "keep a year"],
     ["ollie prune --keep 100000 --max-bytes 1G /tmp/a", "keep at most 100,000 events, and at most 1 GB"],
     ["ollie prune --older-than 7d --keep-latest /tmp/a", "keep a week, and the last event of each topic"],
+    ["ollie prune -e 'sensor.>' --keep 50 /tmp/a", "keep 50 events of the sensors, and all others"],
     ["ollie prune --dry-run --older-than 7d /tmp/a", "print what would be removed"],
   ],
 };
@@ -66,9 +70,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const path = pathOfBus(resolveAddress(address));
   if (path === undefined) throw new UsageError(`cannot prune ${address}: it is not a directory`);
   const limits = parseLimits(values);
-  if (Object.values(limits).every((limit) => limit === undefined)) {
-    throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
-  }
+  if (!hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
+  const filter = parseFilters(values.event);
   const keepLatest = values["keep-latest"];
   keepPermissions("read", "write");
 
@@ -80,6 +83,7 @@ export async function run(args: readonly string[]): Promise<number> {
     using bar = new ProgressBar();
     pruned = await prune(path, {
       ...limits,
+      filter,
       keepLatest,
       force: values.force,
       dryRun,

@@ -7,7 +7,7 @@ import { UsageError } from "../errors.ts";
 import { HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { BACKEND_OPTIONS } from "../options/backend.ts";
 import type { Command } from "../options/command.ts";
-import { RETAIN_OPTION } from "../options/limits.ts";
+import { RETENTION_OPTION } from "../options/limits.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { parseListen, parseMode } from "../options/network.ts";
 import { parseCount } from "../options/quantity.ts";
@@ -30,7 +30,7 @@ const options = {
   },
   "max-connections": { value: "N", help: "accept at most N connections (default: 1000)" },
   "max-fids": { value: "N", help: "accept at most N fids a connection (default: 16384)" },
-  ...RETAIN_OPTION,
+  ...RETENTION_OPTION,
   ...NO_SYNC_OPTION,
   ...LOG_OPTION,
   debug: { help: "print each message on standard error" },

@@ -164,6 +164,7 @@ const HABITS: readonly (readonly [foreign: readonly string[], own: readonly stri
   [["-C"], ["count"]],
   [["-F", "--raw"], ["format"]],
   [["-H"], ["header"]],
+  [["--retain"], ["retention"]],
   // The nearest option would do the opposite.
   [["--sync"], [], "leave it out: a directory is synced by default"],
 ];

@@ -1,12 +1,13 @@
 /**
- * Limits of a directory: the options of `ollie prune`, and the same words in the value of `--retain`.
+ * Limits of a directory: the options of `ollie prune`, and the same words in the value of `--retention`.
  *
  * @module
  */
 import { pathOfBus } from "../../backends/registry.ts";
-import type { PruneLimits } from "../../backends/directory/prune/prune.ts";
+import { hasLimit, listRules, type PruneLimits, type PruneRule } from "../../backends/directory/prune/rules.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
+import { parseFilters } from "./filters.ts";
 import { parseAge, parseBytes, parseCount } from "./quantity.ts";
 
 /** Limits as the user typed them. */
@@ -16,7 +17,7 @@ export interface LimitTexts {
   readonly "max-bytes"?: string;
 }
 
-/** The only word without a value in a policy. */
+/** The only word without a value in a rule. */
 const KEEP_LATEST = "keep-latest";
 
 const NAMES = ["older-than", "keep", "max-bytes"] as const satisfies readonly (keyof LimitTexts)[];
@@ -37,51 +38,56 @@ export function parseLimits(texts: LimitTexts, before = "--"): PruneLimits {
   };
 }
 
-/** A directory that a server keeps within limits. */
-export interface Retained {
-  /** The directory. */
-  readonly path: string;
-  /** Its limits. */
-  readonly limits: PruneLimits;
-}
-
 /** The option of the servers for the limits of their directory. */
-export const RETAIN_OPTION = {
-  retain: {
-    value: "POLICY",
-    help:
-      "prune BUS, a directory, while serving it; POLICY is made of limits, such as older-than=7d,keep=100000,max-bytes=1G or keep-latest",
+export const RETENTION_OPTION = {
+  retention: {
+    value: "RULE",
+    many: true,
+    help: "prune BUS, a directory, while serving it; RULE is made of limits, such as " +
+      "older-than=7d,keep=100000,max-bytes=1G or keep-latest, and may have topic=FILTER. " +
+      "Can be repeated: the first rule that matches an event applies",
   },
 } as const satisfies OptionTable;
 
 /**
- * Reads the value of `--retain`.
+ * Reads the values of `--retention`.
  *
- * @param policy such as `older-than=7d,keep=100000,max-bytes=1G`; `undefined` if it was not given
+ * @param texts such as `topic=sensor.>,keep=50` and `older-than=7d,max-bytes=1G`
  * @param address the address of the bus
- * @throws {UsageError} If it is not made of limits, or the bus is not a directory.
+ * @throws {UsageError} If one is not a rule or can never apply, or the bus is not a directory.
  */
-export function parseRetain(policy: string | undefined, address: string): Retained | undefined {
-  if (policy === undefined) return undefined;
-  const path = pathOfBus(address);
-  if (path === undefined) throw new UsageError(`--retain needs a directory, not ${address}`);
-  const texts: { -readonly [Name in keyof LimitTexts]: LimitTexts[Name] } = {};
-  const words = policy.split(",");
-  const keepLatest = words.includes(KEEP_LATEST);
-  for (const limit of words.toSpliced(words.indexOf(KEEP_LATEST), keepLatest ? 1 : 0)) {
-    const [, typed, value] = /^([^=]*)=(.*)$/s.exec(limit) ?? [];
+export function parseRetention(texts: readonly string[], address: string): PruneRule[] {
+  if (texts.length === 0) return [];
+  if (pathOfBus(address) === undefined) throw new UsageError(`--retention needs a directory, not ${address}`);
+  const rules = texts.map(parseRule);
+  if (!rules.some(hasLimit)) {
+    throw new UsageError(`--retention ${texts.at(-1)} removes nothing: add a limit, such as older-than=7d`);
+  }
+  try {
+    listRules({ rules });
+  } catch (error) {
+    throw error instanceof RangeError ? new UsageError(error.message) : error;
+  }
+  return rules;
+}
+
+function parseRule(text: string): PruneRule {
+  const limits: { -readonly [Name in keyof LimitTexts]: LimitTexts[Name] } = {};
+  const filters: string[] = [];
+  let keepLatest = false;
+  for (const word of text.split(/(?<!\\),/)) {
+    const [, typed, value] = /^([^=]*)=(.*)$/s.exec(word) ?? [];
     const name = NAMES.find((name) => name === typed);
-    if (name === undefined || texts[name] !== undefined) {
+    if (typed === "topic") filters.push(value.replaceAll("\\,", ","));
+    else if (word === KEEP_LATEST && !keepLatest) keepLatest = true;
+    else if (name !== undefined && limits[name] === undefined) limits[name] = value;
+    else {
+      const comma = filters.length === 0 ? "" : "; repeat topic= for several filters, and write a comma in one as \\,";
       throw new UsageError(
-        `--retain takes limits such as older-than=7d,keep=100000,max-bytes=1G, each once at most; not ${
-          JSON.stringify(policy)
-        }`,
+        "--retention takes limits such as older-than=7d,keep=100000,max-bytes=1G, each once at most, " +
+          `and topic=FILTER; not ${JSON.stringify(text)}${comma}`,
       );
     }
-    texts[name] = value;
   }
-  if (keepLatest && words.length === 1) {
-    throw new UsageError("--retain keep-latest removes nothing: add a limit, such as older-than=7d,keep-latest");
-  }
-  return { path, limits: { ...parseLimits(texts, "--retain "), keepLatest } };
+  return { filter: parseFilters(filters), ...parseLimits(limits, "--retention "), keepLatest };
 }

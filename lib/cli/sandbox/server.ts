@@ -19,7 +19,7 @@ import { checkOperands, type GivenOptions, HELP_OPTION } from "../options/args.t
 import { readCa } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
 import type { OptionTable, OptionValues } from "../options/command.ts";
-import { RETAIN_OPTION } from "../options/limits.ts";
+import { RETENTION_OPTION } from "../options/limits.ts";
 import { parseOrigin } from "../options/network.ts";
 import { parseBytes, parseCount } from "../options/quantity.ts";
 import { NO_SYNC_OPTION } from "../options/sync.ts";
@@ -62,7 +62,7 @@ export const SERVER_OPTIONS = {
   ...ACCESS_OPTIONS,
   "max-connections": { value: "N", help: "accept at most N connections (default: 10000)" },
   "max-message": { value: "BYTES", help: "refuse messages longer than BYTES (default: 1M)" },
-  ...RETAIN_OPTION,
+  ...RETENTION_OPTION,
   ...NO_SYNC_OPTION,
   ...LOG_OPTION,
   verbose: { short: "v", help: "report on standard error what the server refuses" },

@@ -16,7 +16,7 @@ import { proxyVariables } from "../../internal/network/proxy.ts";
 import { CommandError } from "../errors.ts";
 import type { GivenOptions } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
-import { parseRetain } from "../options/limits.ts";
+import { parseRetention } from "../options/limits.ts";
 import { parseSync } from "../options/sync.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import type { LogFormat } from "../output/log.ts";
@@ -41,13 +41,13 @@ const END_MS = 10_000;
 export async function readServedBus(
   address: string,
   given: GivenOptions,
-  values: { readonly retain?: string; readonly "no-sync"?: boolean } = {},
+  values: { readonly retention?: readonly string[]; readonly "no-sync"?: boolean } = {},
 ): Promise<ServedBus> {
   const options: BusOptions = await readBusOptions(address, given);
   return {
     address,
     options,
-    retained: parseRetain(values.retain, address),
+    retention: parseRetention(values.retention ?? [], address),
     sync: parseSync(values, pathOfBus(address)),
   };
 }

@@ -8,12 +8,12 @@ import type { Bus } from "../../bus/bus.ts";
 import { DueSchedule } from "../../backends/directory/delayed/due_publisher.ts";
 import { makeBus } from "../../backends/directory/presence.ts";
 import { retain } from "../../backends/directory/prune/retention.ts";
+import type { PruneRule } from "../../backends/directory/prune/rules.ts";
 import { openBus } from "../../backends/open.ts";
 import { tunnelProxyOf } from "../../hub/backend.ts";
 import { keepProxyVariables, type ProxyVariables } from "../../internal/network/proxy.ts";
 import { delegateShutDown } from "../../internal/network/shut_down.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
-import type { Retained } from "../options/limits.ts";
 import { type LogFormat, useLogFormat } from "../output/log.ts";
 
 /** The reports of the worker: that it is ready, and in the end its exit status. */
@@ -29,7 +29,7 @@ export interface ServedBus {
   /** Options that are not in the address. */
   readonly options: BusOptions;
   /** The limits that the server keeps it within, if it is a directory. */
-  readonly retained: Retained | undefined;
+  readonly retention: readonly PruneRule[];
   /** Whether acknowledgements wait for the disk, if it is a directory. */
   readonly sync: boolean;
 }
@@ -94,7 +94,7 @@ export function serveSandboxed<Settings, Ready = void>(
 }
 
 async function openServedBus(
-  { address, options, retained, sync }: ServedBus,
+  { address, options, retention, sync }: ServedBus,
   held: AsyncDisposableStack,
   log: (message: string) => void,
 ): Promise<Bus> {
@@ -114,6 +114,6 @@ async function openServedBus(
   // Publish the delayed events when they are due. The bus itself does so only while it has a subscription, and a 9P
   // server has none until a client reads.
   if (path !== undefined) held.use(new DueSchedule(path));
-  if (retained !== undefined) held.use(retain(retained.path, { ...retained.limits, log }));
+  if (path !== undefined && retention.length > 0) held.use(retain(path, { rules: retention, log }));
   return bus;
 }

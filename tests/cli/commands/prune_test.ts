@@ -1,4 +1,4 @@
-/** `ollie prune`, `--retain`, and what `ollie sub` reports about removed events. */
+/** `ollie prune`, `--retention`, and what `ollie sub` reports about removed events. */
 import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, startListening } from "../../support/ollie.ts";
@@ -40,6 +40,29 @@ Deno.test("ollie prune --keep-latest keeps the last event of each topic", async 
   assert.deepEqual(namesIn(path), events.slice(1));
 });
 
+Deno.test("ollie prune counts and removes only matching events when it has -e", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const events = ["c", "a", "b", "a", "c"].map((topic, i) => nameAt(i, topic));
+  make(path, events, "");
+  assert.equal(
+    (await ollie(["prune", "-e", "a", "-e", "b", "--keep", "1", path])).stdout,
+    "removed 2 events (0 bytes)\n",
+  );
+  assert.deepEqual(namesIn(path), events.toSpliced(1, 2));
+});
+
+Deno.test("ollie hub applies the first matching rule when --retention is repeated", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const events = ["alerts.a", "alerts.a", "x,y", "z", "z", "n", "n"].map((topic, i) => nameAt(i, topic));
+  make(path, events);
+  const rules = ["topic=alerts.>", "topic=x\\,y,keep=2,topic=z", "keep=1"].flatMap((rule) => ["--retention", rule]);
+  await using _ = (await startListening("hub", ["-l", "0", ...rules, path])).running;
+  await until("the removal of the old events", () => namesIn(path).length === 5);
+  assert.deepEqual(namesIn(path), [0, 1, 3, 4, 6].map((at) => events[at]));
+});
+
 Deno.test("ollie prune refuses impossible limits and creates nothing", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
@@ -62,19 +85,29 @@ Deno.test("ollie prune refuses impossible limits and creates nothing", async () 
       `ollie prune: cannot prune ${path}: it is not a bus, since it has no events/\n`,
     ],
     [1, ["prune", "--keep", "1", `${path}/x`], `ollie prune: cannot prune ${path}/x: there is no such directory\n`],
-    [2, ["hub", "--retain", "keep=1"], "ollie hub: --retain needs a directory, not mem:"],
+    [2, ["hub", "--retention", "keep=1"], "ollie hub: --retention needs a directory, not mem:"],
     [
       2,
-      ["serve9p", "-l", "tcp:0", "--retain", "keep=1", "ws://x"],
-      "--retain needs a directory, not ws://x",
+      ["serve9p", "-l", "tcp:0", "--retention", "keep=1", "ws://x"],
+      "--retention needs a directory, not ws://x",
     ],
-    [2, ["hub", "--retain", "", path], "--retain takes limits such as older-than=7d,keep=100000,max-bytes=1G"],
-    [2, ["hub", "--retain", "keep=1,keep=2", path], "--retain takes limits such as"],
-    [2, ["hub", "--retain", "keep", path], "--retain takes limits such as"],
-    [2, ["hub", "--retain", "keep-latest", path], "--retain keep-latest removes nothing: add a limit"],
-    [2, ["hub", "--retain", "keep=1,keep-latest,keep-latest", path], "--retain takes limits such as"],
+    [2, ["hub", "--retention", "", path], "--retention takes limits such as older-than=7d,keep=100000,max-bytes=1G"],
+    [2, ["hub", "--retention", "keep=1,keep=2", path], "--retention takes limits such as"],
+    [2, ["hub", "--retention", "keep", path], "--retention takes limits such as"],
+    [2, ["hub", "--retention", "keep-latest", path], "--retention keep-latest removes nothing: add a limit"],
+    [2, ["hub", "--retention", "keep=1,keep-latest,keep-latest", path], "--retention takes limits such as"],
+    [2, ["hub", "--retain", "keep=1", path], "unknown option --retain; write --retention RULE"],
+    [2, ["hub", "--retention", "topic=a", path], "--retention topic=a removes nothing: add a limit"],
+    [2, ["hub", "--retention", "topic=a,b,keep=1", path], "write a comma in one as \\,"],
+    [2, ["hub", "--retention", "topic=a/#,keep=1", path], "# is not a wildcard"],
+    [2, ["hub", "--retention", "topic=,keep=1", path], 'the filter "" is empty'],
+    [
+      2,
+      ["hub", "--retention", "keep=1", "--retention", "topic=a,keep=2", path],
+      'cannot use the rule for "a": earlier rules match all of its events',
+    ],
     [2, ["prune", "--keep-latest", path], "ollie prune: give a limit: --older-than, --keep or --max-bytes"],
-    [2, ["hub", "--retain", "older-than=x", path], "--retain older-than takes a duration"],
+    [2, ["hub", "--retention", "older-than=x", path], "--retention older-than takes a duration"],
   ];
   await Promise.all(mistakes.map(async ([code, args, message]) => {
     const ended = await ollie(args);
@@ -138,13 +171,13 @@ Deno.test("ollie sub with a cursor reports a gap once, continues, and exits with
 });
 
 for (const [subcommand, args] of [["hub", ["-l", "0"]], ["serve9p", ["-l", "tcp:0"]]] as const) {
-  Deno.test(`ollie ${subcommand} --retain removes old events at its start without a message`, async () => {
+  Deno.test(`ollie ${subcommand} --retention removes old events at its start without a message`, async () => {
     using directory = temporaryDirectory();
     const { path } = directory;
     make(path, names);
     const { running } = await startListening(subcommand, [
       ...args,
-      "--retain",
+      "--retention",
       "keep=3,keep-latest,max-bytes=1G",
       path,
     ]);

@@ -1,4 +1,4 @@
-/** `ollie prune` and `--retain` on tens of thousands of events. */
+/** `ollie prune` and `--retention` on tens of thousands of events. */
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { GapError } from "../../../mod.ts";
 import { keyOf, make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
@@ -25,7 +25,7 @@ Deno.test("two servers that prune the same directory report no errors", async ()
   const { path } = directory;
   // So many events that the second server starts while the first still prunes.
   make(path, Array.from({ length: 10_000 }, (_, i) => nameAt(i)), "x");
-  const retain = ["--retain", "keep=1", path];
+  const retain = ["--retention", "keep=1", path];
   const servers = await Promise.all([
     startListening("hub", ["-l", "0", ...retain]),
     startListening("serve9p", ["-l", "tcp:0", ...retain]),

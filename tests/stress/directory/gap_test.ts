@@ -40,7 +40,7 @@ Deno.test("a live subscription reports events that were pruned before it found t
       Deno.renameSync(\`\${bus}/tmp/\${name}\`, \`\${bus}/events/\${name}\`);
       if (i === 19_998) console.log(name);
     }
-    // prune leaves events alone that are dated in the future.
+    // Events that are dated in the future count separately.
     while (Date.now() <= second + 1);
     await prune(bus, { keep: 1 });
   `;

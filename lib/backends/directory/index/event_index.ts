@@ -8,7 +8,7 @@
  * - Each process that writes begins an epoch. After a restored backup or a power cut, numbers are given again, but in
  *   another epoch. So the index knows which positions belong to its own history. The first commit of an epoch is
  *   synced. So after a power cut, the index knows the epoch of each position, and how much of it is lost.
- * - If prune has removed an event that this index has never numbered, a tombstone for all topics stands for it.
+ * - If prune has removed an event that this index has never numbered, a tombstone stands for it, too.
  * - The newest event is the last by date, so that linked buses agree on it. But while a stored event is dated in the
  *   future, a clock has been wrong. Among the events that have arrived by then, the newest is the last to arrive.
  *
@@ -25,15 +25,15 @@ import { EventFiles } from "../event_files.ts";
 import { checkPart } from "../layout.ts";
 import { isEventName, keyBefore, keyOf, nameOfKey, timeOf, topicOfName } from "../name.ts";
 import { DamagedIndexError, type Database } from "./database.ts";
-import { readLastPruned } from "./last_pruned.ts";
+import { type PrunedName, readPrunedNames } from "./last_pruned.ts";
 
 /**
  * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `pruned` has the names from
- * `DIR/pruned` that have been checked, with slashes between them. `skewed` is the last number that was given while
- * an event was dated in the future.
+ * `DIR/pruned` that have been checked. `skewed` is the last number that was given while an event was dated in the future.
  */
 export const SCHEMA: readonly string[] = [
-  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL, pruned TEXT NOT NULL, skewed INTEGER NOT NULL) STRICT",
+  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL, skewed INTEGER NOT NULL) STRICT",
+  "CREATE TABLE pruned (name TEXT PRIMARY KEY) STRICT, WITHOUT ROWID",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
   "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT",
   "CREATE TABLE events (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, retained INTEGER NOT NULL, removed INTEGER NOT NULL) STRICT",
@@ -92,6 +92,8 @@ export interface Freshness {
 /** The rows that a query selects. It may also return some whose topics do not match. */
 export interface Query {
   readonly filters: readonly string[];
+  /** The ids of the topics to search, in place of those that the filters select. */
+  readonly topics?: readonly number[];
   /** The last number to return. */
   readonly upTo: number;
   /** Tombstones up to this number are left out. */
@@ -143,7 +145,7 @@ export class EventIndex {
   set freshness({ stamp, complete }: Freshness) {
     this.database.write(() => {
       this.database.run(
-        "INSERT INTO state VALUES (1, 0, ?, ?, '', 0) ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
+        "INSERT INTO state VALUES (1, 0, ?, ?, 0) ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
         stamp,
         complete,
       );
@@ -173,10 +175,17 @@ export class EventIndex {
       const topics = new Map<string, { id: number; events: number; bytes: number }>();
       const values: (string | number)[] = [];
       const files = this.unnumbered([...new Set(names)]).map((name) => ({ name, info: this.#file(name) }));
-      if (files.some(({ info }) => info === undefined)) last = this.#checkPruned(last);
+      const unchecked = files.some(({ info }) => info === undefined) ? this.#takeUnchecked() : undefined;
       for (const { name, info } of files) {
-        if (info === undefined) continue;
         const topic = topicOfName(name);
+        if (info === undefined) {
+          // The tombstone takes the place of the missing event, so that a gap comes where that event would have.
+          for (const scope of [topic, undefined]) {
+            last = this.#checkPruned(last, unchecked?.get(scope) ?? []);
+            unchecked?.delete(scope);
+          }
+          continue;
+        }
         let count = topics.get(topic);
         if (count === undefined) topics.set(topic, count = { id: this.#topicId(topic), events: 0, bytes: 0 });
         const { headers } = known?.get(name) ?? { headers: this.#files.headersOf(name) };
@@ -200,7 +209,7 @@ export class EventIndex {
     if (gone.length === 0) return;
     this.#change((before) => {
       // Check while the tombstones that this deletes are still there.
-      const last = this.#checkPruned(before);
+      const last = this.#checkPruned(before, [...this.#takeUnchecked().values()].flat());
       for (const name of gone) {
         const row = this.database.get<StoredRow>(
           "UPDATE events SET removed = ? WHERE key = ? AND removed = 0 RETURNING *",
@@ -219,48 +228,62 @@ export class EventIndex {
     });
   }
 
-  /** Records a gap if prune has removed an event without a number. Call it after a listing, before its additions. */
-  checkPruned(): void {
-    if (this.#readPruned() !== undefined) this.#change((last) => this.#checkPruned(last));
+  /**
+   * Checks whether prune has removed events without a number. Call it after a listing, before its additions.
+   *
+   * @returns the names to pass to {@linkcode add} in their places among the listed ones; the others have tombstones now
+   */
+  checkPruned(): string[] {
+    const unchecked = [...this.#readUnchecked(readPrunedNames(this.bus)).values()].flat();
+    const isMissed = ({ name }: PrunedName) => this.seqOf(name) === undefined && this.#file(name) === undefined;
+    const { missed = [], others } = Object.groupBy(unchecked, (pruned) => isMissed(pruned) ? "missed" : "others");
+    if (others !== undefined) this.#change((last) => this.#checkPruned(last, others));
+    return missed.map(({ name }) => name);
   }
 
-  /** Returns the new last number. */
-  #checkPruned(last: number): number {
-    const pruned = this.#readPruned();
-    if (pruned === undefined) return last;
-    const sql = "INSERT INTO state VALUES (1, 0, '', 0, ?, 0) ON CONFLICT DO UPDATE SET pruned = excluded.pruned";
-    this.database.run(sql, pruned.all.join("/"));
-    const missed = pruned.unchecked.filter((name) => this.seqOf(name) === undefined).map(keyOf).sort().at(-1);
-    if (missed === undefined) return last;
-    this.database.run("DELETE FROM events WHERE topic = 0");
-    this.database.run("INSERT INTO events VALUES (?, ?, 0, 0, 0, ?)", last + 1, missed, last + 1);
-    return last + 1;
+  /** Adds a tombstone for each name that has no number, in place of the earlier ones. Returns the new last number. */
+  #checkPruned(last: number, names: readonly PrunedName[]): number {
+    const missed = names.filter(({ name }) => this.seqOf(name) === undefined);
+    for (const { name, topic } of missed.sort((a, b) => keyOf(a.name) < keyOf(b.name) ? -1 : 1)) {
+      const id = topic === undefined ? 0 : this.#topicId(topic);
+      this.database.run("DELETE FROM events INDEXED BY tombstones WHERE topic = ? AND removed > 0", id);
+      this.database.run("INSERT INTO events VALUES (?, ?, ?, 0, 0, ?)", ++last, keyOf(name), id, last);
+    }
+    for (const { name } of names) this.database.run("INSERT OR IGNORE INTO pruned VALUES (?)", name);
+    return last;
   }
 
-  /** Returns the names in `DIR/pruned`; `undefined` if all have been checked. */
-  #readPruned(): { readonly all: string[]; readonly unchecked: string[] } | undefined {
-    const last = readLastPruned(this.bus);
-    if (last === undefined) return undefined;
+  /** Does what `#readUnchecked` does in a transaction, and forgets the names that have left the file. */
+  #takeUnchecked(): Map<string | undefined, PrunedName[]> {
+    const all = readPrunedNames(this.bus);
+    const sql = "DELETE FROM pruned WHERE name NOT IN (SELECT value FROM json_each(?))";
+    if (all.length > 0) this.database.run(sql, JSON.stringify(all.map(({ name }) => name)));
+    return this.#readUnchecked(all);
+  }
+
+  /** Returns the names in `DIR/pruned` that have yet to be checked, by the topic that they stand for. */
+  #readUnchecked(all: readonly PrunedName[]): Map<string | undefined, PrunedName[]> {
+    if (all.length === 0) return new Map();
     this.database.verify();
-    const checked = this.database.get<{ pruned: string }>("SELECT pruned FROM state")?.pruned.split("/");
-    const all = [last.byNumber, last.byTime];
-    const unchecked = all.filter((name) => !checked?.includes(name));
-    return unchecked.length === 0 ? undefined : { all, unchecked };
+    const checked = new Set(this.database.all<{ name: string }>("SELECT name FROM pruned").map(({ name }) => name));
+    return Map.groupBy(all.filter(({ name }) => !checked.has(name)), ({ topic }) => topic);
   }
 
-  /** Keeps a bus whose topics come and go from filling its index with tombstones. */
-  forgetOldTopics(): void {
+  /** Keeps a bus whose topics come and go from filling its index with tombstones. Returns whether to call it again. */
+  forgetOldTopics(): boolean {
     const empty = "SELECT id FROM topics WHERE events = 0";
     const excess = (this.database.get<{ count: number }>(`SELECT count(*) AS count FROM (${empty})`)?.count ?? 0) -
       MAX_EMPTY_TOPICS;
-    if (excess < MAX_EMPTY_TOPICS / 10) return;
-    const old = `${empty} ORDER BY id LIMIT ${MAX_EMPTY_TOPICS / 10}`;
+    if (excess < MAX_EMPTY_TOPICS / 10) return false;
+    // The merged tombstone is a gap for all subscribers before it, so it should be as early as possible.
+    const old = `${empty} ORDER BY (SELECT max(seq) FROM events WHERE topic = id) LIMIT ${MAX_EMPTY_TOPICS / 10}`;
     this.database.write(() =>
       this.database.exec(`
         UPDATE events SET topic = 0 WHERE topic IN (${old});
         DELETE FROM topics WHERE id IN (${old});
         DELETE FROM events WHERE topic = 0 AND seq < (SELECT max(seq) FROM events WHERE topic = 0)`)
     );
+    return true;
   }
 
   /** Runs a transaction that takes numbers. `change` receives the last number, and returns the new one. */
@@ -274,7 +297,7 @@ export class EventIndex {
         this.database.run("INSERT OR REPLACE INTO epochs VALUES (?, ?)", before + 1, id.toString(36));
       }
       this.database.run(
-        `INSERT INTO state VALUES (1, ?, '', 0, '', ? * EXISTS (SELECT 1 FROM events WHERE key > ? AND removed = 0))
+        `INSERT INTO state VALUES (1, ?, '', 0, ? * EXISTS (SELECT 1 FROM events WHERE key > ? AND removed = 0))
          ON CONFLICT DO UPDATE SET last = excluded.last, skewed = max(skewed, excluded.skewed)`,
         last,
         last,
@@ -360,7 +383,7 @@ export class EventIndex {
 
   #rows(query: Query, index: string, condition: string, value: string | number, order: string): Row[] {
     this.database.verify();
-    const topics = this.#topicsOf(query.filters);
+    const topics = query.topics ?? this.#topicsOf(query.filters);
     // The plus keeps SQLite from searching by number where the order is by date.
     const range = `${condition} AND ${order.startsWith("seq") ? "" : "+"}seq <= ? AND (removed = 0 OR removed > ?)`;
     const values = [value, query.upTo, query.removedAfter];
@@ -441,6 +464,20 @@ export class EventIndex {
     });
   }
 
+  /** Returns the id and the counts of each topic that has stored events, in pieces. */
+  *countTopics(limit: number): Generator<{ id: number; topic: string; events: number; bytes: number }[]> {
+    for (let after: number | undefined = 0; after !== undefined;) {
+      this.database.verify();
+      const rows: { id: number; name: string; events: number; bytes: number }[] = this.database.all(
+        "SELECT * FROM topics WHERE id > ? AND events > 0 ORDER BY id LIMIT ?",
+        after,
+        limit,
+      );
+      yield rows.map(({ id, name, events, bytes }) => ({ id, topic: decodeTopic(name), events, bytes }));
+      after = rows[limit - 1]?.id;
+    }
+  }
+
   /** Returns the number and the bytes of the stored events, and the last number that was given. */
   totals(): { readonly events: number; readonly bytes: number; readonly upTo: number } {
     this.database.verify();
@@ -463,9 +500,9 @@ export class EventIndex {
       (row.bytes > 0 || this.database.get(other, row.seq, row.seq) !== undefined);
   }
 
-  /** Returns the name of the last removed event, by date. */
+  /** Returns the name of the last event to have arrived among the removed ones. */
   lastRemoved(): string | undefined {
-    const sql = "SELECT key FROM events INDEXED BY tombstones WHERE removed > 0 ORDER BY key DESC LIMIT 1";
+    const sql = "SELECT key FROM events INDEXED BY tombstones WHERE removed > 0 ORDER BY seq DESC LIMIT 1";
     const row = this.database.get<{ key: string }>(sql);
     return row && nameOfKey(row.key);
   }

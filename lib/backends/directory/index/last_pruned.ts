@@ -1,8 +1,9 @@
 /**
- * The file `DIR/pruned`, which names the last event to have arrived among those that prune has removed. An index that
- * has never numbered that event may have missed others, too. So readers that cannot use the shared index learn of gaps.
+ * The file `DIR/pruned`, which names the last event of each topic to have arrived among those that prune has removed.
+ * An index that has never numbered that event may have missed others of the topic, too. So readers that cannot use the
+ * shared index learn of gaps. The topics that were pruned longest ago share one record, which stands for all topics.
  *
- * The order of arrival is not known exactly: a listing numbers files by date, and a clock can be set back. So the file
+ * The order of arrival is not known exactly: a listing numbers files by date, and a clock can be set back. So a record
  * names two events, the last by number and the last by the time of its rename. Usually they are the same.
  *
  * @module
@@ -11,13 +12,25 @@ import { isOutOfFiles } from "../../../internal/errors.ts";
 import { readPlainText } from "../../../internal/files/plain_file.ts";
 import { discard, inheritPermissions, storeFile, syncPath, temporaryPath } from "../../../internal/files/writer.ts";
 import { makePart } from "../layout.ts";
-import { isEventName } from "../name.ts";
+import { isEventName, topicOfName } from "../name.ts";
 
-/** Maximum bytes of the file: two names as JSON. */
-const MAX_BYTES = 4096;
+/** Maximum number of topics with a record of their own. Prune writes the file for each slice of events. */
+const MAX_TOPICS = 500;
 
-/** The content of the file. */
-export interface LastPruned {
+/** Maximum bytes of the file: a record has two names, as JSON. */
+const MAX_BYTES = (MAX_TOPICS + 1) * 4096;
+
+/** A name in the file. */
+export interface PrunedName {
+  readonly name: string;
+  /** The topic that it stands for; `undefined` for all topics. */
+  readonly topic: string | undefined;
+}
+
+/** A record. The file is a list of them, with the one that has changed last at its end. */
+interface LastPruned {
+  /** Whether it stands for all topics, and not only for that of its events. */
+  readonly isMerged: boolean;
   /** The name of the event with the highest number. */
   readonly byNumber: string;
   /** The name of the event with the latest `ctime`. */
@@ -34,17 +47,36 @@ export interface Removal {
   readonly time: number;
 }
 
-/** Reads the file. Returns `undefined` if it is missing, or another program has written it. */
-export function readLastPruned(bus: string): LastPruned | undefined {
+/** Reads the file. Returns no record if it is missing, or another program has written it. */
+function readRecords(bus: string): LastPruned[] {
   try {
-    const text = readPlainText(`${bus}/pruned`, MAX_BYTES);
-    const { byNumber, byTime, time } = JSON.parse(text);
-    const isValid = [byNumber, byTime].every((name) => typeof name === "string" && isEventName(name));
-    return isValid && typeof time === "number" ? { byNumber, byTime, time } : undefined;
+    const records: LastPruned[] = JSON.parse(readPlainText(`${bus}/pruned`, MAX_BYTES));
+    const isValid = records.length <= MAX_TOPICS + 1 && records.every(({ byNumber, byTime, time }) => {
+      return [byNumber, byTime].every((name) => typeof name === "string" && isEventName(name)) && Number.isFinite(time);
+    });
+    return isValid ? records : [];
   } catch (error) {
     if (isOutOfFiles(error)) throw error;
-    return undefined;
+    return [];
   }
+}
+
+function findTopic({ isMerged, byNumber }: LastPruned): string | undefined {
+  return isMerged ? undefined : topicOfName(byNumber);
+}
+
+/** Returns the names in the file. */
+export function readPrunedNames(bus: string): PrunedName[] {
+  return readRecords(bus).flatMap((record) => {
+    return [...new Set([record.byNumber, record.byTime])].map((name) => ({ name, topic: findTopic(record) }));
+  });
+}
+
+/** Makes a record of the last ones among some removals. */
+function chooseLast(removals: readonly Removal[], isMerged: boolean): LastPruned {
+  const byNumber = removals.reduce((a, b) => b.seq > a.seq ? b : a);
+  const byTime = removals.reduce((a, b) => (b.time - a.time || b.seq - a.seq) > 0 ? b : a);
+  return { isMerged, byNumber: byNumber.name, byTime: byTime.name, time: byTime.time };
 }
 
 /**
@@ -57,20 +89,26 @@ export async function recordPruned(
   removals: readonly Removal[],
   findSeq: (name: string) => number | undefined,
 ): Promise<void> {
-  const candidates = [...removals];
-  const old = readLastPruned(bus);
-  if (old !== undefined) {
-    candidates.push({ name: old.byNumber, seq: findSeq(old.byNumber) ?? 0, time: 0 });
+  const records = new Map(readRecords(bus).map((record) => [findTopic(record), record]));
+  const takeRecord = (topic: string | undefined): Removal[] => {
+    const old = records.get(topic);
+    if (old === undefined) return [];
+    records.delete(topic);
+    const byNumber = { name: old.byNumber, seq: findSeq(old.byNumber) ?? 0, time: 0 };
     // A time in the future would hide all later removals.
-    if (old.time <= Date.now()) candidates.push({ name: old.byTime, seq: findSeq(old.byTime) ?? 0, time: old.time });
+    if (old.time > Date.now()) return [byNumber];
+    return [byNumber, { name: old.byTime, seq: findSeq(old.byTime) ?? 0, time: old.time }];
+  };
+  for (const [topic, own] of Map.groupBy(removals, ({ name }) => topicOfName(name))) {
+    records.set(topic, chooseLast([...own, ...takeRecord(topic)], false));
   }
-  const byNumber = candidates.reduce((a, b) => b.seq > a.seq ? b : a);
-  const byTime = candidates.reduce((a, b) => (b.time - a.time || b.seq - a.seq) > 0 ? b : a);
-  const last: LastPruned = { byNumber: byNumber.name, byTime: byTime.name, time: byTime.time };
+  const oldest = [...records.keys()].filter((topic) => topic !== undefined).slice(0, -MAX_TOPICS);
+  if (oldest.length > 0) records.set(undefined, chooseLast([undefined, ...oldest].flatMap(takeRecord), true));
   makePart(bus, "tmp");
   const temporary = temporaryPath(`${bus}/tmp/pruned`);
   try {
-    await storeFile(temporary, `${JSON.stringify(last)}\n`, inheritPermissions(Deno.statSync(bus), "file"));
+    const text = `${JSON.stringify([...records.values()])}\n`;
+    await storeFile(temporary, text, inheritPermissions(Deno.statSync(bus), "file"));
     Deno.renameSync(temporary, `${bus}/pruned`);
   } catch (error) {
     discard(temporary);

@@ -166,7 +166,9 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   }
 
   const ended = keyBefore(formatTime(systemClock()));
-  await whenUnlocked(index, () => index.checkPruned(), signal);
+  await whenUnlocked(index, () => {
+    for (const name of index.checkPruned()) if (seen.add(name)) found.add(keyOf(name));
+  }, signal);
   let done = 0;
   let reached = seq;
   let isWhole = true;

@@ -33,25 +33,12 @@ import { refresh, whenUnlocked } from "../index/listing.ts";
 import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
 import { checkPart, isNameInUse, type Part } from "../layout.ts";
 import { isLinked, keyBefore, mayHaveHeaders } from "../name.ts";
+import { removeStaleKeys, type Window } from "../publish/idempotency_key.ts";
 import { unfinishedEvents } from "../work/unfinished_events.ts";
-
-/** Limits of a directory. An event over any of them is removed, unless it is the retained one of its topic. */
-export interface PruneLimits {
-  /**
-   * Maximum age of an event in milliseconds. Both the date in its name and the time of the last write to its file must
-   * be older. So a new event of a publisher whose clock is behind stays.
-   */
-  readonly olderThanMs?: number;
-  /** Maximum number of events. The newest stay. */
-  readonly keep?: number;
-  /** Maximum bytes of all payloads together. The newest events stay. */
-  readonly maxBytes?: number;
-  /** Whether the last event of each topic stays, even beyond the limits. `@default {false}` */
-  readonly keepLatest?: boolean;
-}
+import { hasLimit, listRules, type PrunePolicy, type Rule, RuleEvents, SLICE } from "./rules.ts";
 
 /** Limits and options of {@linkcode prune}. */
-export interface PruneOptions extends PruneLimits {
+export interface PruneOptions extends PrunePolicy {
   /**
    * Whether to remove events that a work group has not finished, too. Their jobs are then dead.
    *
@@ -88,7 +75,7 @@ export interface Pruned {
   readonly bytes: number;
   /** Number of files in `tmp/` that killed writers have left. */
   readonly orphans: number;
-  /** Number of events that are dated in the future. They stay until their time has come. */
+  /** Number of events that are dated in the future, and stay. */
   readonly ahead: number;
   /** Number of events beyond the limits that stay, since a work group has not finished them. */
   readonly unfinished: number;
@@ -96,24 +83,23 @@ export interface Pruned {
   readonly retained: number;
 }
 
-/** Number of events that are read from the index and removed at once. */
-const SLICE = 256;
-
-const ALL = Number.MAX_SAFE_INTEGER;
-
 /** Rest for each removed file, in milliseconds. A watch takes as long to handle the removal. */
 const REMOVING_REST_MS = 0.06;
 
 /** Minimum age of a file without an event, in milliseconds, for its writer not to need it any more. */
-const ORPHAN_MS = 3_600_000;
+export const ORPHAN_MS = 3_600_000;
+
+/** The name of a temporary file. A user's own files may be beside the parts of a bus. */
+const TEMPORARY = new RegExp(`^${UNFINISHED}.*-[0-9a-f-]{36}$`);
 
 /**
  * Removes old events from a directory, as `ollie prune` does, and the files that killed publishers have left in it.
  *
  * @param directory the path of the bus
- * @param options the limits; without any, all events stay
+ * @param options the limits, or rules with limits; without any, all events stay
  * @returns what has been removed
  * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before.
+ * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
  *
  * @example
  * ```ts
@@ -125,11 +111,17 @@ const ORPHAN_MS = 3_600_000;
  * for (const color of ["red", "green", "blue"]) await bus.publish("color", color);
  * const { events, bytes } = await prune(path, { keep: 1 });
  * assert.deepEqual([events, bytes], [2, 8]);
+ *
+ * // Alerts stay, and of all other events the newest one.
+ * for (const topic of ["alerts.fire", "size"]) await bus.publish(topic, "large");
+ * assert.equal((await prune(path, { rules: [{ filter: "alerts.>" }, { keep: 1 }] })).events, 1);
  * ```
  */
 export async function prune(directory: string, options: PruneOptions): Promise<Pruned> {
-  const { events, bytes, orphans, ahead, unfinished, retained } = await pruneOnce(directory, options);
-  return { events, bytes, orphans, ahead, unfinished, retained };
+  const { removed } = await pruneOnce(directory, listRules(options), options);
+  if (options.dryRun) return removed;
+  for (const window of ["minutes", "days"] as const) await pruneKeys(directory, window, options.signal);
+  return removed;
 }
 
 /** The shared index, while no run uses it. */
@@ -139,23 +131,45 @@ export interface KeptIndex {
   hasWarned?: boolean;
 }
 
-/** The result of a run, and its cost. */
-export interface PruneRun extends Pruned {
-  /** Number of events that are left, without those dated in the future. */
+/** Options of one run. */
+export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
+  /** Whether to leave the orphans. To find them takes a system call for each event with headers. `@default {false}` */
+  readonly skipsOrphans?: boolean;
+}
+
+/** The counts of one rule in a run. */
+export interface RuleRun {
+  readonly rule: Rule;
+  /** Number of its events before the run, without those dated in the future. */
+  readonly total: number;
+  /** Number of these that are left. */
   readonly left: number;
-  /** Time that this process has worked, in milliseconds, without the removing itself. */
+}
+
+/** The result of a run, and its cost. */
+export interface PruneRun {
+  readonly removed: Pruned;
+  /** The rules that have a limit, in their order. */
+  readonly rules: readonly RuleRun[];
+  /** Time that this process has worked, in milliseconds, without the orphans and the removing itself. */
   readonly looked: number;
 }
 
 /**
- * Does what {@linkcode prune} does, for a caller that prunes again and again.
+ * Does what {@linkcode prune} does, except for the keys, for a caller that prunes again and again.
  *
  * @param bus the directory
- * @param options the limits, and how to prune
+ * @param rules the limits
+ * @param options how to prune
  * @param kept holds the shared index between runs, since each opening that writes takes an epoch; the caller closes it
  * @throws {BusError} as {@linkcode prune} does
  */
-export async function pruneOnce(bus: string, options: PruneOptions, kept?: KeptIndex): Promise<PruneRun> {
+export async function pruneOnce(
+  bus: string,
+  rules: readonly Rule[],
+  options: RunOptions,
+  kept?: KeptIndex,
+): Promise<PruneRun> {
   const pruning = new Pruning(bus, options);
   try {
     if (unlessMissing(() => Deno.statSync(bus)) === undefined) throw new Error("there is no such directory");
@@ -163,12 +177,14 @@ export async function pruneOnce(bus: string, options: PruneOptions, kept?: KeptI
       throw new Error("it is not a bus, since it has no events/");
     }
     // Remove the orphans first. They may take the room that the index needs.
-    await pruning.removeOrphans();
-    // The delayed events stay, but killed publishers may have left files beside them.
-    if (unlessMissing(() => checkPart(bus, "later")) !== undefined) {
-      await new Pruning(`${bus}/later`, options).removeOrphans();
+    if (!options.skipsOrphans) {
+      await pruning.removeOrphans();
+      // The delayed events stay, but killed publishers may have left files beside them.
+      if (unlessMissing(() => checkPart(bus, "later")) !== undefined) {
+        await new Pruning(`${bus}/later`, options).removeOrphans();
+      }
     }
-    await pruning.removeEvents(kept);
+    await pruning.removeEvents(rules, kept);
   } catch (error) {
     if (!options.signal?.aborted) {
       const { events } = pruning.removed;
@@ -177,16 +193,38 @@ export async function pruneOnce(bus: string, options: PruneOptions, kept?: KeptI
       throw new BusError(`cannot prune ${bus}: ${reason}${before}`, { cause: error });
     }
   }
-  const { removed, total, looked } = pruning;
-  return { ...removed, left: total - removed.events, looked };
+  return pruning;
+}
+
+/**
+ * Removes the keys of one window that count no more.
+ *
+ * @returns the number of removed files
+ * @throws {BusError} If their directory cannot be read.
+ */
+export async function pruneKeys(bus: string, window: Window, signal?: AbortSignal): Promise<number> {
+  try {
+    return await removeStaleKeys(bus, window, signal);
+  } catch (error) {
+    throw new BusError(`cannot prune ${bus}: ${reasonOf(error, bus)}`, { cause: error });
+  }
+}
+
+/** The events of a rule that exceed `keep` or `maxBytes`. */
+interface Excess {
+  /** Number of the events, without those dated in the future. */
+  readonly total: number;
+  /** The key of the last one in excess among these. */
+  readonly lastKey: string;
+  /** The number up to which the events dated in the future are in excess. */
+  readonly lastSeq: number;
 }
 
 /** One run over one directory. */
-class Pruning {
+class Pruning implements PruneRun {
   /** The counts so far. */
   readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
-  /** Number of events before the run, without those dated in the future. */
-  total = 0;
+  readonly rules: RuleRun[] = [];
   /** The shared index, which records the removals. */
   #shared: EventIndex | undefined;
   /** Whether the shared index is to be created as soon as there is room for it. */
@@ -194,37 +232,36 @@ class Pruning {
   /** Why some removals are not in `DIR/pruned`, if that is so. */
   #unrecorded: string | undefined;
   readonly #bus: string;
-  readonly #options: PruneOptions;
+  readonly #options: RunOptions;
   readonly #timeSlice = new TimeSlice();
-  /** Time spent on removing, in milliseconds. */
+  /** Time spent on orphans and on removing, in milliseconds. */
   #removing = 0;
   /** The directories from which files were removed, as they were at the first removal. */
   readonly #parts = new Map<Part, Deno.FileInfo>();
   #looks = 0;
 
-  constructor(bus: string, options: PruneOptions) {
+  constructor(bus: string, options: RunOptions) {
     this.#bus = bus;
     this.#options = options;
   }
 
-  /** Time that this process has worked, in milliseconds, without the removing itself. */
+  /** Time that this process has worked, in milliseconds, without the orphans and the removing itself. */
   get looked(): number {
     return this.#timeSlice.worked - this.#removing;
   }
 
-  /**
-   * Removes the files that killed writers have left, old keys, and files that accompanied events which were removed by
-   * hand.
-   */
+  /** Removes the files that killed writers have left, and the sidecar files of events that were removed by hand. */
   async removeOrphans(): Promise<void> {
+    const before = this.#timeSlice.worked;
     this.removed.orphans = await this.#removeOrphansIn("tmp", () => true);
-    await this.#removeOrphansIn("keys", () => true);
+    await this.#removeOrphansIn(".", (name) => TEMPORARY.test(name));
     await this.#removeOrphansIn("recurring", (name) => name.startsWith(UNFINISHED));
     for (const part of ["via", "headers"] as const) {
       await this.#removeOrphansIn(part, (name) => {
         return unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`)) === undefined;
       });
     }
+    this.#removing += this.#timeSlice.worked - before;
   }
 
   async #removeOrphansIn(part: Part, isOrphan: (name: string) => boolean): Promise<number> {
@@ -233,21 +270,24 @@ class Pruning {
     let count = 0;
     for await (const { name, isFile } of Deno.readDir(directory)) {
       await this.#looked();
-      const mayRemove = (isFile || part === "recurring") && isOrphan(name);
+      const mayRemove = (isFile || name.startsWith(UNFINISHED)) && isOrphan(name);
       const info = mayRemove ? unlessMissing(() => Deno.lstatSync(`${directory}/${name}`)) : undefined;
-      if (info === undefined || Date.now() - (info.mtime?.getTime() ?? Infinity) < ORPHAN_MS) continue;
+      // A time far in the future is from a clock that was wrong.
+      if (!info?.mtime || Math.abs(Date.now() - info.mtime.getTime()) < ORPHAN_MS) continue;
       this.#remove(part, name);
       count++;
     }
     return count;
   }
 
-  async removeEvents(kept: KeptIndex | undefined): Promise<void> {
+  async removeEvents(rules: readonly Rule[], kept: KeptIndex | undefined): Promise<void> {
     this.#shared = kept?.index;
     let index: EventIndex | undefined;
     try {
       index = await this.#timeSlice.waiting(this.#freshIndex());
-      await this.#removeFrom(index);
+      for (const [at, rule] of rules.entries()) {
+        if (hasLimit(rule)) await this.#applyRule(index, rule, rules.slice(0, at));
+      }
       if (this.#unrecorded !== undefined && !kept?.hasWarned) {
         if (kept !== undefined) kept.hasWarned = true;
         warn({
@@ -257,7 +297,10 @@ class Pruning {
       }
       if (this.#shared?.database.directory === undefined || this.#options.dryRun) return;
       fillReserve(this.#shared.database.directory);
-      await this.#record((shared) => shared.forgetOldTopics());
+      for (let hasMore = true; hasMore; await this.#looked()) {
+        hasMore = false;
+        await this.#record((shared) => hasMore = shared.forgetOldTopics());
+      }
     } catch (error) {
       if (!isDamaged(error)) throw error;
       this.#giveUpIndex();
@@ -320,74 +363,115 @@ class Pruning {
     this.#lacksIndex = true;
   }
 
-  /** Finds the key of the last event that is over `keep` or `maxBytes`, among those dated before a key. */
-  async #findExcess(index: EventIndex, now: string): Promise<{ readonly lastOver: string; readonly upTo: number }> {
-    const { keep = Infinity, maxBytes = Infinity } = this.#options;
-    // The totals and the rows must agree. Otherwise the events that another prune removes meanwhile would count twice.
-    using _snapshot = index.database.snapshot();
-    let { events, bytes, upTo } = index.totals();
-    for (const rows of pagesOf(index, now, upTo)) {
-      this.removed.ahead += rows.length;
+  /**
+   * Finds the events that exceed `keep` or `maxBytes`.
+   *
+   * If events dated in the future counted as the newest, they would push out all others. So the others count by date,
+   * without them. One dated in the future is in excess if it exceeds a limit together with those that arrived later.
+   *
+   * @param now the key from which on events are dated in the future
+   */
+  async #findExcess(own: RuleEvents, { keep = Infinity, maxBytes = Infinity }: Rule, now: string): Promise<Excess> {
+    const findLastOver = async (pages: Iterable<Row[]>, events: number, bytes: number) => {
+      let last: Row | undefined;
+      for (const rows of pages) {
+        for (const row of rows) {
+          if (events <= keep && bytes <= maxBytes) return last;
+          last = row;
+          events--;
+          bytes -= row.bytes;
+        }
+        await this.#looked();
+      }
+      return last;
+    };
+    let { events, bytes } = own;
+    for (const rows of own.byDate(now)) {
+      events -= rows.length;
       for (const row of rows) bytes -= row.bytes;
       await this.#looked();
     }
-    this.total = events -= this.removed.ahead;
-    let lastOver = "";
-    for (const rows of pagesOf(index, "", upTo)) {
-      for (const row of rows) {
-        if (row.key >= now || (events <= keep && bytes <= maxBytes)) return { lastOver, upTo };
-        lastOver = row.key;
-        events--;
-        bytes -= row.bytes;
-      }
-      await this.#looked();
-    }
-    return { lastOver, upTo };
+    const byDate = await findLastOver(own.byDate(""), events, bytes);
+    const byArrival = events < own.events ? await findLastOver(own.byArrival(), own.events, own.bytes) : undefined;
+    return { total: events, lastKey: byDate?.key ?? "", lastSeq: byArrival?.seq ?? 0 };
   }
 
-  async #removeFrom(index: EventIndex): Promise<void> {
-    const { olderThanMs, keep = Infinity, maxBytes = Infinity, keepLatest, force } = this.#options;
+  /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
+  *#selectBeyond(own: RuleEvents, { olderThanMs }: Rule, excess: Excess, now: string): Generator<Row | undefined> {
     const oldest = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
     const oldestKey = keyBefore(timeAt(oldest));
-    // If the events of a clock that is ahead counted as the newest, those of all other publishers would be removed.
-    const now = keyBefore(timeAt(Date.now() + 1));
-    const { lastOver, upTo } = await this.#findExcess(index, now);
-    const excess = olderThanMs === undefined && maxBytes === Infinity ? this.total - keep : undefined;
-
-    using opened = new DisposableStack();
-    let stays: ((row: Row) => "unfinished" | "latest" | undefined) | undefined;
-    for (const rows of pagesOf(index, "", upTo)) {
-      const slice: Row[] = [];
-      let isDone = false;
+    // An event that arrived before one that is too old is too old itself, whatever its date.
+    let lastOldSeq = 0;
+    present: for (const rows of own.byDate("")) {
       for (const row of rows) {
-        const isOver = row.key <= lastOver;
-        if ((isDone = row.key >= now || (!isOver && row.key >= oldestKey))) break;
-        if (!isOver && this.#isWrittenSince(row.name, oldest)) continue;
-        if (row.isRetained) {
-          // An event that clears a topic may go once the earlier ones are gone.
-          if (row.bytes === 0 && slice.length > 0) await this.#removeSlice(slice.splice(0), index, excess);
-          if (index.isInForce(row)) {
-            this.removed.retained++;
-            continue;
-          }
-        }
-        if (stays === undefined) {
-          const unfinished = opened.use(force ? undefined : await unfinishedEvents(this.#shared ?? index));
-          stays = (row) =>
-            keepLatest && index.isLatest(row) ? "latest" : unfinished?.has(row.name) ? "unfinished" : undefined;
-        }
-        const reason = stays(row);
-        if (reason === "unfinished") this.removed.unfinished++;
-        else if (reason === undefined) slice.push(row);
+        const isOver = row.key <= excess.lastKey;
+        if (row.key >= now || (!isOver && row.key >= oldestKey)) break present;
+        const age = isOver ? 0 : this.#readAge(row.name);
+        if (age > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
+        // A write far in the future is from a clock that was wrong. Then the date decides.
+        if (isOver || Math.abs(age) > (olderThanMs ?? Infinity)) yield row;
       }
-      if (slice.length > 0) await this.#removeSlice(slice, index, excess);
-      if (isDone) return;
-      await this.#looked();
+      yield undefined;
+    }
+    for (const rows of own.byDate(now)) {
+      for (const row of rows) {
+        const isOver = row.seq <= Math.max(excess.lastSeq, lastOldSeq);
+        if (isOver || (olderThanMs !== undefined && this.#readAge(row.name) > olderThanMs)) yield row;
+        else this.removed.ahead++;
+      }
+      yield undefined;
     }
   }
 
-  #isWrittenSince(name: string, time: number): boolean {
-    return (unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`))?.mtime?.getTime() ?? 0) >= time;
+  /** Returns the time since the last write to an event, in milliseconds; `Infinity` if it is missing. */
+  #readAge(name: string): number {
+    const written = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`))?.mtime;
+    return Date.now() - (written?.getTime() ?? -Infinity);
+  }
+
+  /** Removes the events of one rule that are beyond its limits, except for those that have to stay. */
+  async #applyRule(index: EventIndex, rule: Rule, earlier: readonly Rule[]): Promise<void> {
+    // The totals and the rows must agree. Otherwise the events that another prune removes meanwhile would count twice.
+    using snapshot = new DisposableStack();
+    snapshot.use(index.database.snapshot());
+    const own = await RuleEvents.count(index, rule, earlier, () => this.#looked());
+    const now = keyBefore(timeAt(Date.now() + 1));
+    const excess = await this.#findExcess(own, rule, now);
+    snapshot.dispose();
+
+    const before = this.removed.events;
+    const isCounted = rule.olderThanMs === undefined && rule.maxBytes === undefined && excess.total === own.events;
+    const expected = isCounted ? before + excess.total - (rule.keep ?? 0) : undefined;
+    const slice: Row[] = [];
+    const flush = () => slice.length > 0 ? this.#removeSlice(slice.splice(0), index, expected) : undefined;
+    using opened = new DisposableStack();
+    let stays: ((row: Row) => "unfinished" | "latest" | undefined) | undefined;
+    for (const row of this.#selectBeyond(own, rule, excess, now)) {
+      if (row === undefined || slice.length === SLICE) {
+        await flush();
+        await this.#looked();
+      }
+      if (row === undefined) continue;
+      if (row.isRetained) {
+        // An event that clears a topic may go once the earlier ones are gone.
+        if (row.bytes === 0) await flush();
+        if (index.isInForce(row)) {
+          this.removed.retained++;
+          continue;
+        }
+      }
+      if (stays === undefined) {
+        const { keepLatest } = rule;
+        const unfinished = opened.use(this.#options.force ? undefined : await unfinishedEvents(this.#shared ?? index));
+        stays = (row) =>
+          keepLatest && index.isLatest(row) ? "latest" : unfinished?.has(row.name) ? "unfinished" : undefined;
+      }
+      const reason = stays(row);
+      if (reason === "unfinished") this.removed.unfinished++;
+      else if (reason === undefined) slice.push(row);
+    }
+    await flush();
+    this.rules.push({ rule, total: excess.total, left: Math.max(0, excess.total - (this.removed.events - before)) });
   }
 
   /** Numbers some events, removes them, and records that. On a full disk, it does so with fewer at a time. */
@@ -485,7 +569,7 @@ class Pruning {
       const first = this.#parts.get(part) ?? info;
       if (!isSame(info, first)) throw new Error(`${this.#bus}/${part} has been replaced by another directory`);
       this.#parts.set(part, info);
-      Deno.removeSync(`${this.#bus}/${part}/${name}`, { recursive: part === "recurring" });
+      Deno.removeSync(`${this.#bus}/${part}/${name}`, { recursive: name.startsWith(UNFINISHED) });
       return true;
     }) ?? false;
   }
@@ -496,14 +580,5 @@ class Pruning {
     signal?.throwIfAborted();
     onProgress?.({ doing: "looking", done: ++this.#looks, total: undefined });
     return this.#timeSlice.turn();
-  }
-}
-
-/** Returns the stored events after a key and up to a number, by date. */
-function* pagesOf(index: EventIndex, key: string, upTo: number): Generator<Row[]> {
-  for (let after: string | undefined = key; after !== undefined;) {
-    const rows: Row[] = index.afterKey(after, { filters: [">"], upTo, removedAfter: ALL, limit: SLICE });
-    yield rows;
-    after = rows[SLICE - 1]?.key;
   }
 }

@@ -9,9 +9,12 @@
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { messageOf } from "../../../internal/errors.ts";
 import type { Timer } from "../../../bus/event/time.ts";
+import { Follower } from "../follower.ts";
+import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
 import { SETTLED_MS } from "../layout.ts";
 import { isBus } from "../presence.ts";
-import { type KeptIndex, type PruneLimits, pruneOnce, type PruneRun } from "./prune.ts";
+import { type KeptIndex, ORPHAN_MS, pruneKeys, pruneOnce, type RuleRun } from "./prune.ts";
+import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
 
 /** By how much a directory may exceed a limit while the rate of events does not change, as a share of the limit. */
 const TOLERANCE = 1 / 20;
@@ -45,12 +48,18 @@ const FIRST_COST_MS = 0.05;
 const MIN_WAIT_MS = 100;
 const MAX_WAIT_MS = 600_000;
 
+/** Minimum time between two removals of the keys whose two minutes have ended, in milliseconds. */
+const KEYS_WAIT_MS = 60_000;
+
 /** Time until the next try in milliseconds: if the bus is missing, and after an error. */
 const MISSING_WAIT_MS = 1000;
 const FAILURE_WAIT_MS = 5000;
 
+const UNFINISHED_STAY =
+  'some events beyond the limits stay, since work groups have not finished them; "ollie jobs" shows the groups';
+
 /** Limits and options of {@linkcode retain}. */
-export interface RetainOptions extends PruneLimits {
+export interface RetainOptions extends PrunePolicy {
   /** Receives messages for the operator, such as that events cannot be removed. The next attempt follows. */
   readonly log?: (message: string) => void;
 }
@@ -62,11 +71,12 @@ export interface Retention extends AsyncDisposable {
 }
 
 /**
- * Keeps a directory within limits until it is closed, as `--retain` of `ollie hub` does. It removes events when
+ * Keeps a directory within limits until it is closed, as `--retention` of `ollie hub` does. It removes events when
  * somewhat more are there than the limits allow, and waits for a directory that does not exist yet.
  *
  * @param directory the path of the bus
- * @param options the limits; without any, all events stay
+ * @param options the limits, or rules with limits; without any, all events stay
+ * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
  *
  * @example
  * ```ts
@@ -74,7 +84,8 @@ export interface Retention extends AsyncDisposable {
  *
  * const path = Deno.makeTempDirSync();
  * await using bus = new DirectoryBus(path);
- * await using _retention = retain(path, { keep: 100_000, olderThanMs: 7 * 24 * 3_600_000 });
+ * const rules = [{ filter: "sensor.>", keep: 50 }, { olderThanMs: 7 * 24 * 3_600_000 }];
+ * await using _retention = retain(path, { rules });
  * await bus.publish("color", "red");
  * ```
  */
@@ -84,15 +95,21 @@ export function retain(directory: string, options: RetainOptions): Retention {
 
 class DirectoryRetention implements Retention {
   readonly #bus: string;
-  readonly #limits: PruneLimits;
+  readonly #rules: readonly Rule[];
   readonly #log: (message: string) => void;
   readonly #stop = new AbortController();
   readonly #kept: KeptIndex = {};
   /** The current run; it does not reject. */
   #running: Promise<void>;
   #timer: Timer | undefined;
-  /** Number of events that the last run left, and when it began, on the clock of `performance.now()`. */
-  #last: { readonly left: number; readonly began: number } | undefined;
+  /** Keeps the index up to date, if the rules have filters. */
+  #follower: Follower | undefined;
+  /** When each task may run next, on the clock of `performance.now()`. */
+  readonly #due = { events: 0, orphans: 0, keys: 0, deliveries: 0 };
+  /** Whether `deliveries/` may have keys that count no more. */
+  #hasStaleDeliveries = false;
+  /** The counts of the last run, when it began, and the time from its end to the next one. */
+  #last: { readonly rules: readonly RuleRun[]; readonly began: number; readonly wait: number } | undefined;
   /**
    * Modification time of the directory before that run, in milliseconds since 1970; `undefined` if a later change may
    * have the same time.
@@ -100,12 +117,14 @@ class DirectoryRetention implements Retention {
   #settled: number | undefined;
   /** Cost of a look at an event, in milliseconds. */
   #cost = FIRST_COST_MS;
+  /** Whether the last run left events that work groups have not finished. */
+  #hasUnfinished = false;
   /** The last message in the log, which is not repeated. */
   #complaint: string | undefined;
 
-  constructor(bus: string, { log = () => {}, ...limits }: RetainOptions) {
+  constructor(bus: string, { log = () => {}, ...policy }: RetainOptions) {
     this.#bus = bus;
-    this.#limits = limits;
+    this.#rules = listRules(policy);
     this.#log = log;
     this.#running = this.#run();
   }
@@ -113,7 +132,9 @@ class DirectoryRetention implements Retention {
   async close(): Promise<void> {
     this.#stop.abort();
     clearTimeout(this.#timer);
+    this.#follower?.rest();
     await this.#running;
+    await this.#follower?.close();
     this.#kept.index?.database.close();
   }
 
@@ -124,21 +145,41 @@ class DirectoryRetention implements Retention {
   async #run(): Promise<void> {
     let wait = MISSING_WAIT_MS;
     try {
-      if (isBus(this.#bus)) wait = await this.#prune();
+      if (isBus(this.#bus)) wait = await this.#runDueTasks();
+      else this.#hasUnfinished = false;
+      if (this.#hasUnfinished) this.#logLine(`${this.#bus}: ${UNFINISHED_STAY}`);
       else this.#complaint = undefined;
     } catch (error) {
       this.#logLine(messageOf(error));
       wait = FAILURE_WAIT_MS;
       this.#settled = undefined;
     }
-    if (!this.#stop.signal.aborted) this.#later(wait);
+    if (this.#stop.signal.aborted) return;
+    this.#timer = setTimeout(() => this.#running = this.#run(), Math.max(MIN_WAIT_MS, wait));
   }
 
-  #later(wait: number): void {
-    this.#timer = setTimeout(() => {
-      if (this.#mayBeDue()) this.#running = this.#run();
-      else this.#later(wait);
-    }, Math.max(MIN_WAIT_MS, Math.min(MAX_WAIT_MS, wait)));
+  /** Removes events, orphans and keys, each at its own pace. Returns the time until the next task, in milliseconds. */
+  async #runDueTasks(): Promise<number> {
+    const due = this.#due;
+    const { signal } = this.#stop;
+    if (performance.now() >= due.events) {
+      const removesOrphans = performance.now() >= due.orphans;
+      if (removesOrphans || this.#mayBeDue()) await this.#prune(removesOrphans);
+      if (removesOrphans) due.orphans = performance.now() + ORPHAN_MS;
+      due.events = performance.now() + Math.min(MAX_WAIT_MS, this.#last?.wait ?? 0);
+    }
+    if (this.#hasStaleDeliveries && performance.now() >= due.deliveries) {
+      const began = performance.now();
+      const removed = await pruneKeys(this.#bus, "days", signal);
+      this.#hasStaleDeliveries = false;
+      // This reads each key, which is in vain if the removed events were not webhooks.
+      due.deliveries = performance.now() + (performance.now() - began) * (removed > 0 ? 1 : SHARE);
+    }
+    if (performance.now() >= due.keys) {
+      await pruneKeys(this.#bus, "minutes", signal);
+      due.keys = performance.now() + KEYS_WAIT_MS;
+    }
+    return Math.min(due.events, due.keys, this.#hasStaleDeliveries ? due.deliveries : Infinity) - performance.now();
   }
 
   /** Whether events may be over a limit: new ones, or some that are too old by now. */
@@ -152,37 +193,51 @@ class DirectoryRetention implements Retention {
     return unlessMissing(() => Deno.statSync(`${this.#bus}/events`))?.mtime?.getTime();
   }
 
-  /** Prunes the directory. Returns the time until the next run, in milliseconds. */
-  async #prune(): Promise<number> {
+  /** Prunes the events, and plans the next run. */
+  async #prune(removesOrphans: boolean): Promise<void> {
+    if (this.#rules.some(({ filters }) => !filters.includes(">"))) await this.#follow();
     const changed = this.#changed();
-    this.#settled = changed !== undefined && Date.now() - changed > SETTLED_MS ? changed : undefined;
+    this.#settled = changed !== undefined && Math.abs(Date.now() - changed) > SETTLED_MS ? changed : undefined;
     const began = performance.now();
-    const run = await pruneOnce(this.#bus, { ...this.#limits, signal: this.#stop.signal }, this.#kept);
-    if (run.unfinished === 0) this.#complaint = undefined;
-    else {
-      this.#logLine(
-        `${this.#bus}: some events beyond the limits stay, since work groups have not finished them; "ollie jobs" shows the groups`,
-      );
-    }
-    const size = run.left + run.events + 1;
-    this.#cost = Math.min(this.#cost * DEARER, run.looked / size);
-    const { planned, latest } = this.#untilTooMany(run, began);
-    const took = this.#cost * size;
+    const options = { skipsOrphans: !removesOrphans, signal: this.#stop.signal };
+    const { removed, rules, looked } = await pruneOnce(this.#bus, this.#rules, options, this.#kept);
+    this.#hasStaleDeliveries ||= removesOrphans || removed.events > 0;
+    this.#hasUnfinished = removed.unfinished > 0;
+    const size = rules.reduce((sum, { total }) => sum + total, 1);
+    this.#cost = Math.min(this.#cost * DEARER, looked / size);
+    const times = rules.map((run, at) => this.#untilTooMany(run, this.#last?.rules[at], began));
+    const planned = Math.min(...times.map(({ planned }) => planned));
+    const latest = Math.min(...times.map(({ latest }) => latest));
+    // The first run may have had a backlog, so its time says nothing about the next one.
+    const took = this.#last === undefined ? 0 : this.#cost * size;
     const rest = Math.max(took * URGENT_SHARE, Math.min(took * SHARE, latest));
-    const wait = Math.max(rest, Math.min(this.#agePeriod, planned));
-    this.#last = { left: run.left, began };
-    return wait;
+    this.#last = { rules, began, wait: Math.max(rest, Math.min(this.#agePeriod, planned)) };
+  }
+
+  /** Watches the directory. Otherwise each run for a busy topic would list the events of all other topics. */
+  async #follow(): Promise<void> {
+    if (sharedIndexPath(this.#bus) === undefined) return;
+    this.#follower ??= new Follower(this.#bus, {
+      open: async () => await trySharedIndex(this.#bus) ?? indexInMemory(this.#bus),
+      isHeard: () => false,
+      arrived: () => {},
+      replaced: () => {},
+      // The next run follows again, and reports the error.
+      failed: () => this.#follower?.rest(),
+    });
+    this.#follower.follow();
+    await this.#follower.update();
   }
 
   /**
-   * Returns the time until too many events are over a limit, in milliseconds, if their rate does not change. `latest`
-   * is the time until there are as many as in a burst.
+   * Returns the time until too many events are over a limit of a rule, in milliseconds, if their rate does not change.
+   * `latest` is the time until there are as many as in a burst.
    */
-  #untilTooMany({ events, left }: PruneRun, began: number): { planned: number; latest: number } {
-    const { keep, maxBytes } = this.#limits;
+  #untilTooMany(run: RuleRun, last: RuleRun | undefined, began: number): { planned: number; latest: number } {
+    const { rule: { keep, maxBytes }, total, left } = run;
     if (keep === undefined && maxBytes === undefined) return { planned: Infinity, latest: Infinity };
-    if (this.#last === undefined) return { planned: 0, latest: Infinity };
-    const rate = Math.max(0, left + events - this.#last.left) / (began - this.#last.began);
+    if (this.#last === undefined || last === undefined) return { planned: 0, latest: Infinity };
+    const rate = Math.max(0, total - last.left) / (began - this.#last.began);
     // The number of events that fit in a number of bytes is not known.
     const room = keep === undefined || maxBytes !== undefined ? 1 : Math.max(1, keep - left);
     const burst = room + left * BURST_TOLERANCE;
@@ -194,7 +249,7 @@ class DirectoryRetention implements Retention {
 
   /** Time between two looks for events that are too old, in milliseconds. */
   get #agePeriod(): number {
-    return (this.#limits.olderThanMs ?? Infinity) * TOLERANCE;
+    return Math.min(...this.#rules.map(({ olderThanMs = Infinity }) => olderThanMs)) * TOLERANCE;
   }
 
   #logLine(message: string): void {

@@ -7,17 +7,20 @@
  * key never outlives its event: without the newline, `events/` shows how far the process came before a kill or a power
  * cut.
  *
+ * An id that lasts for days counts only while its event is stored. So the limits of a directory bound these files, too.
+ *
  * @module
  */
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
 import { formatTime, millisecondsOf } from "../../../bus/event/time.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
-import { openLockFile, readLocked } from "../../../internal/files/locked_file.ts";
+import { openLocked, openLockFile, readLocked } from "../../../internal/files/locked_file.ts";
 import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
+import { isSame, readPlainText } from "../../../internal/files/plain_file.ts";
 import { createFile, inheritPermissions, syncPath } from "../../../internal/files/writer.ts";
-import { timeOf } from "../name.ts";
-import { makePart } from "../layout.ts";
+import { isEventName, timeOf } from "../name.ts";
+import { checkPart, makePart } from "../layout.ts";
 
 /** The directory of each window, and the form of the time that names a period between two removals of old files. */
 const WINDOWS = {
@@ -25,9 +28,10 @@ const WINDOWS = {
   days: { part: "deliveries", period: "2026-05-08T12" },
 } as const;
 
-type Window = keyof typeof WINDOWS;
+/** How long an id is remembered. */
+export type Window = keyof typeof WINDOWS;
 
-/** How long a file stays after its window has ended, in milliseconds. A publisher may still have it open. */
+/** How long a file stays after its window has ended, in milliseconds. The clocks of publishers may differ. */
 const SPARE_MS = 120_000;
 
 /** Maximum bytes of a file: a name and a newline. */
@@ -36,16 +40,19 @@ const MAX_BYTES = 256;
 /** Maximum time to wait for another publisher with the same id, in milliseconds. It has to sync twice. */
 const LOCK_WAIT_MS = 10_000;
 
+/** Number of stale files that are removed after one sync. */
+const BATCH = 1000;
+
 /** The locked file of one deduplication id. */
 export class IdempotencyKey implements Disposable {
   readonly #file: Deno.FsFile;
   readonly #directory: string;
-  readonly #windowMs: number;
+  readonly #window: Window;
 
   private constructor(file: Deno.FsFile, directory: string, window: Window) {
     this.#file = file;
     this.#directory = directory;
-    this.#windowMs = 1000 * WINDOW_SECONDS[window];
+    this.#window = window;
   }
 
   /**
@@ -77,7 +84,8 @@ export class IdempotencyKey implements Disposable {
     const [name, ...rest] = text.replaceAll("\0", "").split("\n");
     const age = millisecondsOf(formatTime(now)) - millisecondsOf(timeOf(name));
     // The age is NaN if the file is new, or does not hold a name.
-    return Math.abs(age) < this.#windowMs && (rest.length > 0 || isPublished(name)) ? name : undefined;
+    if (!(Math.abs(age) < 1000 * WINDOW_SECONDS[this.#window])) return undefined;
+    return (this.#window === "minutes" && rest.length > 0) || isPublished(name) ? name : undefined;
   }
 
   /** Records the name of an event that is about to be published. */
@@ -92,7 +100,7 @@ export class IdempotencyKey implements Disposable {
     await Promise.all([this.#file.sync(), syncPath(this.#directory)]);
   }
 
-  /** Records that the event is stored, so that the key still counts after prune has removed the event. */
+  /** Records that the event is stored, so that a missing event means one that has been removed. */
   async commit(sync: boolean): Promise<void> {
     if (!readLocked(this.#file).includes("\n")) writeAllSync(this.#file, "\n");
     if (sync) await this.#file.syncData();
@@ -123,16 +131,81 @@ function create(path: string): boolean {
  */
 export async function removeOldKeys(bus: string, window: Window = "minutes"): Promise<void> {
   const { part, period } = WINDOWS[window];
-  const directory = `${bus}/${part}`;
-  const keptMs = 1000 * WINDOW_SECONDS[window] + SPARE_MS;
   try {
-    if (!create(`${directory}/${new Date().toISOString().slice(0, period.length)}`)) return;
-    for await (const { name } of Deno.readDir(directory)) {
-      const modified = unlessMissing(() => Deno.lstatSync(`${directory}/${name}`))?.mtime?.getTime() ?? Infinity;
-      if (Date.now() - modified > keptMs) Deno.removeSync(`${directory}/${name}`);
-      if (isTurnOver()) await yieldToEventLoop();
+    if (create(`${bus}/${part}/${new Date().toISOString().slice(0, period.length)}`)) {
+      await removeStaleKeys(bus, window);
     }
   } catch {
-    // The event has been published. Other users' files may stay: their publishers or prune remove them.
+    // The event has been published, and prune removes the files, too.
+  }
+}
+
+/**
+ * Removes the files whose window has ended, and those in `deliveries/` whose events have been removed. A file that a
+ * publisher has locked stays, and so does one that this user may not remove.
+ *
+ * @param bus the directory of the bus
+ * @param window the window whose files to look at
+ * @param signal stops early when aborted
+ * @returns the number of removed files
+ * @throws {Error} If their directory cannot be read, or is a link.
+ */
+export async function removeStaleKeys(bus: string, window: Window, signal?: AbortSignal): Promise<number> {
+  const { part } = WINDOWS[window];
+  const directory = unlessMissing(() => checkPart(bus, part));
+  if (directory === undefined) return 0;
+  const keptMs = 1000 * WINDOW_SECONDS[window] + SPARE_MS;
+  const isStale = (path: string) => {
+    // A time far in the future is from a clock that was wrong.
+    const isExpired = Math.abs(Date.now() - (readModified(path) ?? Date.now())) > keptMs;
+    return isExpired || (window === "days" && hasLostEvent(bus, path));
+  };
+  const stale: string[] = [];
+  let removed = 0;
+  const flush = async () => {
+    // A power cut must not bring back an event without its key.
+    if (window === "days" && stale.length > 0) await syncPath(`${bus}/events`);
+    for (const path of stale.splice(0)) {
+      if (!isSame(checkPart(bus, part), directory)) throw new Error(`${bus}/${part} has been replaced`);
+      if (await removeIfStale(path, isStale)) removed++;
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+  };
+  for await (const { name } of Deno.readDir(`${bus}/${part}`)) {
+    if (signal?.aborted) break;
+    const path = `${bus}/${part}/${name}`;
+    if (isStale(path)) stale.push(path);
+    if (stale.length === BATCH) await flush();
+    if (isTurnOver()) await yieldToEventLoop();
+  }
+  await flush();
+  return removed;
+}
+
+function readModified(path: string): number | undefined {
+  return unlessMissing(() => Deno.lstatSync(path))?.mtime?.getTime();
+}
+
+/** Whether the event of a key was stored, and is not any more. */
+function hasLostEvent(bus: string, path: string): boolean {
+  try {
+    const [name, ...rest] = readPlainText(path, MAX_BYTES).split("\n");
+    return rest.length > 0 && isEventName(name) && readModified(`${bus}/events/${name}`) === undefined;
+  } catch {
+    // It is not a key that this user may read. It goes when its window ends.
+    return false;
+  }
+}
+
+/** Removes a file, unless a publisher has locked or renewed it. One that waits for the lock creates another file. */
+async function removeIfStale(path: string, isStale: (path: string) => boolean): Promise<boolean> {
+  try {
+    // Publishers lock only the keys, and other users may not open the marker of a period.
+    using _lock = /\/[0-9a-f]{32}$/.test(path) && Deno.lstatSync(path).isFile ? await openLocked(path, 0) : undefined;
+    if (!isStale(path)) return false;
+    Deno.removeSync(path);
+    return true;
+  } catch {
+    return false;
   }
 }

@@ -13,7 +13,7 @@ import { type GivenOptions, HELP_OPTION, parseArgs, printHelp } from "../../opti
 import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { readOptionFile } from "../../options/file.ts";
-import { RETAIN_OPTION } from "../../options/limits.ts";
+import { RETENTION_OPTION } from "../../options/limits.ts";
 import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { parseListen, parseListenPort, parseMode } from "../../options/network.ts";
 import { parseBytes, parseCount } from "../../options/quantity.ts";
@@ -90,7 +90,7 @@ const options = {
   "max-message": { value: "BYTES", help: "refuse events longer than BYTES (default: 1M)" },
   "max-subscriptions": { value: "N", help: "accept at most N filters a connection (default: 10000)" },
   ...IROH_OPTIONS,
-  ...RETAIN_OPTION,
+  ...RETENTION_OPTION,
   ...NO_SYNC_OPTION,
   ...LOG_OPTION,
   verbose: { short: "v", help: "report connections and refused requests on standard error" },

@@ -11,7 +11,8 @@ function privateReader() {
   const [path, cursor] = [`${directory.path}/bus`, `${directory.path}/cursor`];
   Deno.mkdirSync(`${cursor}.index`, { mode: 0o700 });
   make(path, []);
-  const resume = async () => (await readStored(path, { cursor })).map((id) => id.startsWith("gap") ? "gap" : id);
+  const resume = async (filter?: string) =>
+    (await readStored(path, { cursor }, filter)).map((id) => id.startsWith("gap") ? "gap" : id);
   return { ...directory, path, resume };
 }
 
@@ -58,9 +59,39 @@ Deno.test("a private index reports a missed event after the clock was set back",
   make(reader.path, [nameAt(1)]);
   await reader.resume();
   await prune(reader.path, { keep: 0 });
-  const record = JSON.parse(Deno.readTextFileSync(`${reader.path}/pruned`));
-  Deno.writeTextFileSync(`${reader.path}/pruned`, JSON.stringify({ ...record, time: record.time + 86_400_000 }));
+  const [record] = JSON.parse(Deno.readTextFileSync(`${reader.path}/pruned`));
+  Deno.writeTextFileSync(`${reader.path}/pruned`, JSON.stringify([{ ...record, time: record.time + 86_400_000 }]));
   make(reader.path, [nameAt(2)]);
   await prune(reader.path, { keep: 0 });
   assert.deepEqual(await reader.resume(), ["gap"]);
+});
+
+for (const [filter, expected] of [["alerts.>", [nameAt(1, "alerts.a")]], ["sensor.>", ["gap"]]] as const) {
+  Deno.test(`a private index reports a gap to ${filter} only when its topics were pruned`, async () => {
+    using reader = privateReader();
+    await reader.resume(filter);
+    make(reader.path, [nameAt(1, "alerts.a"), nameAt(2, "sensor.a"), nameAt(3, "other")]);
+    for (const pruned of ["sensor.>", "other"]) await prune(reader.path, { filter: pruned, keep: 0 });
+    assert.deepEqual([await reader.resume(filter), await reader.resume(filter)], [expected, []]);
+  });
+}
+
+Deno.test("a private index reports a gap when more topics were pruned than have a record", async () => {
+  using reader = privateReader();
+  await reader.resume("n0");
+  make(reader.path, Array.from({ length: 520 }, (_, i) => nameAt(i, `n${i}`)));
+  await prune(reader.path, { keep: 0 });
+  assert.deepEqual([await reader.resume("n0"), await reader.resume("n0")], [["gap"], []]);
+});
+
+Deno.test("a new index reports a gap in its place when older events of another topic stay", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const [first, removed, last] = [nameAt(1, "alerts"), nameAt(2, "sensor"), nameAt(3, "alerts")];
+  make(path, [first, removed, last]);
+  await prune(path, { filter: "sensor", keep: 0 });
+  Deno.removeSync(`${path}/index`, { recursive: true });
+  assert.deepEqual(await readStored(path, { from: { after: first } }), [`gap ${removed}`, last]);
+  assert.deepEqual(await readStored(path, { from: { after: removed } }), [last]);
+  assert.deepEqual(await readStored(path, { from: { after: last } }), []);
 });

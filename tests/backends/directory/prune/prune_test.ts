@@ -64,18 +64,18 @@ Deno.test("prune keeps the newest events, whether they are from one second or fr
   }
 });
 
-Deno.test("prune removes neither events dated in the future nor files that are not events", async () => {
+Deno.test("prune removes neither the last event dated in the future nor files that are not events", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
-  const events = [nameAt(0), nameAt(1), nameAt(2)];
-  const ahead = ["2999-01-01T00:00:00,000000000+00:00_n", "2999-01-01T00:00:01,000000000+00:00_n"];
+  const events = [nameAt(0), nameAt(1), nameAt(2), "2999-01-01T00:00:00,000000000+00:00_n"];
+  const ahead = ["2999-01-01T00:00:01,000000000+00:00_n"];
   make(path, [...events, "README", ...ahead]);
   Deno.mkdirSync(`${path}/events/${nameAt(3)}`);
   new Deno.Command("mkfifo", { args: [`${path}/events/${nameAt(4)}`] }).outputSync();
   new Deno.Command("bash", { args: ["-c", `touch "$1/${nameAt(5)}"$'\\xff'`, "-", `${path}/events`] }).outputSync();
   const others = namesIn(path).filter((name) => !events.includes(name));
   const { events: count, ahead: left } = await prune(path, { keep: 1, olderThanMs: HOUR_MS });
-  assert.deepEqual([count, left], [3, 2]);
+  assert.deepEqual([count, left], [4, 1]);
   assert.deepEqual(namesIn(path), others);
 });
 
@@ -96,13 +96,13 @@ Deno.test("prune removes files in tmp/ after an hour", async () => {
   const { path } = directory;
   make(path, [nameAt(0)]);
   Deno.mkdirSync(`${path}/tmp/directory`, { recursive: true });
-  for (const [name, age] of [["old", 61], [nameAt(0), 62], ["young", 59], ["ahead", -100]] as const) {
+  for (const [name, age] of [["old", 61], [nameAt(0), 62], ["young", 59], ["ahead", -59], ["wrong", -61]] as const) {
     Deno.writeTextFileSync(`${path}/tmp/${name}`, "x");
     const time = new Date(Date.now() - age * 60_000);
     Deno.utimeSync(`${path}/tmp/${name}`, time, time);
   }
-  assert.equal((await prune(path, { dryRun: true })).orphans, 2);
-  assert.equal((await prune(path, { olderThanMs: 1e12 })).orphans, 2);
+  assert.equal((await prune(path, { dryRun: true })).orphans, 3);
+  assert.equal((await prune(path, { olderThanMs: 1e12 })).orphans, 3);
   assert.deepEqual(Array.from(Deno.readDirSync(`${path}/tmp`), ({ name }) => name).sort(), [
     "ahead",
     "directory",

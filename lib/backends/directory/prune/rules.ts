@@ -1,0 +1,152 @@
+/**
+ * The rules that decide which limits apply to an event, and the stored events of each rule.
+ *
+ * The first rule that matches a topic applies to it. So the rules divide the topics, and the index can count and read
+ * the events of one rule without those of the others.
+ *
+ * @module
+ */
+import { compileFilters, filterCovers, filterList } from "../../../filter/filter.ts";
+import type { EventIndex, Query, Row } from "../index/event_index.ts";
+
+/** Limits of a directory. An event over any of them is removed, unless it is the retained one of its topic. */
+export interface PruneLimits {
+  /**
+   * Maximum age of an event in milliseconds. Both the date in its name and the time of the last write to its file must
+   * be older. So a new event of a publisher whose clock is behind stays.
+   */
+  readonly olderThanMs?: number;
+  /** Maximum number of events. The newest stay. */
+  readonly keep?: number;
+  /** Maximum bytes of all payloads together. The newest events stay. */
+  readonly maxBytes?: number;
+  /** Whether the last event of each topic stays, even beyond the limits. `@default {false}` */
+  readonly keepLatest?: boolean;
+}
+
+/** Limits for some topics. They count only the events to which the rule applies. Without a limit, these all stay. */
+export interface PruneRule extends PruneLimits {
+  /** One filter or several. `@default {">"}` */
+  readonly filter?: string | readonly string[];
+}
+
+/** One rule, or several. The first rule that matches an event applies, and an event that no rule matches stays. */
+export interface PrunePolicy extends PruneRule {
+  /** Rules in their order. Limits beside this list are one more rule, after these. */
+  readonly rules?: readonly PruneRule[];
+}
+
+/** A rule whose filters have been checked. */
+export interface Rule extends PruneLimits {
+  readonly filters: readonly string[];
+}
+
+/** Number of events that are read from the index and removed at once. */
+export const SLICE = 256;
+
+/** Each page of rows takes a search in each topic of a rule. Larger pages bound the searches for each row to this. */
+const MAX_SEARCHES_PER_ROW = 16;
+
+/** Whether a rule can remove events. */
+export function hasLimit({ olderThanMs, keep, maxBytes }: PruneLimits): boolean {
+  return (olderThanMs ?? keep ?? maxBytes) !== undefined;
+}
+
+/**
+ * Returns the rules of a policy in their order.
+ *
+ * @throws {FilterError} If a filter is invalid.
+ * @throws {RangeError} If a rule can never apply.
+ */
+export function listRules(policy: PrunePolicy): Rule[] {
+  const rules: Rule[] = [];
+  for (const rule of [...policy.rules ?? [], ...hasLimit(policy) ? [policy] : []]) {
+    const { filter = ">", olderThanMs, keep, maxBytes, keepLatest } = rule;
+    const filters = filterList(filter);
+    const earlier = rules.flatMap(({ filters }) => filters);
+    if (filters.length > 0 && filters.every((narrow) => earlier.some((wide) => filterCovers(wide, narrow)))) {
+      throw new RangeError(
+        `cannot use the rule for ${JSON.stringify(filters.join(" "))}: earlier rules match all of its events; ` +
+          "put it before them, or join their limits in one rule",
+      );
+    }
+    rules.push({ filters, olderThanMs, keep, maxBytes, keepLatest });
+  }
+  return rules;
+}
+
+/** The events to which one rule applies, as an index had them at one moment. */
+export class RuleEvents {
+  /** Their number. */
+  events = 0;
+  /** Bytes of their payloads. */
+  bytes = 0;
+  readonly #index: EventIndex;
+  readonly #upTo: number;
+  readonly #applies: (topic: string) => boolean;
+  /** The ids of their topics; `undefined` if it is faster to read the rows of all topics. */
+  #topics: number[] | undefined;
+
+  private constructor(index: EventIndex, upTo: number, applies: (topic: string) => boolean) {
+    this.#index = index;
+    this.#upTo = upTo;
+    this.#applies = applies;
+  }
+
+  /**
+   * Counts the events of a rule. Call it in a snapshot of the index.
+   *
+   * @param earlier the rules before it
+   * @param rest is awaited after each piece of work
+   */
+  static async count(
+    index: EventIndex,
+    rule: Rule,
+    earlier: readonly Rule[],
+    rest: () => unknown,
+  ): Promise<RuleEvents> {
+    const matches = compileFilters(rule.filters);
+    const isTaken = compileFilters(earlier.flatMap(({ filters }) => filters));
+    const all = index.totals();
+    const own = new RuleEvents(index, all.upTo, (topic) => matches(topic) && !isTaken(topic));
+    if (earlier.length === 0 && rule.filters.includes(">")) {
+      own.events = all.events;
+      own.bytes = all.bytes;
+      return own;
+    }
+    const ids: number[] = [];
+    for (const topics of index.countTopics(SLICE)) {
+      for (const { id, topic, events, bytes } of topics) {
+        if (!own.#applies(topic)) continue;
+        ids.push(id);
+        own.events += events;
+        own.bytes += bytes;
+      }
+      await rest();
+    }
+    if (ids.length <= all.events - own.events) own.#topics = ids;
+    return own;
+  }
+
+  /** Returns the events after a key, by date and in pages. */
+  byDate(key: string): Generator<Row[]> {
+    return this.#readPages((last, query) => this.#index.afterKey(last?.key ?? key, query));
+  }
+
+  /** Returns the events in order of arrival, in pages. */
+  byArrival(): Generator<Row[]> {
+    return this.#readPages((last, query) => this.#index.afterSeq(last?.seq ?? 0, query));
+  }
+
+  *#readPages(read: (last: Row | undefined, query: Query) => Row[]): Generator<Row[]> {
+    const topics = this.#topics;
+    const limit = Math.max(SLICE, Math.ceil((topics?.length ?? 0) / MAX_SEARCHES_PER_ROW));
+    const query = { filters: [">"], topics, upTo: this.#upTo, removedAfter: Number.MAX_SAFE_INTEGER, limit };
+    let last: Row | undefined;
+    do {
+      const rows = read(last, query);
+      yield rows.filter(({ topic }) => topic !== undefined && this.#applies(topic));
+      last = rows[limit - 1];
+    } while (last !== undefined);
+  }
+}

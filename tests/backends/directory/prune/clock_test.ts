@@ -1,0 +1,57 @@
+/** Prune after a clock was ahead. */
+import assert from "node:assert/strict";
+import { DirectoryBus, prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
+import { formatName, timeOf } from "../../../../lib/backends/directory/name.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+import { make, nameAt, namesIn } from "../bus_files.ts";
+
+const YEAR_MS = 365 * 86_400_000;
+const AHEAD = [0, 1, 2].map((i) => formatName(BigInt(Date.now() + YEAR_MS + i) * 1_000_000n, "n"));
+const PRESENT = [0, 1, 2].map((i) => nameAt(i));
+
+/** Lets some batches of events arrive in their order, and returns those that prune leaves. */
+async function pruneAfter(batches: readonly string[][], limits: PruneLimits): Promise<string[]> {
+  using directory = temporaryDirectory();
+  for (const batch of batches) {
+    make(directory.path, batch, "x");
+    await prune(directory.path, {});
+  }
+  await prune(directory.path, limits);
+  return namesIn(directory.path);
+}
+
+Deno.test("prune removes events dated in the future when later arrivals fill the limit", async () => {
+  assert.deepEqual(await pruneAfter([AHEAD, PRESENT], { keep: 4 }), [...PRESENT, AHEAD[2]]);
+  assert.deepEqual(await pruneAfter([AHEAD, PRESENT], { maxBytes: 2 }), PRESENT.slice(1));
+  assert.deepEqual(await pruneAfter([AHEAD], { keep: 1 }), [AHEAD[2]]);
+});
+
+Deno.test("prune keeps the present events when those dated in the future have later numbers", async () => {
+  assert.deepEqual(await pruneAfter([PRESENT, AHEAD], { keep: 2 }), [...PRESENT.slice(1), ...AHEAD.slice(1)]);
+});
+
+Deno.test("prune removes an event dated in the future when a later arrival is too old", async () => {
+  assert.deepEqual(await pruneAfter([[AHEAD[0]], PRESENT, [AHEAD[1]]], { olderThanMs: 1000 }), [AHEAD[1]]);
+});
+
+Deno.test("prune goes by the date or the write of an event when the other is in the future", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  make(path, [PRESENT[0], ...AHEAD]);
+  Deno.utimeSync(`${path}/events/${PRESENT[0]}`, 0, new Date(Date.now() + YEAR_MS));
+  Deno.utimeSync(`${path}/events/${AHEAD[0]}`, 0, 0);
+  Deno.utimeSync(`${path}/events/${AHEAD[1]}`, 0, new Date());
+  await prune(path, { olderThanMs: 3_600_000 });
+  assert.deepEqual(namesIn(path), AHEAD.slice(1));
+});
+
+Deno.test("the summary names the last arrival as pruned when an earlier one was dated in the future", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  for (const name of [AHEAD[0], nameAt(0, "other")]) {
+    make(path, [name]);
+    await prune(path, { keep: 0 });
+  }
+  await using bus = new DirectoryBus(path);
+  assert.equal((await bus.summary()).pruned, timeOf(nameAt(0)));
+});
