@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { formatJson } from "../internal/text/json.ts";
 import type { EventHead, EventParts } from "./event/event.ts";
 import { increasing, systemClock, type Timer } from "./event/time.ts";
 
@@ -16,7 +17,7 @@ export interface DelayedEvent extends EventHead {
 
 /** Formats an event as `ollie later --json` and a hub do. */
 export function jsonOfDelayed({ id, time, topic, cron, timeZone: tz }: DelayedEvent): string {
-  return JSON.stringify({ id, time, topic, cron, tz });
+  return formatJson({ id, time, topic, cron, tz });
 }
 
 /** Compares events by the time when they are due, and then by id. */

@@ -44,11 +44,14 @@ const LOG_MS = 100;
 /** Joins two pieces of output, and keeps the end without a hole in it. */
 export function joinOutput(first: JobOutput, second: JobOutput): JobOutput {
   const whole = second.skipped > 0 ? second.text : first.text + second.text;
-  const end = whole.slice(-MAX_OUTPUT);
-  // The cut may have split a surrogate pair.
-  const text = end.length < whole.length ? end.replace(/^[\udc00-\udfff]/, "") : end;
+  const text = keepEnd(whole, MAX_OUTPUT);
   const total = first.skipped + first.text.length + second.skipped + second.text.length;
   return { text, skipped: total - text.length };
+}
+
+/** Returns the last characters of a text, without the half of a surrogate pair that the cut has split. */
+function keepEnd(text: string, characters: number): string {
+  return text.length <= characters ? text : text.slice(-characters).replace(/^[\udc00-\udfff]/, "");
 }
 
 /** The output of an attempt that has logged nothing. */
@@ -274,7 +277,7 @@ export class Job extends BusEvent {
 
 /** Returns the end of a reason. Groups keep it for days, and it may be a part of a client's request. */
 function endOf(reason: string | undefined): string | undefined {
-  return reason === undefined ? undefined : ownText(reason.slice(-MAX_REASON));
+  return reason === undefined ? undefined : ownText(keepEnd(reason, MAX_REASON));
 }
 
 /**

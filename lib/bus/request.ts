@@ -131,7 +131,7 @@ export async function reply(
   if (!topic?.startsWith(REPLY_PREFIX)) return false;
   // A header takes no control characters, and no spaces at its ends.
   // deno-lint-ignore no-control-regex
-  const reason = error?.replace(/[\0-\x1f\x7f]+/g, " ").slice(0, MAX_REASON).trim();
+  const reason = error?.replace(/[\0-\x1f\x7f]+/g, " ").slice(0, MAX_REASON).toWellFormed().trim();
   await bus.publish(topic, payload, reason === undefined ? {} : { headers: { [REPLY_ERROR]: reason } });
   return true;
 }

@@ -7,6 +7,7 @@
  */
 import type { EventHeaders } from "../bus/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../bus/event/headers.ts";
+import { payloadBytes } from "../bus/event/payload.ts";
 import { strictTextOf } from "../internal/bytes.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import { parsePlainJson } from "../internal/text/json.ts";
@@ -120,7 +121,7 @@ export function readJsonMessage(request: Request, body: Uint8Array): NtfyEvent {
   }
   const topic = stringOf(members.get("topic") ?? "");
   if (topic === "") throw new Refusal("topic", "the topic is missing; add it to the JSON");
-  return readMessage(request, topic, utf8.encode(stringOf(members.get("message") ?? "") || NO_TEXT), given);
+  return readMessage(request, topic, payloadBytes(topic, stringOf(members.get("message") ?? "") || NO_TEXT), given);
 }
 
 /**
@@ -178,7 +179,8 @@ function headersOf(values: Readonly<Record<string, string | undefined>>): EventH
     if (!value) continue;
     if (name.length + value.length > MAX_HEADER_CHARACTERS) throw tooLong(name);
     if (!isHeaders({ [name]: value })) {
-      throw new HttpError(400, `cannot publish: the ${name} has a line break or another control character; remove it`);
+      const fault = value.isWellFormed() ? "a line break or another control character" : "half of a surrogate pair";
+      throw new HttpError(400, `cannot publish: the ${name} has ${fault}; remove it`);
     }
     headers[name] = value;
   }

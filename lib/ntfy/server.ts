@@ -13,6 +13,7 @@ import { Semaphore } from "../internal/async/semaphore.ts";
 import { MemoryBudget } from "../internal/memory.ts";
 import { oncePerMinute } from "../internal/network/accept.ts";
 import { HttpError } from "../internal/network/http_error.ts";
+import { formatJson } from "../internal/text/json.ts";
 import { ActiveResponses } from "../serving/active_responses.ts";
 import { EventStream } from "../serving/event_stream.ts";
 import { type App, createApp, sizedResponse } from "../serving/http_app.ts";
@@ -301,7 +302,7 @@ function decoded(text: string): string {
 }
 
 function json(value: unknown, status = 200, headers: Readonly<Record<string, string>> = {}): Response {
-  return sizedResponse(`${JSON.stringify(value)}\n`, {
+  return sizedResponse(`${formatJson(value)}\n`, {
     status,
     headers: { "content-type": "application/json", ...headers },
   });

@@ -11,6 +11,7 @@ import { millisecondsOf, timeAt } from "../bus/event/time.ts";
 import type { StartPosition } from "../bus/position/position.ts";
 import { trySubscribe } from "../bus/subscription/trial.ts";
 import { HttpError } from "../internal/network/http_error.ts";
+import { formatJson } from "../internal/text/json.ts";
 import type { StreamFormat } from "../serving/event_stream.ts";
 import { withPlus } from "../serving/http_event.ts";
 import type { WsSocket } from "../serving/transports/ws_socket.ts";
@@ -112,7 +113,7 @@ async function refusalOf(from: StartPosition, bus: Bus, filters: readonly string
 }
 
 const NDJSON = "application/x-ndjson; charset=utf-8";
-const jsonLine = (message: Message) => `${JSON.stringify(message)}\n`;
+const jsonLine = (message: Message) => `${formatJson(message)}\n`;
 
 type Write = (message: Message) => string;
 

@@ -6,6 +6,7 @@
 import type { BusEvent } from "../bus/event/event.ts";
 import type { JobStatus } from "../bus/work.ts";
 import { compileFilters } from "../filter/filter.ts";
+import { formatJson } from "../internal/text/json.ts";
 import type { GroupPlace } from "./group_host.ts";
 
 const PREFIX = "ollie.job.";
@@ -38,7 +39,7 @@ export function endEvent(
   if (chain.includes(group)) return undefined;
   return {
     topic: `${PREFIX}${group}.${job.state}`,
-    payload: JSON.stringify({ group, ...job, chain: [...chain, group] }),
+    payload: formatJson({ group, ...job, chain: [...chain, group] }),
   };
 }
 

@@ -49,12 +49,12 @@ Deno.test("an envelope has a type, an id and a payload", () => {
 Deno.test("JSON that is nested too deeply for a reader's stack is sent as bytes", () => {
   const nested = (depth: number) => "[".repeat(depth) + "]".repeat(depth);
   const quoted = `{"a":"\\"${"[".repeat(2000)}"}`;
-  for (const text of [nested(500), quoted]) {
+  for (const text of [nested(100), quoted]) {
     const sent = envelopeOf(event("deep", text));
     assert.equal(sent, `{"type":"deep","id":"","payload":${text}}`);
     assert.deepEqual(bytes(payloadOf(parseEnvelope(sent))), bytes(text));
   }
-  for (const depth of [501, 4000, 200_000]) {
+  for (const depth of [101, 501, 4000, 200_000]) {
     const sent = envelopeOf(event("deep", nested(depth)));
     assert.match(sent, /^\{"type":"deep","id":"","payload":null,"payload_base64":"/);
     assert.deepEqual(bytes(payloadOf(parseEnvelope(sent))), bytes(nested(depth)));
@@ -96,7 +96,7 @@ Deno.test("property: an envelope keeps every JSON value, and the digits of every
     }),
     { numRuns: 2000 },
   );
-  const exact = '{"a":12345678901234567890,"b":[1.0,-0,1E400]}';
+  const exact = '{"a":12345678901234567890,"b":[1.0,-0,1E300]}';
   const payload = payloadOf(parseEnvelope(`{"type":"a","payload":${exact}}`));
   assert.equal(payload, exact);
   assert.equal(envelopeOf(event("a", payload)), `{"type":"a","id":"","payload":${exact}}`);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { serveHub } from "../../lib/hub/mod.ts";
 import { Spoke } from "../../lib/hub/spoke/mod.ts";
+import { isPortableJson } from "../../lib/internal/text/json.ts";
 import type { Bus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { OPCODE, RawWebSocket } from "./raw_websocket.ts";
@@ -48,7 +49,9 @@ export async function checkJsonPayloads(source: Bus, target: Bus): Promise<void>
   const crosses = async (json: string, send: () => unknown) => {
     heard = Promise.withResolvers();
     await send();
-    assert.equal(await to.raw.text(), frameOf(json));
+    const frame = await to.raw.text();
+    if (isPortableJson(json)) assert.equal(frame, frameOf(json));
+    else assert.equal(new TextDecoder().decode(Uint8Array.fromBase64(JSON.parse(frame).payload_base64)), json);
     assert.deepEqual(await within(heard.promise, "the event"), JSON.parse(json));
   };
   const crossesRaw = (json: string) =>

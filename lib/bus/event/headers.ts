@@ -54,6 +54,7 @@ function reasonAgainst(headers: Readonly<Record<string, unknown>>): string | und
     if (typeof value !== "string" || !VALUE.test(value)) {
       return `the header ${name} needs a text without control characters, and without spaces at its ends`;
     }
+    if (!value.isWellFormed()) return `the header ${name} holds half of a surrogate pair; cut text between characters`;
     characters += name.length + value.length;
     if (characters > MAX_HEADER_CHARACTERS) {
       return `its headers have more than ${MAX_HEADER_CHARACTERS} characters; put the rest into the payload`;

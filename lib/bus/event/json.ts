@@ -4,6 +4,7 @@
  * @module
  */
 import { base64 } from "../../internal/text/base64.ts";
+import { fitsParserLimits, replaceLoneSurrogates } from "../../internal/text/json.ts";
 import type { BusEvent, EventHeaders } from "./event.ts";
 import { payloadOfJson, readPayload } from "./readable_payload.ts";
 
@@ -49,11 +50,13 @@ function jsonWith({ id, time, topic, headers, originalTime }: BusEvent, members:
 }
 
 /**
- * Encodes JSON as UTF-8 and escapes the characters that control a terminal. They only occur in strings.
+ * Encodes JSON as UTF-8 and escapes the characters that control a terminal. They only occur in strings. Half of a
+ * surrogate pair becomes U+FFFD.
  *
- * @param json any JSON text
+ * @param text any JSON text
  */
-export function safeJson(json: string): Uint8Array {
+export function safeJson(text: string): Uint8Array {
+  const json = replaceLoneSurrogates(text);
   const bytes = utf8.encode(json);
   // DEL is the only one of them in ASCII. Searching the bytes takes half of the time that the expression takes on the
   // text.
@@ -67,7 +70,8 @@ function escaped(character: string): string {
 
 /**
  * Formats a payload as members of a JSON object: `"payload"`, and also `"payload_base64"` if a reader could not restore
- * each byte from the first.
+ * each byte from the first. Strict parsers take the result: half of a surrogate pair becomes U+FFFD, and JSON beyond
+ * their limits becomes `null`.
  *
  * @param payload any bytes
  * @param isKept whether the reader returns each byte of a payload that is JSON; it receives the payload as text and as
@@ -76,11 +80,14 @@ function escaped(character: string): string {
  */
 export function payloadMembers(payload: Uint8Array, isKept = isKeptByLine): string {
   const read = readPayload(payload);
-  if (read === undefined) return `"payload":null,${base64Member(payload)}`;
+  if (read === undefined || (read.json !== undefined && !fitsParserLimits(read.text))) {
+    return `"payload":null,${base64Member(payload)}`;
+  }
   const { text, json } = read;
   if (json === undefined) return `"payload":${JSON.stringify(text)}`;
-  const members = `"payload":${jsonOnOneLine(text)}`;
-  return isKept(text, json.value) ? members : `${members},${base64Member(payload)}`;
+  const wellFormed = replaceLoneSurrogates(text);
+  const members = `"payload":${jsonOnOneLine(wellFormed)}`;
+  return wellFormed === text && isKept(text, json.value) ? members : `${members},${base64Member(payload)}`;
 }
 
 /**

@@ -14,9 +14,16 @@ const utf8 = new TextEncoder();
  * @param topic the event's topic, for the error
  * @param payload a string becomes UTF-8, bytes stay as they are
  * @throws {TypeError} If it is neither a string nor a `Uint8Array`, as can happen in JavaScript.
+ * @throws {RefusedEventError} If it is a string that is not well-formed Unicode.
  */
 export function payloadBytes(topic: string, payload: Uint8Array | string): Uint8Array {
-  if (typeof payload === "string") return utf8.encode(payload);
+  if (typeof payload === "string") {
+    if (payload.isWellFormed()) return utf8.encode(payload);
+    throw new RefusedEventError(
+      `cannot publish ${JSON.stringify(topic)}: its payload holds half of a surrogate pair, which UTF-8 cannot ` +
+        "encode; cut text between characters, or publish it as JSON",
+    );
+  }
   // Not `instanceof`: the bytes may come from another realm, such as a frame of a page.
   if (ArrayBuffer.isView(payload) && payload[Symbol.toStringTag] === "Uint8Array") return payload;
   throw new TypeError(
@@ -31,7 +38,7 @@ export function payloadBytes(topic: string, payload: Uint8Array | string): Uint8
  * @param topic the event's topic, for the error
  * @param payload as {@linkcode payloadBytes} takes it
  * @throws {TypeError} If it is neither a string nor a `Uint8Array`.
- * @throws {RefusedEventError} If it is longer than {@linkcode MAX_PAYLOAD_BYTES}.
+ * @throws {RefusedEventError} If it is longer than {@linkcode MAX_PAYLOAD_BYTES}, or not well-formed Unicode.
  */
 export function checkedPayload(topic: string, payload: Uint8Array | string): Uint8Array {
   const bytes = payloadBytes(topic, payload);

@@ -42,5 +42,6 @@ export const MAX_DEDUPLICATION_CHARACTERS = 1000;
  * @param value any value
  */
 export function isDeduplicationId(value: unknown): value is string {
-  return typeof value === "string" && value !== "" && value.length <= MAX_DEDUPLICATION_CHARACTERS;
+  return typeof value === "string" && value !== "" && value.length <= MAX_DEDUPLICATION_CHARACTERS &&
+    value.isWellFormed();
 }

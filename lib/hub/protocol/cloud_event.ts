@@ -14,7 +14,7 @@ import { readPayload } from "../../bus/event/readable_payload.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { percentDecoded } from "../../internal/network/address.ts";
-import { ExactJson, writeJson } from "../../internal/text/json.ts";
+import { ExactJson, isPortableJson, writeJson } from "../../internal/text/json.ts";
 import { contentTypeOf } from "../../serving/http_event.ts";
 
 /** The media type of one CloudEvent as JSON. */
@@ -104,6 +104,7 @@ function attributeText(name: string, value: unknown): string {
     throw new CloudEventError(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
   }
   const text = typeof value === "string" ? value : writeJson(value);
+  if (!text.isWellFormed()) throw new CloudEventError(`${JSON.stringify(name)} holds half of a surrogate pair`);
   if (typeof value === "string" || /^(?:true|false|-?\d+)$/.test(text)) return text;
   throw new CloudEventError(`${JSON.stringify(name)} must be a text, a whole number, true or false`);
 }
@@ -163,7 +164,9 @@ function dataMembers(payload: Uint8Array, declared: string | undefined): string 
   const type = declared ?? contentTypeOf(payload, read);
   if (read !== undefined && type !== undefined) {
     if (JSON_TYPE.test(type)) {
-      if (read.json !== undefined) return `${typed(type)},"data":${jsonOnOneLine(read.text)}`;
+      if (read.json !== undefined && isPortableJson(read.text)) {
+        return `${typed(type)},"data":${jsonOnOneLine(read.text)}`;
+      }
     } else if (!OTHER_CHARSET.test(type)) return `${typed(type)},"data":${JSON.stringify(read.text)}`;
   }
   return `${typed(declared)},"data_base64":"${payload.toBase64()}"`;
@@ -171,7 +174,7 @@ function dataMembers(payload: Uint8Array, declared: string | undefined): string 
 
 /** Encodes an attribute for a header: a space, `"`, `%`, and all that is not printable ASCII. */
 function encodeAttribute(text: string): string {
-  return text.toWellFormed().replace(/[^\x21\x23\x24\x26-\x7e]/gu, encodeURIComponent);
+  return text.replace(/[^\x21\x23\x24\x26-\x7e]/gu, encodeURIComponent);
 }
 
 /**

@@ -24,7 +24,15 @@ import { partsOf } from "../../bus/event/type_and_id.ts";
 import { isVia, MAX_HOPS } from "../../bus/identity.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { fromBase64 } from "../../internal/text/base64.ts";
-import { ExactJson, JsonText, keepsNumbers, parseJson, withoutSpace, writeJson } from "../../internal/text/json.ts";
+import {
+  ExactJson,
+  isPortableJson,
+  JsonText,
+  keepsNumbers,
+  parseJson,
+  withoutSpace,
+  writeJson,
+} from "../../internal/text/json.ts";
 
 /** A parsed envelope. */
 export interface Envelope {
@@ -159,8 +167,11 @@ function textIn(member: string, value: unknown): string {
 function refIn(ref: unknown): unknown {
   if (typeof ref === "number") return ref;
   const text = writeJson(ref);
-  if (text.length <= MAX_REF_CHARACTERS) return ref instanceof JsonText ? parseJson(text) : ref;
-  throw new EnvelopeError(`"ref" has more than ${MAX_REF_CHARACTERS} characters`);
+  if (text.length > MAX_REF_CHARACTERS) throw new EnvelopeError(`"ref" has more than ${MAX_REF_CHARACTERS} characters`);
+  if (!isPortableJson(text)) {
+    throw new EnvelopeError('"ref" is JSON that strict parsers refuse; use a number or a text');
+  }
+  return ref instanceof JsonText ? parseJson(text) : ref;
 }
 
 /**

@@ -20,6 +20,7 @@ import { checkMayWork } from "../../auth/client_access.ts";
 import { BusError } from "../../bus/errors.ts";
 import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../bus/work.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
+import { formatJson } from "../../internal/text/json.ts";
 import { type App, type AppContext, route, sizedResponse } from "../../serving/http_app.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
@@ -148,7 +149,7 @@ export class WorkPaths {
       for (const job of order === "newest" ? jobs.toReversed() : jobs) {
         if (listed.length >= limit) break;
         if (isTurnOver()) await yieldToEventLoop();
-        if (context.access?.mayRead(job.topic) ?? true) listed.push(JSON.stringify(job));
+        if (context.access?.mayRead(job.topic) ?? true) listed.push(formatJson(job));
       }
       return jsonText(`[${listed.join()}]`);
     });
@@ -235,7 +236,7 @@ function groupsOf({ bus }: RequestContext): WorkGroups {
 }
 
 function json(value: unknown): Response {
-  return jsonText(JSON.stringify(value));
+  return jsonText(formatJson(value));
 }
 
 function jsonText(text: string): Response {

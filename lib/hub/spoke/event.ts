@@ -4,7 +4,9 @@
  * @module
  */
 import { PUBLISHED_BY } from "../../bus/event/headers.ts";
+import { readPayload } from "../../bus/event/readable_payload.ts";
 import { partsOf, type TypeAndId } from "../../bus/event/type_and_id.ts";
+import { fromBase64 } from "../../internal/text/base64.ts";
 import type { Received } from "../client/received.ts";
 
 /** Members of a {@linkcode SpokeEvent}. */
@@ -66,8 +68,20 @@ export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
 }
 
 /** Returns the event of an envelope, for a receiver that has subscribed by the name `type`. */
-export function eventOf(type: string, topic: string, { payload, at, time, headers }: Received): SpokeEvent {
-  return new SpokeEvent(type, { detail: payload, topic, id: at, time, headers });
+export function eventOf(type: string, topic: string, received: Received): SpokeEvent {
+  const { at, time, headers } = received;
+  return new SpokeEvent(type, { detail: readDetail(received), topic, id: at, time, headers });
+}
+
+/** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */
+function readDetail({ payload, payload_base64 }: Received): unknown {
+  if (payload_base64 === undefined) return payload;
+  try {
+    return readPayload(fromBase64(payload_base64))?.json?.value ?? payload;
+  } catch {
+    // A bare server passes on whatever its clients write there.
+    return payload;
+  }
 }
 
 /** The `detail` of a {@linkcode Spoke}'s status events. */

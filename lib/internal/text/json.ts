@@ -20,6 +20,12 @@ const MAX_VALUE_MARKS = 1024 * 1024;
 const MAX_DEPTH = MAX_VALUE_DEPTH + 10;
 const MAX_ALL_MARKS = MAX_VALUE_MARKS + 16 * 1024;
 
+/**
+ * Maximum levels of nesting of a value in the JSON that Ollie writes. Rust's serde_json takes 128 levels, and so does
+ * jq 1.6 if they are objects. The rest is for envelopes.
+ */
+const MAX_PORTABLE_DEPTH = 100;
+
 /** Has a 1 at the code of each character that JSON can have outside of strings. */
 const OUTSIDE = new Uint8Array(128);
 for (const character of "\t\n\r +-.0123456789,:[]{}Eaeflnrstu") OUTSIDE[character.charCodeAt(0)] = 1;
@@ -88,6 +94,48 @@ export class JsonText {
  */
 export function writeJson(value: unknown): string {
   return value instanceof JsonText ? value.text : JSON.stringify(value);
+}
+
+/**
+ * Writes a value for other programs. {@linkcode replaceLoneSurrogates} may change its strings, so it is not for
+ * payloads.
+ *
+ * @param value a JSON value or a {@linkcode JsonText}
+ */
+export function formatJson(value: unknown): string {
+  return replaceLoneSurrogates(writeJson(value));
+}
+
+/** An escaped backslash, an escaped surrogate pair, or else half of a pair as the first group. */
+const SURROGATE_ESCAPE = /\\(?:\\|ud[89ab]..\\ud[c-f]..|(ud[89a-f]..))/gi;
+
+/**
+ * Replaces each escape of half of a surrogate pair by that of U+FFFD. JSON allows `"\ud83d"`, but jq and serde_json
+ * refuse it, and Python cannot print it.
+ *
+ * @param json any JSON text
+ */
+export function replaceLoneSurrogates(json: string): string {
+  if (!/\\ud[89a-f]/i.test(json)) return json;
+  return json.replace(SURROGATE_ESCAPE, (escape, half) => half === undefined ? escape : "\\ufffd");
+}
+
+/**
+ * Whether strict parsers take the nesting and the numbers of a JSON text. Go and serde_json refuse `1e999`.
+ *
+ * @param json any JSON text
+ */
+export function fitsParserLimits(json: string): boolean {
+  return !isTooComplex(json, MAX_PORTABLE_DEPTH) && everyNumber(json, (written) => Number.isFinite(Number(written)));
+}
+
+/**
+ * Whether strict parsers take a JSON text as it is.
+ *
+ * @param json any JSON text
+ */
+export function isPortableJson(json: string): boolean {
+  return fitsParserLimits(json) && replaceLoneSurrogates(json) === json;
 }
 
 /** A parsed JSON text, whose parts can be written again with their numbers as they were. */
@@ -261,6 +309,11 @@ const SAFE_DIGITS = 15;
  * @param text the JSON text
  */
 export function keepsNumbers(text: string): boolean {
+  return everyNumber(text, (written) => String(Number(written)) === written);
+}
+
+/** Whether each number of a JSON text passes a test. Short integers are not tested. */
+function everyNumber(text: string, passes: (written: string) => boolean): boolean {
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
     if (code === QUOTE) {
@@ -268,9 +321,7 @@ export function keepsNumbers(text: string): boolean {
     } else if (code === MINUS || isDigit(code)) {
       const begin = at;
       while (isOfNumber(text.charCodeAt(at + 1))) at++;
-      if (isShortInteger(text, begin, at + 1)) continue;
-      const written = text.slice(begin, at + 1);
-      if (String(Number(written)) !== written) return false;
+      if (!isShortInteger(text, begin, at + 1) && !passes(text.slice(begin, at + 1))) return false;
     }
   }
   return true;
