@@ -129,7 +129,10 @@ const FORMATS: Readonly<Record<string, { readonly contentType: string; readonly 
     },
   },
   // Messages without a text become empty lines.
-  raw: { contentType: "text/plain; charset=utf-8", write: ({ message = "" }) => `${message.replaceAll("\n", " ")}\n` },
+  raw: {
+    contentType: "text/plain; charset=utf-8",
+    write: ({ message = "" }) => `${message.replace(/[\r\n]/g, " ")}\n`,
+  },
 };
 
 /** The format of a stream. Its messages have no positions. */

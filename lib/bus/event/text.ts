@@ -9,39 +9,51 @@ import { wordOfTopic } from "./topic.ts";
 
 const NEWLINE = 10;
 const BACKSLASH = 92;
-const LETTER_N = 110;
 const utf8 = new TextEncoder();
 
+/** The byte that ends each event in a text: a newline, or a NUL character. */
+export type Terminator = "line" | "nul";
+
+/** The bytes at which a reader would split an event, each with the letter of its escape. Python splits at `\r`, too. */
+const ESCAPES: Readonly<Record<Terminator, readonly (readonly [byte: number, letter: string])[]>> = {
+  line: [[NEWLINE, "n"], [13, "r"]],
+  nul: [[0, "0"]],
+};
+
 /**
- * Formats an event as `topic payload`. The topic is one word. A newline at the end of the payload is dropped; other
- * newlines stay, so the text may have several lines.
+ * Formats an event as `topic payload`. The topic is one word. A newline at the end of the payload is dropped, and
+ * {@linkcode escapeTerminators} keeps the rest together.
  *
  * @param event any event
- * @returns the text, without a newline of its own
+ * @param terminator what the caller writes after it
+ * @returns the text, without a terminator
  */
-export function textOf(event: BusEvent): Uint8Array {
-  const topic = utf8.encode(`${wordOfTopic(event.topic)} `);
-  const payload = event.payload.at(-1) === NEWLINE ? event.payload.subarray(0, -1) : event.payload;
-  return concatenated([topic, payload]);
+export function formatEventText({ topic, payload }: BusEvent, terminator: Terminator = "line"): Uint8Array {
+  const content = payload.at(-1) === NEWLINE ? payload.subarray(0, -1) : payload;
+  return concatenated([utf8.encode(`${wordOfTopic(topic)} `), escapeTerminators(content, terminator)]);
 }
 
 /**
- * Formats an event as {@linkcode textOf} does, but on one line: `\n` replaces a newline inside the payload. The
- * payload may have held a backslash and an n, too. Only JSON distinguishes the two.
+ * Writes line breaks as `\n` and `\r`, or NUL characters as `\0`. Otherwise, a payload could pass for a further event,
+ * of a topic that its publisher may not use. Backslashes stay, so only JSON tells an escape from the same two bytes.
  *
- * @param event any event
- * @returns the line, without a newline of its own
+ * @param bytes any bytes
+ * @param terminator what ends each event
+ * @returns the same array if it needs no escape
  */
-export function textLineOf(event: BusEvent): Uint8Array {
-  const text = textOf(event);
-  if (!text.includes(NEWLINE)) return text;
+export function escapeTerminators(bytes: Uint8Array, terminator: Terminator): Uint8Array {
+  return ESCAPES[terminator].reduce((text, [byte, letter]) => escapeByte(text, byte, letter.charCodeAt(0)), bytes);
+}
+
+function escapeByte(bytes: Uint8Array, byte: number, letter: number): Uint8Array {
+  if (!bytes.includes(byte)) return bytes;
   // A payload may be 10 MiB of newlines. Loops by index take a tenth of the time of others.
-  let newlines = 0;
-  for (let at = 0; at < text.length; at++) if (text[at] === NEWLINE) newlines++;
-  const line = new Uint8Array(text.length + newlines);
-  for (let at = 0, size = 0; at < text.length; at++) {
-    if (text[at] === NEWLINE) line[size++] = BACKSLASH;
-    line[size++] = text[at] === NEWLINE ? LETTER_N : text[at];
+  let count = 0;
+  for (let at = 0; at < bytes.length; at++) if (bytes[at] === byte) count++;
+  const escaped = new Uint8Array(bytes.length + count);
+  for (let at = 0, size = 0; at < bytes.length; at++) {
+    if (bytes[at] === byte) escaped[size++] = BACKSLASH;
+    escaped[size++] = bytes[at] === byte ? letter : bytes[at];
   }
-  return line;
+  return escaped;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { BusEvent } from "../../bus/event/event.ts";
+import { escapeTerminators } from "../../bus/event/text.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { listed } from "../options/args.ts";
 import { UsageError } from "../errors.ts";
@@ -48,9 +49,10 @@ export interface EventTemplate {
  *
  * @param text the template
  * @param option the option, for the error
+ * @param endsInNul whether the caller writes a NUL character after each event
  * @throws {UsageError} If it names another member, or is not complete.
  */
-export function parseTemplate(text: string, option: string): EventTemplate {
+export function parseTemplate(text: string, option: string, endsInNul = false): EventTemplate {
   const parts: (Uint8Array | ((event: BusEvent) => Uint8Array))[] = [];
   let end = "";
   for (const { groups: { escaped, name, text: plain, wrong } = {} } of text.matchAll(PART)) {
@@ -71,9 +73,11 @@ export function parseTemplate(text: string, option: string): EventTemplate {
     parts.push(utf8.encode(found));
     end = found;
   }
+  const terminator = endsInNul || end.endsWith("\0") ? "nul" : "line";
   return {
     hasEnd: /[\n\0]$/.test(end),
-    format: (event, shown) => parts.map((part) => part instanceof Uint8Array ? part : shown(part(event))),
+    format: (event, shown) =>
+      parts.map((part) => part instanceof Uint8Array ? part : shown(escapeTerminators(part(event), terminator))),
   };
 }
 

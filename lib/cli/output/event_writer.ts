@@ -5,7 +5,7 @@
  */
 import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import { jsonOf } from "../../bus/event/json.ts";
-import { textLineOf, textOf } from "../../bus/event/text.ts";
+import { formatEventText } from "../../bus/event/text.ts";
 import { payloadPieces } from "../../backends/directory/event_files.ts";
 import { printableBytes } from "../../internal/text/printable.ts";
 import { listed, nearest } from "../options/args.ts";
@@ -15,7 +15,7 @@ import type { Output } from "./stdout.ts";
 /** The formats that have a name. */
 export const FORMATS = {
   raw: "the payload as it is; on a terminal without --format, control characters are escaped, and a newline is added",
-  text: "the topic and the payload, on a line, for people: a newline inside the payload is shown as \\n",
+  text: "the topic and the payload, on a line, for people: line breaks inside the payload are shown as \\n and \\r",
   json:
     "an object with id, time, topic and payload, on a line; payload_base64 is added if payload cannot hold each byte",
 } as const;
@@ -92,12 +92,12 @@ async function formatterOf(
     const { parseTemplate }: typeof import("./event_template.ts") = await import(
       new URL("./event_template.ts", import.meta.url).href
     );
-    const template = parseTemplate(format, "--format");
+    const template = parseTemplate(format, "--format", nul);
     return (event) => nul || !template.hasEnd ? [...template.format(event, shown), end] : template.format(event, shown);
   }
   switch (format) {
     case "text":
-      return (event) => [shown(nul ? textOf(event) : textLineOf(event)), end];
+      return (event) => [shown(formatEventText(event, nul ? "nul" : "line")), end];
     case "json":
       return (event) => [jsonOf(event), end];
     default:

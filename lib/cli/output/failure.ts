@@ -73,7 +73,8 @@ function writeLine(who: string, message: string, { level = "info" }: LogDetails)
   // Red would make a line such as "listening on …" look like a failure, so those are bold.
   const style = level === "info" ? 1 : 31;
   const marked = Deno.stderr.isTerminal() && !Deno.noColor ? `\x1b[${style}m${who}:\x1b[0m` : `${who}:`;
-  printError(`${marked} ${printable(withoutSecrets(message))}`);
+  // A message may quote a client or a publisher. Its further lines must not pass for messages of their own.
+  printError(`${marked} ${printable(withoutSecrets(message)).replace(/\n(?! )/g, "\n  ")}`);
 }
 
 /**

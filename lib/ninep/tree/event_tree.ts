@@ -22,7 +22,7 @@ import { RefusedEventError } from "../../bus/errors.ts";
 import { type BusEvent, MAX_PAYLOAD_BYTES } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
 import type { EventLine } from "../../bus/event/line.ts";
-import { textOf } from "../../bus/event/text.ts";
+import { formatEventText } from "../../bus/event/text.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import { MemoryBudget } from "../../internal/memory.ts";
@@ -59,7 +59,7 @@ const NEWLINE = Uint8Array.of(10);
 const utf8 = new TextEncoder();
 
 const TEXT: EventFormat = {
-  record: once(textOf),
+  record: once(formatEventText),
   check({ base64, tellsPosition }) {
     if (base64) {
       throw new NinepError('payload=base64 is for event.json: the file "event" has raw payloads', Errno.EINVAL);

@@ -6,7 +6,7 @@
 import type { Bus } from "../../bus/bus.ts";
 import type { BusEvent } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
-import { textLineOf } from "../../bus/event/text.ts";
+import { formatEventText } from "../../bus/event/text.ts";
 import { answerJob, isAnswer, isLost, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
 import { groupNames, isGroupName, type Jobs, type WorkGroups } from "../../bus/work.ts";
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
@@ -27,7 +27,7 @@ const NEWLINE = Uint8Array.of(10);
 const utf8 = new TextEncoder();
 
 /** One line, so that a shell's `read` takes the whole job. */
-const toText: JobFormat = (event) => concatenated([textLineOf(event), NEWLINE]);
+const toText: JobFormat = (event) => concatenated([formatEventText(event), NEWLINE]);
 
 const toJson: JobFormat = (event, attempt, { base64 }) => {
   const line = base64 ? base64JsonOf(event) : jsonOf(event);
