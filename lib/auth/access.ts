@@ -4,11 +4,12 @@
  *
  * @module
  */
-import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
+import { DIRECT_TOPIC, PRESENCE_TOPIC } from "../bus/event/topic.ts";
 import { topicOf } from "../bus/event/type_and_id.ts";
 import type { Job } from "../bus/job.ts";
 import type { GroupSettings, Jobs } from "../bus/work.ts";
 import { compileFilters, filterCovers, filterList } from "../filter/filter.ts";
+import { findAnnouncedTopic, isAnnouncement } from "../work/end_events.ts";
 
 /** Options of {@linkcode Access}. */
 export interface AccessOptions {
@@ -57,15 +58,12 @@ export interface AccessOptions {
 /** Maximum number of filters that an error names. */
 const MAX_NAMED = 5;
 
-/** A topic or a filter for one client alone. */
-const DIRECT = /^direct:([^.]+)/;
-
 /**
  * Returns the only client that may read a topic, as {@linkcode Access.recipient} has it; `undefined` if the topic is
  * not for a single client.
  */
 function recipientOf(topic: string): string | undefined {
-  return DIRECT.exec(topic)?.[1];
+  return DIRECT_TOPIC.exec(topic)?.[1];
 }
 
 /**
@@ -159,7 +157,7 @@ export class Access {
   /** Whether the client may subscribe to a filter: one of the allowed filters must cover all of it. */
   maySubscribe(filter: string): boolean {
     if (filter === PRESENCE_TOPIC) return this.mayReadPresence;
-    const [, name = "*"] = DIRECT.exec(filter) ?? [];
+    const [, name = "*"] = DIRECT_TOPIC.exec(filter) ?? [];
     if (name !== "*") return name === this.recipient;
     return this.#subscribe.some((allowed) => filterCovers(allowed, filter));
   }
@@ -167,7 +165,7 @@ export class Access {
   /** Names the filters that the client may subscribe to, as the end of an error about one that it may not. */
   insteadOf(filter: string): string {
     // Presence and `direct:NAME` need other rights than a filter, so a list of filters would not help.
-    if (filter === PRESENCE_TOPIC || DIRECT.test(filter) || this.#subscribe.length === 0) return "";
+    if (filter === PRESENCE_TOPIC || DIRECT_TOPIC.test(filter) || this.#subscribe.length === 0) return "";
     const named = this.#subscribe.slice(0, MAX_NAMED).map((allowed) => JSON.stringify(allowed)).join(", ");
     const others = this.#subscribe.length - MAX_NAMED;
     return `, only to ${named}${others > 0 ? ` and ${others} more` : ""}`;
@@ -175,9 +173,16 @@ export class Access {
 
   /**
    * Whether the client may receive an event that its filter matches: `>` also matches the `direct:NAME` of other
-   * clients.
+   * clients. The announcement of a job's end shows the job's event, so the client must be allowed to read that, too.
+   *
+   * @param topic of the event
+   * @param payload of the event. Without it, only a client that may subscribe to `>` may receive an announcement
    */
-  mayReceive(topic: string): boolean {
+  mayReceive(topic: string, payload?: Uint8Array): boolean {
+    if (isAnnouncement(topic) && !this.maySubscribe(">")) {
+      const announced = payload && findAnnouncedTopic(payload);
+      return announced !== undefined && this.mayRead(announced);
+    }
     const name = recipientOf(topic);
     return name === undefined || name === this.recipient;
   }
@@ -202,10 +207,9 @@ export class Access {
     return this.recipient === undefined ? [] : [`direct:${this.recipient}`, `direct:${this.recipient}.>`];
   }
 
-  /** Whether the client may read an event: one of the allowed filters matches it. */
-  mayRead(topic: string): boolean {
-    const name = recipientOf(topic);
-    return name === undefined ? this.#maySubscribeTo(topic) : name === this.recipient;
+  /** Whether the client may read an event: it is for this client or an allowed filter matches, and it may receive it. */
+  mayRead(topic: string, payload?: Uint8Array): boolean {
+    return (recipientOf(topic) !== undefined || this.#maySubscribeTo(topic)) && this.mayReceive(topic, payload);
   }
 }
 
@@ -315,7 +319,7 @@ export async function nextReadableJob(
 ): Promise<Job | undefined> {
   for (let delayMs = FORBIDDEN_MS.first;; delayMs = Math.min(2 * delayMs, FORBIDDEN_MS.most)) {
     const { value: job } = await jobs.next();
-    if (job === undefined || (accessNow()?.mayRead(job.topic) ?? true)) return job;
+    if (job === undefined || (accessNow()?.mayRead(job.topic, job.payload) ?? true)) return job;
     await job.release(delayMs);
   }
 }

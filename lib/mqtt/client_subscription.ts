@@ -137,7 +137,9 @@ export class ClientSubscription implements Receiver, Sender {
   #wants(event: BusEvent): boolean {
     const { id, access } = this.#client;
     const { feed, options } = this.state;
-    if (!feed.options.filters.matches(event.topic) || access?.mayReceive(event.topic) === false) return false;
+    if (!feed.options.filters.matches(event.topic) || access?.mayReceive(event.topic, event.payload) === false) {
+      return false;
+    }
     return secondsLeft(event) !== 0 && !(options.noLocal && isPublishedBy(event, id));
   }
 }

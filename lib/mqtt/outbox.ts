@@ -124,7 +124,9 @@ export class Outbox {
   /** Returns the event of a message in flight, or `undefined` if it is gone, or the client may no longer have it. */
   async #find(delivery: Delivery): Promise<BusEvent | undefined> {
     const event = await this.#read(delivery);
-    return event !== undefined && this.#client.access?.mayRead(event.topic) !== false ? event : undefined;
+    return event !== undefined && this.#client.access?.mayRead(event.topic, event.payload) !== false
+      ? event
+      : undefined;
   }
 
   async #read({ eventId, filters, from, onMissed, held }: Delivery): Promise<BusEvent | undefined> {

@@ -221,7 +221,7 @@ export class NtfyServer {
     for (const filter of filters) checkMaySubscribe(access, filter);
     const format = formatNamed(formatName, topics, isPoll, this.#warn);
     const mayRead = (changed: Access) => filters.every((filter) => changed.maySubscribe(filter));
-    const mayReceive = (topic: string) => access?.mayReceive(topic) ?? true;
+    const mayReceive = (topic: string, payload?: Uint8Array) => access?.mayReceive(topic, payload) ?? true;
     const kind = isPoll ? "poll" : "stream";
     const stream: EventStream = this.#responses.add(
       { request: login, access, kind, filters, mayRead },

@@ -219,8 +219,8 @@ export interface EventTextsOptions extends StreamSelection {
   readonly bus: Bus;
   /** Formats the events. */
   readonly format: StreamFormat;
-  /** Whether the client may receive events of a topic. */
-  readonly mayReceive: (topic: string) => boolean;
+  /** Whether the client may receive an event, as `Access.mayReceive` decides it. */
+  readonly mayReceive: (topic: string, payload?: Uint8Array) => boolean;
   /** Whether the client wants an event that it may receive. `@default all` */
   readonly accepts?: (event: BusEvent) => boolean;
   /** Whether to hide the ids of events that the client may not read. */
@@ -316,7 +316,7 @@ class EventTexts {
       try {
         const { value, done } = await this.#subscription.next();
         if (done) break;
-        if (this.#options.mayReceive(value.topic) && this.#options.accepts?.(value) !== false) {
+        if (this.#options.mayReceive(value.topic, value.payload) && this.#options.accepts?.(value) !== false) {
           // Thousands of streams may have the same large event to format.
           this.hasEvent = true;
           for (let turn; (turn = turnToEncode(value.payload.length)) !== undefined;) await turn;
@@ -340,7 +340,9 @@ class EventTexts {
   /** Whether an error is only about events that the client may not receive. */
   #isSecret(error: unknown): boolean {
     const { mayReceive } = this.#options;
-    if (error instanceof GapError) return error.topics !== undefined && !error.topics.some(mayReceive);
+    if (error instanceof GapError) {
+      return error.topics !== undefined && !error.topics.some((topic) => mayReceive(topic));
+    }
     return error instanceof UnreadableEventError && error.event !== undefined && !mayReceive(error.event.topic);
   }
 

@@ -4,12 +4,31 @@
  * @module
  */
 import type { BusEvent } from "../bus/event/event.ts";
+import { DIRECT_TOPIC } from "../bus/event/topic.ts";
 import type { JobStatus } from "../bus/work.ts";
 import { compileFilters } from "../filter/filter.ts";
 import { formatJson } from "../internal/text/json.ts";
 import type { GroupPlace } from "./group_host.ts";
 
 const PREFIX = "ollie.job.";
+
+/** Number of bytes at the start of an announcement that hold its group, and the id, time and topic of its job. */
+const HEAD_BYTES = 2048;
+
+/** Whether events of a topic announce the ends of jobs. */
+export function isAnnouncement(topic: string): boolean {
+  return topic.startsWith(PREFIX);
+}
+
+/**
+ * Returns the topic of the job that an announcement is about; `undefined` if it names none. A server asks for each of
+ * its clients, and a publisher can send megabytes on such a topic. So this does not parse the whole payload.
+ */
+export function findAnnouncedTopic(payload: Uint8Array): string | undefined {
+  // Within a string, the quotes would have backslashes. A topic has no character that needs another escape.
+  const head = new TextDecoder().decode(payload.subarray(0, HEAD_BYTES));
+  return /,"topic":"((?:[^"\\]|\\["\\])*)"/.exec(head)?.[1].replace(/\\(.)/g, "$1");
+}
 
 /**
  * Returns whether a group handles a topic. A group for all events would not expect the ends of other groups' jobs, so
@@ -18,7 +37,7 @@ const PREFIX = "ollie.job.";
 export function selectorOf({ name, filters }: Omit<GroupPlace, "position">): (topic: string) => boolean {
   const matches = compileFilters(filters);
   return (topic) => {
-    if (!topic.startsWith(PREFIX)) return matches(topic);
+    if (!isAnnouncement(topic)) return matches(topic);
     if (topic.startsWith(`${PREFIX}${name}.`)) return false;
     return filters.some((filter) => filter.startsWith("ollie.") && compileFilters([filter])(topic));
   };
@@ -35,11 +54,13 @@ export function endEvent(
   job: JobStatus,
   read: () => BusEvent | undefined,
 ): { readonly topic: string; readonly payload: string } | undefined {
-  const chain = job.topic.startsWith(PREFIX) ? chainOf(read) : [];
+  const chain = isAnnouncement(job.topic) ? chainOf(read) : [];
   if (chain.includes(group)) return undefined;
+  // Every client that may subscribe to `>` receives all announcements, but not the events for a single client.
+  const shown = DIRECT_TOPIC.test(job.topic) ? { state: job.state } : job;
   return {
     topic: `${PREFIX}${group}.${job.state}`,
-    payload: formatJson({ group, ...job, chain: [...chain, group] }),
+    payload: formatJson({ group, ...shown, chain: [...chain, group] }),
   };
 }
 

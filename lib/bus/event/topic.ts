@@ -142,3 +142,6 @@ export function percentEncoded(character: string): string {
 
 /** The reserved topic on which a hub reports that a client has joined or left. */
 export const PRESENCE_TOPIC = "__presence";
+
+/** Matches a topic or a filter for one client alone, `direct:NAME`. Its group is the name. */
+export const DIRECT_TOPIC = /^direct:([^.]+)/;

@@ -247,7 +247,7 @@ class LeasedJobs {
     const name = crypto.randomUUID().replaceAll("-", "");
     const stop = keep((access) => {
       const lease = this.#leases.get(name);
-      if (lease !== undefined && !(access?.mayWork(job.group) && access.mayRead(job.topic))) {
+      if (lease !== undefined && !(access?.mayWork(job.group) && access.mayRead(job.topic, job.payload))) {
         return this.#end(name, lease);
       }
     });

@@ -52,15 +52,18 @@ export async function lastEventResponse(
   const asCloudEvent = formatOf(request, parametersOf(request, ["format"])) === "cloudevents";
   const known = request.headers.get("if-none-match");
   const waitMs = waitOf(request.headers);
-  const last = await lastEvent(bus, topic);
+  const stored = await lastEvent(bus, topic);
   // The permissions may have changed meanwhile.
   const access = await accessNow();
   checkMaySubscribe(access, topic);
+  const mayReceive = ({ payload }: BusEvent) => access?.mayReceive(topic, payload) ?? true;
+  const last = stored !== undefined && mayReceive(stored) ? stored : undefined;
   const isNews = last !== undefined && !isKnown(last, known);
   const next = isNews || waitMs === 0 ? undefined : await responses.wait(
     { request, access, address, kind: "poll", filters: [topic], mayRead: (changed) => changed.maySubscribe(topic) },
     waitMs,
-    (signal) => nextEvent(bus, topic, last, signal),
+    (signal) =>
+      nextEvent(bus, topic, (event) => (last === undefined || isNewer(event, last)) && mayReceive(event), signal),
   );
   const event = next ?? last;
   if (event === undefined) throw new HttpError(404, `there is no event of ${JSON.stringify(topic)} on this bus`);
@@ -80,16 +83,16 @@ async function lastEvent(bus: Bus, topic: string): Promise<BusEvent | undefined>
   return last;
 }
 
-/** Waits for an event after the last one. */
+/** Waits for an event that the client wants. */
 async function nextEvent(
   bus: Bus,
   topic: string,
-  last: EventKey | undefined,
+  isWanted: (event: BusEvent) => boolean,
   signal: AbortSignal,
 ): Promise<BusEvent | undefined> {
   // It may have come since the last one was read.
   for await (const event of subscribe(bus, topic, { signal })) {
-    if (last === undefined || isNewer(event, last)) return event;
+    if (isWanted(event)) return event;
   }
 }
 

@@ -75,7 +75,7 @@ export async function streamResponse(
           bus,
           from,
           format,
-          mayReceive: (topic) => access?.mayReceive(topic) ?? true,
+          mayReceive: (topic, payload) => access?.mayReceive(topic, payload) ?? true,
           isPrivate: access !== undefined,
           warning,
           counters: responses.counters[kind],

@@ -5,7 +5,7 @@
  */
 import type { Access } from "../../auth/access.ts";
 import type { GapError, UnreadableEventError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import type { BusEvent } from "../../bus/event/event.ts";
 import { timeAt } from "../../bus/event/time.ts";
 import type { Job } from "../../bus/job.ts";
 import type { Position } from "../../bus/position/position.ts";
@@ -146,15 +146,17 @@ export class ClientSession implements HubConnection {
 
   /** Sends live events, except those that the client has had or that a replay returns. */
   deliver(group: DeliveryGroup): void {
-    if (!this.#isOpen || !this.mayReceive(group)) return;
-    const frames = group.frames(this.details);
-    if (this.replays.size > 0) {
+    if (!this.#isOpen) return;
+    // If the topic does not allow all events, their payloads may allow some.
+    if (this.replays.size > 0 || !this.mayReceive(group)) {
       for (const [index, { encoded, position }] of group.events.entries()) {
-        if (this.replays.takesLive(encoded.event)) this.#send(this.#counted(frames.list[index]));
+        if (!this.mayReceive(encoded.event)) continue;
+        if (this.replays.takesLive(encoded.event)) this.#send(this.#counted(group.frames(this.details).list[index]));
         else this.tellPosition(position);
       }
       return;
     }
+    const frames = group.frames(this.details);
     this.#count(frames.list.length, frames.bytes);
     if (this.#queue.bytes + frames.bytes > this.#shared.limits.maxQueueBytes) {
       for (const frame of frames.list) this.#send(frame);
@@ -224,9 +226,9 @@ export class ClientSession implements HubConnection {
   }
 
   /** Whether the client may receive an event that one of its filters matches. */
-  mayReceive({ topic }: Pick<EventHead, "topic">): boolean {
+  mayReceive({ topic, payload }: { readonly topic: string; readonly payload?: Uint8Array }): boolean {
     if (this.access === undefined) return true;
-    return this.isChecked ? this.access.mayReceive(topic) : this.access.mayRead(topic);
+    return this.isChecked ? this.access.mayReceive(topic, payload) : this.access.mayRead(topic, payload);
   }
 
   #counted(frame: Frame): Frame {
