@@ -98,3 +98,17 @@ Deno.test("one module creates the files of a bus and of a cursor", () => {
   const found = modules.filter((path) => creates.test(readCode(path)));
   assert.deepEqual(found, ["lib/internal/files/writer.ts"]);
 });
+
+Deno.test("a server takes the message of a bus's error only for its log", () => {
+  const isServer = /^lib\/(hub\/(session|routes|delivery)|ninep\/(tree|protocol)|mqtt|ntfy|serving)\//;
+  const takesMessage =
+    /messageOf\(error\)|instanceof (Bus|RefusedEvent|UnreadableEvent|Gap|SlowConsumer)Error\b[^:]*error\.message/;
+  const isAllowed = /\b(log|report|warn)\b/;
+  // The errors of these decoders are about the client's own input.
+  const decoders = ["lib/mqtt/protocol/codec.ts", "lib/serving/http_event.ts"];
+  const found = [...IMPORTS.keys()].filter((path) => isServer.test(path) && !decoders.includes(path)).flatMap((path) =>
+    readCode(path).split("\n").filter((line) => takesMessage.test(line) && !isAllowed.test(line))
+      .map((line) => `${path}: ${line.trim()}`)
+  );
+  assert.deepEqual(found, [], "send formatPublicError(error) to a client");
+});

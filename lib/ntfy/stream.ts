@@ -9,6 +9,7 @@ import type { BusError } from "../bus/errors.ts";
 import type { EventParts } from "../bus/event/event.ts";
 import { millisecondsOf, timeAt } from "../bus/event/time.ts";
 import type { StartPosition } from "../bus/position/position.ts";
+import { formatPublicError } from "../bus/public_error.ts";
 import { trySubscribe } from "../bus/subscription/trial.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import { formatJson } from "../internal/text/json.ts";
@@ -93,7 +94,7 @@ async function startOf(since: string, bus: Bus, filters: readonly string[]): Pro
   if (refusal === undefined) return { after: since };
   // ntfy sends all messages if it does not know an id.
   if (NTFY_ID.test(since)) return "start";
-  throw new Refusal("since", `since= takes all, latest, a time such as 10m, or an id: ${refusal.message}`);
+  throw new Refusal("since", `since= takes all, latest, a time such as 10m, or an id: ${formatPublicError(refusal)}`);
 }
 
 /**

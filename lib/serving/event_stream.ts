@@ -10,10 +10,10 @@ import { GapError, UnreadableEventError } from "../bus/errors.ts";
 import type { BusEvent, EventKey } from "../bus/event/event.ts";
 import { timeAt, type Timer } from "../bus/event/time.ts";
 import type { Position, StartPosition } from "../bus/position/position.ts";
+import { formatPublicError } from "../bus/public_error.ts";
 import { REJECT } from "../bus/subscription/subscription.ts";
 import { isTurnOver, queueMacrotask, turnToEncode, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { concatenated } from "../internal/bytes.ts";
-import { messageOf } from "../internal/errors.ts";
 import type { ResponseCounters } from "./active_responses.ts";
 import { ageOf } from "./connection_status.ts";
 import { UNREADABLE } from "./private_texts.ts";
@@ -351,9 +351,9 @@ class EventTexts {
     if (error instanceof GapError) return format.gap(error, this.#takePosition(), isPrivate);
     if (!(error instanceof UnreadableEventError)) {
       this.end();
-      return format.error(messageOf(error));
+      return format.error(formatPublicError(error));
     }
-    const reason = isPrivate && error.event === undefined ? UNREADABLE : error.message;
+    const reason = isPrivate && error.event === undefined ? UNREADABLE : formatPublicError(error);
     return format.error(reason, error.event, this.#takePosition());
   }
 }

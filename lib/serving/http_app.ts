@@ -6,6 +6,7 @@
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { BusError, RefusedEventError, UnreadableEventError } from "../bus/errors.ts";
 import { TopicError } from "../bus/event/topic.ts";
+import { formatPublicError } from "../bus/public_error.ts";
 import { FilterError } from "../filter/filter.ts";
 import { stackOf } from "../internal/errors.ts";
 import { HttpError } from "../internal/network/http_error.ts";
@@ -108,9 +109,9 @@ function urlOf({ url, headers }: Request): URL | undefined {
 function toHttpError(error: Error, log: (message: string) => void): HttpError {
   if (error instanceof HttpError) return error;
   if (error instanceof TopicError || error instanceof FilterError) return new HttpError(400, error.message);
-  if (error instanceof RefusedEventError) return new HttpError(413, error.message);
-  if (error instanceof UnreadableEventError) return new HttpError(500, error.message);
-  if (error instanceof BusError) return new HttpError(503, error.message);
+  if (error instanceof RefusedEventError) return new HttpError(413, formatPublicError(error));
+  if (error instanceof UnreadableEventError) return new HttpError(500, formatPublicError(error));
+  if (error instanceof BusError) return new HttpError(503, formatPublicError(error));
   log(`internal error: ${stackOf(error)}`);
   return new HttpError(500, "internal error");
 }

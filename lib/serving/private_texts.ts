@@ -5,6 +5,7 @@
  * @module
  */
 import type { GapError } from "../bus/errors.ts";
+import { formatPublicError } from "../bus/public_error.ts";
 
 /** Replaces an error that names the event. */
 export const UNREADABLE = "an event was passed by, since it cannot be read; the operator of this hub can find out why";
@@ -27,9 +28,10 @@ export interface GapReport {
  * @param gap as the bus has reported it
  * @param isPrivate whether to hide the ids of events
  */
-export function gapReport({ message, after, until: { id, time } }: GapError, isPrivate: boolean): GapReport {
+export function gapReport(gap: GapError, isPrivate: boolean): GapReport {
+  const { after, until: { id, time } } = gap;
   // A gap without ids has nothing to hide, and may have another cause than removed events.
   const namesEvents = after !== undefined || id !== "";
-  if (!isPrivate || !namesEvents) return { reason: message, after: after ?? null, at: id, time };
+  if (!isPrivate || !namesEvents) return { reason: formatPublicError(gap), after: after ?? null, at: id, time };
   return { reason: `events up to ${time} were removed before they were read`, after: null, at: "", time };
 }

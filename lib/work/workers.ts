@@ -8,6 +8,7 @@ import { BusError } from "../bus/errors.ts";
 import type { BusEvent } from "../bus/event/event.ts";
 import type { Timer } from "../bus/event/time.ts";
 import { Job, type JobAnswer, JobCancelledError } from "../bus/job.ts";
+import { formatPublicError } from "../bus/public_error.ts";
 import { warn } from "../bus/subscription/subscription.ts";
 import type { Jobs, WorkOptions } from "../bus/work.ts";
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
@@ -197,7 +198,7 @@ export class Workers {
 
   #look(store: JobStore, lease: Lease): void {
     try {
-      if (!lease.renew()) throw new BusError(`the work groups of ${this.#host.name} were removed`);
+      if (!lease.renew()) throw new BusError(`cannot use the work groups of ${this.#host.name}: they were removed`);
       const seen = store.database.read(() => ({
         cancelling: this.#held.size === 0 ? [] : store.cancelling(),
         ready: store.readyGroups(),
@@ -374,9 +375,10 @@ export class Workers {
   #read({ name, id }: JobRow): BusEvent | JobAnswer {
     try {
       return this.#host.read(name, id) ??
-        { type: "fail", reason: `the event ${JSON.stringify(id)} was removed from ${this.#host.name}` };
+        { type: "fail", reason: `the event ${JSON.stringify(id)} was removed from the bus` };
     } catch (error) {
-      const reason = messageOf(error);
+      // The clients of a server can read the reason.
+      const reason = formatPublicError(error);
       return isOutOfFiles(error) ? { type: "release", delayMs: RETRY_MS, reason } : { type: "fail", reason };
     }
   }

@@ -12,6 +12,7 @@ import { BusError } from "../../bus/errors.ts";
 import { type BusEvent, type EventKey, isNewer } from "../../bus/event/event.ts";
 import { millisecondsOf } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { REJECT } from "../../bus/subscription/subscription.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { sizedResponse } from "../../serving/http_app.ts";
@@ -101,7 +102,7 @@ function subscribe(bus: Bus, topic: string, options: Pick<SubscribeOptions, "unt
     return bus.subscribe(topic, { from: "latest", ...options, ...REJECT });
   } catch (error) {
     // The bus keeps no events.
-    throw error instanceof BusError ? new HttpError(404, error.message) : error;
+    throw error instanceof BusError ? new HttpError(404, formatPublicError(error)) : error;
   }
 }
 

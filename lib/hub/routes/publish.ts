@@ -15,6 +15,7 @@ import { checkedHeaders } from "../../bus/event/headers.ts";
 import { parseDue } from "../../bus/event/parse_time.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
 import { checkTopic, TopicError } from "../../bus/event/topic.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { type Recurrence, recurrenceOf, scheduleOf } from "../../bus/recurrence.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../serving/http_event.ts";
@@ -146,7 +147,7 @@ async function recurrenceIn({ searchParams }: URL, topic: string, due?: string):
     if (recurrence !== undefined) await scheduleOf(topic, recurrence);
     return recurrence;
   } catch (error) {
-    throw error instanceof RefusedEventError ? new HttpError(400, error.message) : error;
+    throw error instanceof RefusedEventError ? new HttpError(400, formatPublicError(error)) : error;
   }
 }
 
@@ -188,7 +189,7 @@ function acceptedHeaders(topic: string, headers: EventHeaders): EventHeaders | u
     return checkedHeaders(topic, headers);
   } catch (error) {
     // A wrong header is answered with 400. From a bus, the same error means that the event is too large: 413.
-    if (error instanceof RefusedEventError) throw new HttpError(400, error.message);
+    if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error));
     throw error;
   }
 }

@@ -9,6 +9,7 @@ import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { formatTime, systemClock } from "../../bus/event/time.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
 import { filterList } from "../../filter/filter.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
@@ -93,10 +94,10 @@ export async function streamResponse(
     return await open(lastId === undefined ? asked.from : { after: decodeHeader(lastId) });
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
-    if (lastId === undefined) throw new HttpError(400, error.message);
+    if (lastId === undefined) throw new HttpError(400, formatPublicError(error));
     // An EventSource does not reconnect after a refusal. So begin with the live events, and report that some may be
     // missing.
-    return await open("now", `events may have been missed: ${error.message}`);
+    return await open("now", `events may have been missed: ${formatPublicError(error)}`);
   }
 }
 

@@ -18,6 +18,7 @@
  */
 import { checkMayWork } from "../../auth/client_access.ts";
 import { BusError } from "../../bus/errors.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../bus/work.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { formatJson } from "../../internal/text/json.ts";
@@ -69,14 +70,16 @@ export class WorkPaths {
       try {
         checkGroupName(group);
       } catch (error) {
-        throw error instanceof BusError ? new HttpError(400, error.message) : error;
+        throw error instanceof BusError ? new HttpError(400, formatPublicError(error)) : error;
       }
       checkMayWork(context.access, group);
       try {
         return await respond(routed.req.raw, group, context, job);
       } catch (error) {
         // The group does not exist, has another filter, or the like. An error of the system has a cause.
-        throw error instanceof BusError && error.cause === undefined ? new HttpError(409, error.message) : error;
+        throw error instanceof BusError && error.cause === undefined
+          ? new HttpError(409, formatPublicError(error))
+          : error;
       }
     };
     route(app, "/work", { GET: async (routed) => this.#listGroups(routed.req.raw, await contextOf(routed)) });

@@ -7,6 +7,7 @@
 import { type Access, joinRefusal, nextReadableJob, workerName } from "../../auth/access.ts";
 import { BusError } from "../../bus/errors.ts";
 import { answerJob, isAnswer, isLost, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import type { Jobs, WorkOptions } from "../../bus/work.ts";
 import { isTurnOver, longStep, turnToEncode, type Work, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { messageOf } from "../../internal/errors.ts";
@@ -131,7 +132,7 @@ export class SessionJobs {
       }
     } catch (error) {
       if (this.#workers.get(group) !== worker) return;
-      this.#session.tellError(messageOf(error), undefined, ref);
+      this.#session.tellError(formatPublicError(error), undefined, ref);
       await this.#leave(group).catch((error) => this.#logFailure(group, error));
     }
   }
@@ -196,7 +197,7 @@ export class SessionJobs {
     } catch (error) {
       // The bus may have given the job to another worker. Otherwise the client still has it, and can answer again.
       if (isLost(held.job)) this.#drop(name, held);
-      this.#session.tellError(messageOf(error), undefined, ref, isLost(held.job));
+      this.#session.tellError(formatPublicError(error), undefined, ref, isLost(held.job));
     }
     this.#change();
   }
@@ -217,7 +218,7 @@ export class SessionJobs {
     const group = groupIn(payload);
     this.#leave(group).then(
       () => this.#answer("__left", ref, { group }),
-      (error) => this.#session.tellError(messageOf(error), undefined, ref),
+      (error) => this.#session.tellError(formatPublicError(error), undefined, ref),
     );
   }
 

@@ -6,11 +6,11 @@
  *
  * @module
  */
+import { formatPublicError } from "../../bus/public_error.ts";
 import { Queue } from "../../internal/async/queue.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
 import { RefusedEventError } from "../../bus/errors.ts";
-import { messageOf } from "../../internal/errors.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";
 import type { HubContext } from "../context.ts";
@@ -120,7 +120,7 @@ export class ClientPublisher {
       if (ref !== undefined) this.#session.tell("__published", { ref, at: id, time });
     } catch (error) {
       // Do not count this error against the client: the bus has failed, or does not store such an event.
-      this.#session.tellError(messageOf(error), topic, ref, error instanceof RefusedEventError);
+      this.#session.tellError(formatPublicError(error), topic, ref, error instanceof RefusedEventError);
     }
     this.#bytes -= bytes;
     if (--this.#unanswered > 0) return;

@@ -10,6 +10,7 @@
 import { BusError } from "../../bus/errors.ts";
 import type { BusEvent } from "../../bus/event/event.ts";
 import { timeAt } from "../../bus/event/time.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import {
   isTurnOver,
   LONG_BYTES,
@@ -19,7 +20,6 @@ import {
   yieldForLongStep,
   yieldToEventLoop,
 } from "../../internal/async/event_loop.ts";
-import { messageOf } from "../../internal/errors.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { FrameCache } from "../delivery/frames.ts";
@@ -117,7 +117,7 @@ export class SessionReplays {
     } catch (error) {
       // The bus stores no events, or there are too many replays.
       if (!(error instanceof BusError)) throw error;
-      this.#session.refuse(error.message, request.topic, request.ref);
+      this.#session.refuse(formatPublicError(error), request.topic, request.ref);
     }
   }
 
@@ -170,7 +170,7 @@ export class SessionReplays {
         await this.#session.room();
       }
     } catch (error) {
-      if (!replay.hasEnded) this.#fail(replay, messageOf(error));
+      if (!replay.hasEnded) this.#fail(replay, formatPublicError(error));
     }
   }
 

@@ -10,6 +10,7 @@ import { BusError } from "../../bus/errors.ts";
 import { canonicalTime } from "../../bus/event/parse_time.ts";
 import { checkTopic, TopicError } from "../../bus/event/topic.ts";
 import { topicOf } from "../../bus/event/type_and_id.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import { FilterError } from "../../filter/filter.ts";
 import {
@@ -23,7 +24,7 @@ import {
   yieldToEventLoop,
 } from "../../internal/async/event_loop.ts";
 import { Queue } from "../../internal/async/queue.ts";
-import { messageOf, stackOf } from "../../internal/errors.ts";
+import { stackOf } from "../../internal/errors.ts";
 import { type ConnectionStatus, listedFilters } from "../../serving/connection_status.ts";
 import { type FilterOwner, MOST_FILTERS } from "../../serving/filter_quota.ts";
 import type { HubContext } from "../context.ts";
@@ -268,7 +269,7 @@ export class ClientRequests implements FilterOwner {
     }
     const subject = envelope && subjectOf(envelope);
     const culprit = error instanceof EnvelopeError && typeof subject !== "string" ? error.topic : undefined;
-    this.session.refuse(error.message, culprit ?? subject, ref);
+    this.session.refuse(error instanceof BusError ? formatPublicError(error) : error.message, culprit ?? subject, ref);
   }
 
   *#control(envelope: Envelope): Work {
@@ -338,7 +339,7 @@ export class ClientRequests implements FilterOwner {
     try {
       this.session.tell("__identity", { identity: await this.#shared.bus.identity(), ref });
     } catch (error) {
-      this.session.tellError(messageOf(error), undefined, ref);
+      this.session.tellError(formatPublicError(error), undefined, ref);
     }
   }
 

@@ -9,6 +9,7 @@ import type { BusEvent } from "../../bus/event/event.ts";
 import { timeAt } from "../../bus/event/time.ts";
 import type { Job } from "../../bus/job.ts";
 import type { Position } from "../../bus/position/position.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { ageOf } from "../../serving/connection_status.ts";
 import { gapReport, UNREADABLE } from "../../serving/private_texts.ts";
 import type { HubContext } from "../context.ts";
@@ -333,9 +334,10 @@ export class ClientSession implements HubConnection {
     this.#refusals.shift();
   }
 
-  #tellUnreadable({ message, event }: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
+  #tellUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
+    const { event } = error;
     if (!this.#isOpen || (event !== undefined && !this.mayReceive(event))) return;
-    this.tellError(event === undefined && this.access !== undefined ? UNREADABLE : message);
+    this.tellError(event === undefined && this.access !== undefined ? UNREADABLE : formatPublicError(error));
     this.tellPosition(position, ref);
   }
 

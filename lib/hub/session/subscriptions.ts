@@ -6,8 +6,8 @@
  * @module
  */
 import { PRESENCE_TOPIC } from "../../bus/event/topic.ts";
-import { messageOf } from "../../internal/errors.ts";
 import type { Access } from "../../auth/access.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { EnvelopeError } from "../protocol/envelope.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import { type Work, workSlice } from "../../internal/async/event_loop.ts";
@@ -103,7 +103,7 @@ export class SessionSubscriptions {
       if (!this.#isLeaving) this.#answer(request);
     } catch (error) {
       await this.#shared.work.finish(this.cancel(added));
-      this.#session.refuse(messageOf(error), request.topic, request.ref);
+      this.#session.refuse(formatPublicError(error), request.topic, request.ref);
     }
     this.#starting = undefined;
   }

@@ -6,6 +6,7 @@
  */
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { TopicError } from "../../bus/event/topic.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { FilterError } from "../../filter/filter.ts";
 
 /** Reason codes, by their names in the standard. */
@@ -81,7 +82,9 @@ export function toMqttError(error: unknown): MqttError | undefined {
   if (error instanceof MqttError) return error;
   if (error instanceof TopicError) return new MqttError(Reason.topicNameInvalid, error.message);
   if (error instanceof FilterError) return new MqttError(Reason.topicFilterInvalid, error.message);
-  if (error instanceof RefusedEventError) return new MqttError(Reason.implementationSpecificError, error.message);
-  if (error instanceof BusError) return new MqttError(Reason.serverUnavailable, error.message);
+  if (error instanceof RefusedEventError) {
+    return new MqttError(Reason.implementationSpecificError, formatPublicError(error));
+  }
+  if (error instanceof BusError) return new MqttError(Reason.serverUnavailable, formatPublicError(error));
   return undefined;
 }

@@ -6,6 +6,7 @@
 import { BusError, GapError, RefusedEventError, SlowConsumerError, UnreadableEventError } from "../../bus/errors.ts";
 import { TopicError } from "../../bus/event/topic.ts";
 import type { Position } from "../../bus/position/position.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { FilterError } from "../../filter/filter.ts";
 import { causesOf, isOutOfFiles } from "../../internal/errors.ts";
 import { Errno, NinepError } from "./error.ts";
@@ -52,15 +53,17 @@ export function toNinepError(error: unknown): unknown {
   if (error instanceof TopicError || error instanceof FilterError) {
     return new NinepError(error.message, Errno.EINVAL, { cause: error });
   }
-  if (error instanceof SlowConsumerError) return new NinepError(error.message, Errno.ENOBUFS, { cause: error });
+  if (error instanceof SlowConsumerError) {
+    return new NinepError(formatPublicError(error), Errno.ENOBUFS, { cause: error });
+  }
   if (error instanceof UnreadableEventError) {
-    return new NinepError(`${UNREADABLE}${error.message}`, Errno.EIO, { cause: error });
+    return new NinepError(`${UNREADABLE}${formatPublicError(error)}`, Errno.EIO, { cause: error });
   }
   if (error instanceof RefusedEventError) {
-    return new NinepError(`${REFUSED}${error.message}`, Errno.EINVAL, { cause: error });
+    return new NinepError(`${REFUSED}${formatPublicError(error)}`, Errno.EINVAL, { cause: error });
   }
   if (error instanceof GapError) return gapToNinepError(error);
-  if (error instanceof BusError) return new NinepError(error.message, errnoOf(error), { cause: error });
+  if (error instanceof BusError) return new NinepError(formatPublicError(error), errnoOf(error), { cause: error });
   return error;
 }
 
@@ -81,7 +84,7 @@ function errnoOf(error: BusError): number {
 export function gapToNinepError(gap: GapError, position?: Position): NinepError {
   const { after, until: { id, time } } = gap;
   // A client can make the usual message from the other members.
-  const message = gap.message.endsWith(new GapError("", gap).message) ? undefined : gap.message;
+  const message = gap.message.endsWith(new GapError("", gap).message) ? undefined : formatPublicError(gap);
   const json = JSON.stringify({ after, until: id, time, position, message });
   return new NinepError(`${GAP}${json}`, Errno.EPIPE, { cause: gap });
 }

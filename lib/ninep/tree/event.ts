@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { formatPublicError } from "../../bus/public_error.ts";
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import type { Bus, Subscription } from "../../bus/bus.ts";
 import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
@@ -146,7 +147,7 @@ export class EventStream implements OpenFile {
       this.#subscription = this.#bus.subscribe(filters, { from, until, resumable: true, ...REJECT });
     } catch (error) {
       // The bus cannot fulfil this request.
-      if (error instanceof BusError) throw new NinepError(error.message, Errno.EINVAL, { cause: error });
+      if (error instanceof BusError) throw new NinepError(formatPublicError(error), Errno.EINVAL, { cause: error });
       throw toNinepError(error);
     }
     this.#counters.subscriptions++;

@@ -24,6 +24,7 @@ import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
 import type { EventLine } from "../../bus/event/line.ts";
 import { formatEventText } from "../../bus/event/text.ts";
 import type { Position } from "../../bus/position/position.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import { MemoryBudget } from "../../internal/memory.ts";
 import { REFUSED, textIn, toNinepError } from "../protocol/bus_error.ts";
@@ -191,7 +192,9 @@ export class EventTree {
       const bytes = typeof payload === "string" ? utf8.encode(payload).length : payload.length;
       const refuse = (error: unknown): never => {
         const isTooLong = error instanceof RefusedEventError && bytes > MAX_PAYLOAD_BYTES;
-        throw isTooLong ? new NinepError(`${REFUSED}${error.message}`, Errno.EFBIG, { cause: error }) : error;
+        throw isTooLong
+          ? new NinepError(`${REFUSED}${formatPublicError(error)}`, Errno.EFBIG, { cause: error })
+          : error;
       };
       const record = (published: Published) => {
         // The result may be that of an earlier event with another topic and payload, or of one that is published later.

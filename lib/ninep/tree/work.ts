@@ -8,6 +8,7 @@ import type { BusEvent } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
 import { formatEventText } from "../../bus/event/text.ts";
 import { answerJob, isAnswer, isLost, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 import { groupNames, isGroupName, type Jobs, type WorkGroups } from "../../bus/work.ts";
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { concatenated } from "../../internal/bytes.ts";
@@ -278,7 +279,7 @@ class WorkerFile implements OpenFile, MemoryOwner {
       // Unless the job is lost, the client can answer again.
       if (!isLost(job)) throw error;
       this.#forget(job);
-      throw new NinepError(`${LOST_JOB}${error instanceof Error ? error.message : error}`, Errno.EIO, { cause: error });
+      throw new NinepError(`${LOST_JOB}${formatPublicError(error)}`, Errno.EIO, { cause: error });
     }
     if (isAnswer(action)) this.#forget(job);
     else if (job.signal.aborted && !isLost(job)) throw new NinepError(CANCELLED_JOB, Errno.EIO);

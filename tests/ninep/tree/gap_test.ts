@@ -87,7 +87,7 @@ Deno.test("a NinepBus reports the reason of a gap for a position from another di
   await using events = bus.subscribe("n", options);
   await assert.rejects(within(events.next(), "the gap"), {
     name: "GapError",
-    message: `unix:${server.path}: ${message}`,
+    message: message.replace(`${directory.path}/served`, `unix:${server.path}`),
   });
   assert.deepEqual(await textsOf(events, 2), ["x", "x"]);
 });
