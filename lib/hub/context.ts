@@ -6,6 +6,7 @@
 import type { Bus } from "../bus/bus.ts";
 import type { LongWork } from "../internal/async/event_loop.ts";
 import type { Quota, WriteBudget } from "../internal/memory.ts";
+import type { DropLog } from "../internal/network/drop_log.ts";
 import type { FilterQuota } from "../serving/filter_quota.ts";
 import type { LatencyHistogram } from "../serving/latency_histogram.ts";
 import type { FrameCache } from "./delivery/frames.ts";
@@ -20,6 +21,8 @@ export interface HubContext {
   readonly bus: Bus;
   /** The options of the hub. */
   readonly options: HubOptions;
+  /** Logs why the hub has closed a connection. */
+  readonly logDrop: DropLog;
   /** Limits of each client. */
   readonly limits: HubLimits;
   /** The counters of the hub. */

@@ -30,6 +30,7 @@ import { LongWork } from "../internal/async/event_loop.ts";
 import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
 import { messageOf } from "../internal/errors.ts";
 import { Quota, WriteBudget } from "../internal/memory.ts";
+import { createDropLog } from "../internal/network/drop_log.ts";
 import type { ConnectionStatus, PresenceChange } from "../serving/connection_status.ts";
 import { FilterQuota, MAX_FILTERS } from "../serving/filter_quota.ts";
 import { LatencyHistogram } from "../serving/latency_histogram.ts";
@@ -113,6 +114,7 @@ export class Hub {
     this.#shared = {
       bus,
       options,
+      logDrop: createDropLog(options.log),
       limits: { maxQueueBytes, maxMessageBytes, maxSubscriptions },
       counters: new HubCounters(),
       lateness: new LatencyHistogram(),

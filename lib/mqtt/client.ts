@@ -15,7 +15,7 @@ import { type App, createApp } from "../serving/http_app.ts";
 import { checkHandshake, wantsWebSocket } from "../serving/transports/transport.ts";
 import type { WsConnections } from "../serving/transports/ws.ts";
 import type { WsSocket } from "../serving/transports/ws_socket.ts";
-import { type ConnectionHost, MqttConnection } from "./connection.ts";
+import { type ConnectionHost, MqttConnection, NO_CONNECT } from "./connection.ts";
 import { CONNECT } from "./protocol/codec.ts";
 
 /** The server, as connections that begin with MQTT or with HTTP use it. */
@@ -71,6 +71,10 @@ class PeekedStream implements DuplexStream {
   constructor(stream: DuplexStream, first: number) {
     this.#stream = stream;
     this.#first = first;
+  }
+
+  get remoteAddr(): DuplexStream["remoteAddr"] {
+    return this.#stream.remoteAddr;
   }
 
   async read(into: Uint8Array): Promise<number | null> {
@@ -145,6 +149,12 @@ export class MqttClient implements FilterOwner {
     this.#mqtt?.dropFilters();
   }
 
+  /** Closes the connection at once, and logs why. */
+  drop(reason: string): void {
+    this.#host.mqtt.logDrop(reason);
+    this.close();
+  }
+
   /** Closes the connection at once. */
   close(): void {
     this.#mqtt?.close();
@@ -165,7 +175,7 @@ export class MqttClient implements FilterOwner {
    */
   check(now: number): void {
     if (this.#mqtt !== undefined) this.#mqtt.check(now);
-    else if (now - this.#began > OPENING_MS) this.close();
+    else if (now - this.#began > OPENING_MS) this.drop(NO_CONNECT);
   }
 }
 
@@ -190,7 +200,11 @@ class WebSocketStream implements ByteStream {
   constructor(socket: WsSocket) {
     this.#socket = socket;
     socket.addEventListener("message", ({ data }) => {
-      if (!(data instanceof Uint8Array)) return socket.close(1002, "MQTT over WebSocket needs binary messages");
+      if (!(data instanceof Uint8Array)) {
+        const reason = "MQTT over WebSocket needs binary messages";
+        socket.stream.emit("drop", reason);
+        return socket.close(1002, reason);
+      }
       this.#messages.push(data);
       if (this.#drained === undefined) socket.hold((this.#drained = Promise.withResolvers()).promise);
       this.#arrived?.();

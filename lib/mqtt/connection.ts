@@ -8,6 +8,7 @@ import type { AccessListener } from "../auth/client_access.ts";
 import { waitAtMost } from "../internal/async/timers.ts";
 import { messageOf } from "../internal/errors.ts";
 import type { MemoryBudget } from "../internal/memory.ts";
+import { formatDrop } from "../internal/network/drop_log.ts";
 import type { ByteStream } from "../internal/network/input.ts";
 import type { FilterOwner } from "../serving/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
@@ -31,6 +32,8 @@ export interface ConnectionHost extends ClientHost, PacketStreamOptions {
    * @throws {MqttError} If the server does not know the password.
    */
   readonly logIn: (password: string | undefined) => Promise<Login>;
+  /** Logs why the server has closed the connection. `clientId` is known once the CONNECT has arrived. */
+  readonly logDrop: (reason: string, clientId?: string) => void;
   /** Is called when a client has logged in. */
   readonly connected: () => void;
 }
@@ -50,6 +53,9 @@ export interface Login {
 
 /** Maximum time until the CONNECT of a client has arrived, in milliseconds. */
 const CONNECT_MS = 10_000;
+
+/** The reason for closing a connection after that time. */
+export const NO_CONNECT = "the client sent no CONNECT in time";
 
 /** Maximum time for which a write may wait until the client reads, in milliseconds. */
 const WRITE_MS = 60_000;
@@ -109,7 +115,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
    */
   constructor(stream: ByteStream, host: ConnectionHost) {
     this.#host = host;
-    this.#packets = new PacketStream(stream, host);
+    this.#packets = new PacketStream(stream, host, (reason) => this.#drop(reason));
   }
 
   /** Serves the client until the connection closes. Never rejects. */
@@ -126,6 +132,11 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     this.#stop();
     this.#packets.close();
     this.#closed.resolve();
+  }
+
+  #drop(reason: string): void {
+    if (!this.#isEnding) this.#host.logDrop(reason, this.#clientId);
+    this.close();
   }
 
   /** Handles no further packet, and sends no further message. Another client of a shared subscription can have it. */
@@ -160,9 +171,10 @@ export class MqttConnection implements FilterOwner, SessionOwner {
    * @param now the value of `performance.now()`
    */
   check(now: number): void {
-    const isLate = this.#clientId === undefined && now - this.#began > CONNECT_MS;
-    if (isLate || now - this.#packets.writingSince > WRITE_MS) {
-      this.close();
+    if (this.#clientId === undefined && now - this.#began > CONNECT_MS) {
+      this.#drop(NO_CONNECT);
+    } else if (now - this.#packets.writingSince > WRITE_MS) {
+      this.#drop("the client has read nothing for a minute");
     } else if (this.#keepAliveMs > 0 && now - this.#waitingSince > 1.5 * this.#keepAliveMs) {
       this.#fail(new MqttError(Reason.keepAliveTimeout, "the client was silent for longer than its keep alive"));
     }
@@ -193,8 +205,10 @@ export class MqttConnection implements FilterOwner, SessionOwner {
   readonly #fail = async (error: unknown): Promise<void> => {
     if (this.#isEnding) return;
     this.#stop();
-    this.#host.report(`closes the connection of ${JSON.stringify(this.#clientId ?? "")}: ${messageOf(error)}`);
     const refusal = toMqttError(error);
+    if (refusal === undefined || refusal.reason === Reason.serverShuttingDown) {
+      this.#host.report(formatDrop({ name: this.#clientId }, messageOf(error)));
+    } else this.#host.logDrop(refusal.message, this.#clientId);
     const last = refusal && this.#farewell(refusal);
     if (last !== undefined) await waitAtMost(FAREWELL_MS, this.#packets.send(last).catch(() => {}));
     this.close();

@@ -6,6 +6,7 @@
 import type { TokenVerifier } from "../auth/access.ts";
 import { ClientAccess } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
+import { createDropLog, type DropLog, formatDrop } from "../internal/network/drop_log.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import { MemoryBudget } from "../internal/memory.ts";
 import { acceptAll, closeLongest, oncePerMinute } from "../internal/network/accept.ts";
@@ -177,10 +178,14 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
   };
   const http = new WsConnections({ isSecure: tls !== undefined, maxMessageBytes, log });
   const app = webSocketApp(originPolicy, host.report, log);
+  // `onReport` asks for every refusal, and the log has only one of a kind in a minute.
+  const dropLog: DropLog = options.onReport ? (...drop) => host.report(formatDrop(...drop)) : createDropLog(log);
   let closed: Promise<void> | undefined;
   const serve = async (connection: DuplexStream) => {
     if (closed !== undefined) return closeStream(connection);
-    const hosts: ProtocolHosts = { mqtt: { ...host, connected: () => waiting.delete(client) }, http, app };
+    const address = connection.remoteAddr?.hostname;
+    const logDrop = (reason: string, name?: string) => dropLog({ name, address }, reason);
+    const hosts: ProtocolHosts = { mqtt: { ...host, logDrop, connected: () => waiting.delete(client) }, http, app };
     const client: MqttClient = new MqttClient(connection, hosts);
     clients.add(client);
     waiting.add(client);

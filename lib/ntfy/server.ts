@@ -77,7 +77,7 @@ export class NtfyServer {
     this.#options = options;
     this.#access = new ClientAccess(options.tokens, options.anonymous);
     // The HTTP server limits the connections, and ntfy does not report which clients join and leave.
-    this.#responses = new ActiveResponses(this.#access, () => {}, () => {});
+    this.#responses = new ActiveResponses(this.#access, () => {}, () => {}, { log: options.log });
     this.#memory = new MemoryBudget(
       Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * options.maxMessageBytes),
     );
@@ -143,7 +143,7 @@ export class NtfyServer {
       for (const filter of filters) checkMaySubscribe(access, filter);
       if (action === "auth") return json({ success: true });
       if (action === "ws") checkWebSocket(request);
-      const { body, contentType } = await this.#subscribe(request, login, filters, topic, action);
+      const { body, contentType } = await this.#subscribe(request, login, filters, topic, action, env.address);
       if (action === "ws") return upgrade(env, body);
       return new Response(body, {
         headers: { "content-type": contentType, "cache-control": "no-store", "x-accel-buffering": "no" },
@@ -213,6 +213,7 @@ export class NtfyServer {
     filters: readonly string[],
     topics: string,
     formatName: string,
+    address: string | undefined,
   ): Promise<{ readonly body: ReadableStream<Uint8Array>; readonly contentType: string }> {
     const { bus } = this.#options;
     const { from, isPoll, hasScheduled, accepts } = await readSubscription(request, bus, filters);
@@ -224,7 +225,7 @@ export class NtfyServer {
     const mayReceive = (topic: string, payload?: Uint8Array) => access?.mayReceive(topic, payload) ?? true;
     const kind = isPoll ? "poll" : "stream";
     const stream: EventStream = this.#responses.add(
-      { request: login, access, kind, filters, mayRead },
+      { request: login, access, address, kind, filters, mayRead },
       () =>
         new EventStream({
           bus,
@@ -239,6 +240,7 @@ export class NtfyServer {
           isPrivate: access !== undefined,
           warning: undefined,
           counters: this.#responses.counters[kind],
+          onStall: (reason) => this.#responses.logDrop(stream, reason),
           onEnd: () => this.#responses.delete(stream),
         }),
     );

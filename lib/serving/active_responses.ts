@@ -8,6 +8,7 @@ import type { Access } from "../auth/access.ts";
 import type { ClientAccess } from "../auth/client_access.ts";
 import type { BusEvent } from "../bus/event/event.ts";
 import { timeAt, type Timer } from "../bus/event/time.ts";
+import { createDropLog, type DropLog } from "../internal/network/drop_log.ts";
 import { type ConnectionKind, type ConnectionStatus, listedFilters, type PresenceChange } from "./connection_status.ts";
 import { FilterQuota, MAX_FILTERS, MOST_FILTERS } from "./filter_quota.ts";
 import { LatencyHistogram } from "./latency_histogram.ts";
@@ -77,7 +78,10 @@ export class ActiveResponses {
   readonly #filters = new FilterQuota(
     MAX_FILTERS,
     () =>
-      Array.from(this.#open, ([response, { filters }]) => ({ filters, dropFilters: () => response.end(MOST_FILTERS) })),
+      Array.from(
+        this.#open,
+        ([response, { filters }]) => ({ filters, dropFilters: () => this.#drop(response, MOST_FILTERS) }),
+      ),
   );
   /** All clients, also those between two requests. */
   readonly #clients = new Set<Client>();
@@ -87,6 +91,7 @@ export class ActiveResponses {
   readonly #admit: () => void;
   readonly #announce: (change: PresenceChange, connection: ConnectionStatus) => void;
   readonly #awayMs: number;
+  readonly #logDrop: DropLog;
   #lastId = 0;
   #closed = false;
 
@@ -94,14 +99,16 @@ export class ActiveResponses {
    * @param access follows the permissions of the clients
    * @param admit throws if there are as many connections as the hub accepts
    * @param announce reports that a client has joined or left
-   * @param awayMs how long a client that polls counts as connected after its last request, in milliseconds
+   * @param options `awayMs` is how long a client that polls counts as connected after its last request, in
+   * milliseconds. `log` receives why a response was ended
    */
   constructor(
     access: ClientAccess,
     admit: () => void,
     announce: (change: PresenceChange, connection: ConnectionStatus) => void,
-    awayMs: number = AWAY_MS,
+    { awayMs = AWAY_MS, log }: { readonly awayMs?: number; readonly log?: (message: string) => void } = {},
   ) {
+    this.#logDrop = createDropLog(log);
     this.#access = access;
     this.#admit = admit;
     this.#announce = announce;
@@ -144,10 +151,21 @@ export class ActiveResponses {
     const client = this.#join(listed(reader), response);
     client.filters = reader.filters.length;
     client.stop = this.#access.keep(reader.request, (changed, reason = "the permissions of the token have changed") => {
-      if (changed === undefined || !reader.mayRead(changed)) response.end(reason);
+      if (changed === undefined || !reader.mayRead(changed)) this.#drop(response, reason);
     });
     this.#open.set(response, client);
     return response;
+  }
+
+  #drop(response: ActiveResponse, reason: string): void {
+    this.logDrop(response, reason);
+    response.end(reason);
+  }
+
+  /** Logs why the server ends an open response. */
+  logDrop(response: ActiveResponse, reason: string): void {
+    const { access, address } = this.#open.get(response)?.reader ?? {};
+    this.#logDrop({ name: access?.name, address }, reason);
   }
 
   /** Records that a response has ended. */

@@ -24,6 +24,8 @@ export interface EventStreamOptions extends EventTextsOptions {
   readonly warning: string | undefined;
   /** Counts what the client is sent. */
   readonly counters: ResponseCounters;
+  /** Called with the reason before the stream ends because its client does not read. */
+  readonly onStall?: (reason: string) => void;
   /** Called once, when the stream has ended. */
   readonly onEnd: () => void;
 }
@@ -130,7 +132,9 @@ export class EventStream {
       } else if (++this.#stalled === MAX_STALLED) {
         this.#options.counters.slowConsumers++;
         this.#isClosed = true;
-        controller.error(new Error("the client did not read for too long"));
+        const reason = "the client did not read for too long";
+        this.#options.onStall?.(reason);
+        controller.error(new Error(reason));
         this.end();
       }
     }, HEARTBEAT_MS);

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { BusError, MemoryBus, type Published } from "../../mod.ts";
 import { steppedClock } from "../support/turns.ts";
 import { event, ScriptedBus } from "./scripted.ts";
-import { textOf } from "../../lib/bus/event/text.ts";
+import { formatEventText } from "../../lib/bus/event/text.ts";
 import type { OpenMode } from "../../lib/ninep/tree/file.ts";
 import { ORDWR, OREAD, OWRITE } from "../../lib/ninep/protocol/message.ts";
 import { formatMessage } from "../../lib/ninep/protocol/text.ts";
@@ -75,7 +75,7 @@ for (const [hex, reason] of Object.entries(BROKEN)) {
     await open(broken, 1, "event", OREAD);
     await broken.sendBytes(Uint8Array.from(hex.split(" "), (byte) => parseInt(byte, 16)));
     assert.equal(await broken.reply(), undefined);
-    assert.deepEqual(served.log, [`connection 2: closed a connection: ${reason}`]);
+    assert.deepEqual(served.log, [`closed connection 2: ${reason}`]);
 
     await served.bus.publish("color", "red");
     assert.equal(await say(other, "Tread tag 1 fid 1 offset 0 count 100"), 'Rread tag 1 data "color red\\n"');
@@ -95,7 +95,7 @@ Deno.test("clients that break the protocol again and again cannot fill the log",
     assert.equal(await broken.reply(), undefined);
   }
   assert.deepEqual(served.log, [
-    "connection 1: closed a connection: a frame says that it has 0 bytes: it needs 7",
+    "closed connection 1: a frame says that it has 0 bytes: it needs 7",
   ]);
 });
 
@@ -407,7 +407,7 @@ Deno.test("no read returns an event of the old filter after the new one was writ
     const counters = { subscriptions: 0, published: 0, delivered: 0 };
     const how = openMode({ read: true });
     const source = { bus, counters };
-    const stream = await EventStream.open(source, { record: textOf, check() {} }, how);
+    const stream = await EventStream.open(source, { record: formatEventText, check() {} }, how);
     const answers: string[] = [];
     stream.read({
       offset: 0n,
@@ -449,6 +449,6 @@ Deno.test("if all clients together have too many filters, the server closes the 
     // The server has closed the connection.
   }
   assert(answered >= 82 && answered < 90, `${answered} requests were answered`);
-  assert.match(served.log[0], /closed a connection: .* took too much memory, and it had the most \(\d+ KB\)$/);
+  assert.match(served.log[0], /closed connection \d+: .* took too much memory, and it had the most \(\d+ KB\)$/);
   assert.match(await write(modest, 1, "d"), /^Rwrite/);
 });

@@ -136,7 +136,7 @@ class Interfaces implements AsyncDisposable {
     if (protocol === "ntfy") return (await import("../../ntfy/serve.ts")).serveNtfy(this.#bus, options);
     const { verbose, clients } = this.#settings;
     const { serveHub } = await import("../../hub/serve.ts");
-    const hub = await serveHub(this.#bus, { ...options, ...hubLog(this.#who, verbose) });
+    const hub = await serveHub(this.#bus, { ...options, ...verbose && verboseHubLog(this.#who) });
     if (clients !== undefined) clients.onmessage = ({ data, ports: [port] }) => hub.accept(new LentStream(port, data));
     return hub;
   }
@@ -171,22 +171,16 @@ async function listenFailure(listener: Listener, error: unknown): Promise<unknow
   return new CommandError(`cannot listen at ${shown}: the address is in use, ${owner}`, { cause: error });
 }
 
-function hubLog(who: string, verbose = false): ServeHubOptions {
-  const log = ({ id, name }: { id: number; name?: string }, what: string, details = {}) => {
+/** Returns the callbacks of a hub with `--verbose`. */
+function verboseHubLog(who: string): ServeHubOptions {
+  const log = ({ id, name }: { id: number; name?: string }, what: string) => {
     const named = name === undefined ? "" : ` (${JSON.stringify(name)})`;
-    logLine(who, `connection ${id}${named} ${what}`, { connection: id, client: name, ...details });
+    logLine(who, `connection ${id}${named} ${what}`, { connection: id, client: name });
   };
   return {
-    onBackpressure: (client, queuedBytes) =>
-      log(client, `reads too slowly and was ended: ${queuedBytes} bytes waited for it`, {
-        level: "warning",
-        queuedBytes,
-      }),
-    ...verbose && {
-      onConnect: (client) => log(client, "has come"),
-      onDisconnect: (client) => log(client, "has gone"),
-      onRefused: (reason) => logLine(who, `refused a request: ${reason}`),
-    },
+    onConnect: (client) => log(client, "has come"),
+    onDisconnect: (client) => log(client, "has gone"),
+    onRefused: (reason) => logLine(who, `refused a request: ${reason}`),
   };
 }
 

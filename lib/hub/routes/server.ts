@@ -87,6 +87,7 @@ export class HubServer {
       this.#access,
       () => this.#admit(),
       (change, connection) => this.hub.announce(change, connection),
+      { log },
     );
     const memory = new MemoryBudget(Math.max(INCOMPLETE_BYTES, INCOMPLETE_BODIES * maxMessageBytes));
     this.#limits = { maxBytes: maxMessageBytes, memory };

@@ -80,6 +80,7 @@ export async function streamResponse(
           isPrivate: access !== undefined,
           warning,
           counters: responses.counters[kind],
+          onStall: (reason) => responses.logDrop(stream, reason),
           onEnd: () => responses.delete(stream),
         }),
     );

@@ -52,6 +52,9 @@ export interface ClientSessionOptions {
 const MAX_REFUSALS = 100;
 const REFUSALS_MS = 60_000;
 
+/** The close code of a hub that stops. */
+const GOING_AWAY = 1001;
+
 /** Maximum number of topics that a `__gap` lists. If there are more, it lists none. */
 const MAX_GAP_TOPICS = 1000;
 
@@ -293,6 +296,7 @@ export class ClientSession implements HubConnection {
     this.#queue.close();
     this.#shared.scheduler.delete(this.#queue);
     if (code !== undefined) this.#adapter.close(code, reason);
+    if (code !== undefined && code !== GOING_AWAY) this.#shared.logDrop(this, reason);
     this.#onClose();
   }
 

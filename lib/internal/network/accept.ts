@@ -32,6 +32,9 @@ export interface Acceptor<Connection> {
   readonly log: (message: string) => void;
 }
 
+/** The reason for closing a connection to make room for another. */
+export const EVICTED = "there are too many connections, and this one had kept the server waiting longest";
+
 /**
  * Closes the connection that has kept a server waiting longest, for {@linkcode Acceptor.evict}.
  *
@@ -39,7 +42,7 @@ export interface Acceptor<Connection> {
  * @param connections all connections
  * @returns whether there was such a connection
  */
-export function closeLongest<Connection extends { close(): void }>(
+export function closeLongest<Connection extends { drop(reason: string): void }>(
   waiting: Set<Connection>,
   connections: Set<Connection>,
 ): boolean {
@@ -47,7 +50,7 @@ export function closeLongest<Connection extends { close(): void }>(
   if (longest === undefined) return false;
   waiting.delete(longest);
   connections.delete(longest);
-  longest.close();
+  longest.drop(EVICTED);
   return true;
 }
 

@@ -6,6 +6,8 @@
 
 /** A connection, such as a `Deno.Conn`. */
 export interface ByteStream {
+  /** The address of the peer. A connection that does not use IP has no `hostname`. */
+  readonly remoteAddr?: { readonly transport: string; readonly hostname?: string };
   /** Reads some bytes. Returns how many, or `null` at the end. */
   read(into: Uint8Array): Promise<number | null>;
   /** Writes some bytes. Returns how many. */
@@ -23,8 +25,6 @@ export interface DuplexStream extends ByteStream {
    * @default what the server allows
    */
   readonly idleMs?: number;
-  /** The address of the peer. A connection that does not use IP has no `hostname`. */
-  readonly remoteAddr?: { readonly transport: string; readonly hostname?: string };
   /** Closes the direction to the peer. */
   closeWrite(): Promise<void>;
 }

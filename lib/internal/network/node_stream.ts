@@ -60,6 +60,12 @@ export class NodeStream extends Duplex {
     });
   }
 
+  /** Closes the connection because of its peer. The stream first emits `drop` with the reason. */
+  abandon(reason: string): this {
+    if (!this.destroyed) this.emit("drop", reason);
+    return this.destroy();
+  }
+
   override _read(): void {
     if (this.#held !== undefined) {
       this.#resize(LEAST_BYTES);
@@ -97,7 +103,10 @@ export class NodeStream extends Duplex {
     try {
       for (const chunk of chunks) {
         if (isLong(chunk)) {
-          this.#long = { memory: chunk.buffer, owner: { drop: () => this.destroy() } };
+          this.#long = {
+            memory: chunk.buffer,
+            owner: { drop: () => this.abandon("the client reads too slowly, and others need the memory") },
+          };
           this.#unread?.take(this.#long.memory, chunk.length, this.#long.owner);
         }
         for (let at = 0; at < chunk.length;) {

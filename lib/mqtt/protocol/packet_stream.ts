@@ -42,7 +42,7 @@ export class PacketStream {
   readonly #stream: ByteStream;
   readonly #input: Input;
   readonly #options: PacketStreamOptions;
-  readonly #owner: MemoryOwner = { drop: () => this.close() };
+  readonly #owner: MemoryOwner;
   /** Maximum bytes of a packet that the client accepts. */
   #maxSentBytes = Infinity;
   #queue: Uint8Array[] = [];
@@ -54,8 +54,10 @@ export class PacketStream {
   /**
    * @param stream the connection
    * @param options limits
+   * @param drop closes the connection, for a reason
    */
-  constructor(stream: ByteStream, options: PacketStreamOptions) {
+  constructor(stream: ByteStream, options: PacketStreamOptions, drop: (reason: string) => void = () => this.close()) {
+    this.#owner = { drop: () => drop("its packets were incomplete or unread, and so were too many others") };
     this.#stream = stream;
     this.#input = new Input(stream);
     this.memory = options.strangersMemory;

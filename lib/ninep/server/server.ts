@@ -6,7 +6,8 @@
  */
 import type { Timer } from "../../bus/event/time.ts";
 import { MemoryBudget, Quota } from "../../internal/memory.ts";
-import { oncePerMinute } from "../../internal/network/accept.ts";
+import { EVICTED, oncePerMinute } from "../../internal/network/accept.ts";
+import { createDropLog, type DropLog } from "../../internal/network/drop_log.ts";
 import type { ByteStream } from "../../internal/network/input.ts";
 import { Errno, NinepError, SERVER_ENDING } from "../protocol/error.ts";
 import type { Message } from "../protocol/message.ts";
@@ -81,6 +82,7 @@ export class NinepServer {
   });
   readonly #unwritten = { bytes: 0 };
   readonly #log: (kind: string, message: string) => void;
+  readonly #logDrop: DropLog;
   #served = 0;
 
   /**
@@ -91,6 +93,7 @@ export class NinepServer {
     this.#root = root;
     this.#options = options;
     this.#log = oncePerMinute(options.log ?? (() => {}));
+    this.#logDrop = createDropLog(options.log);
   }
 
   /** Number of connections. */
@@ -123,6 +126,7 @@ export class NinepServer {
       unwritten: this.#unwritten,
       trace: trace && ((direction, message) => trace(number, direction, message)),
       onVersion: () => this.#hasSpoken(session),
+      onDrop: (reason) => this.#logDrop({ id: number, address: stream.remoteAddr?.hostname }, reason),
       log: (message) => {
         // Messages of one kind differ in their numbers only.
         const kind = message.replace(/\d+/g, "");
@@ -130,7 +134,10 @@ export class NinepServer {
       },
     });
     this.#sessions.add(session);
-    this.#silent.set(session, setTimeout(() => session.abandon(), versionTimeoutMs));
+    this.#silent.set(
+      session,
+      setTimeout(() => session.abandon("the client sent no Tversion in time"), versionTimeoutMs),
+    );
     try {
       await session.run();
     } finally {
@@ -149,7 +156,7 @@ export class NinepServer {
     if (oldest === undefined) return false;
     this.#hasSpoken(oldest);
     this.#sessions.delete(oldest);
-    oldest.abandon();
+    oldest.abandon(EVICTED);
     return true;
   }
 

@@ -72,6 +72,8 @@ export interface SessionOptions {
   readonly onVersion: () => void;
   /** Receives the reason why the server closed the connection, and internal errors. */
   readonly log: (message: string) => void;
+  /** Receives the reason when the server closes the connection. */
+  readonly onDrop: (reason: string) => void;
 }
 
 /** Minimum bytes of a message that the session agrees to. The longest reply without data takes 217. */
@@ -157,11 +159,10 @@ export class Session implements Answers, MemoryOwner {
 
   /** Closes the connection, which holds more than any other. */
   dropAll(): void {
-    this.#options.log(
-      "closed a connection: the fids, filters and requests of all clients took too much memory, " +
+    this.abandon(
+      "the fids, filters and requests of all clients took too much memory, " +
         `and it had the most (${this.kilobytes} KB)`,
     );
-    this.#end();
   }
 
   /** Serves requests until the connection closes. */
@@ -187,7 +188,7 @@ export class Session implements Answers, MemoryOwner {
       }
     } catch (error) {
       if (error instanceof FrameError) {
-        this.#options.log(`closed a connection: ${error.message}`);
+        this.#options.onDrop(error.message);
         await waitAtMost(GRACE_MS, this.#output.flushed());
       } else if (!this.#ended && !isDisconnection(error)) {
         // Log the fault instead of throwing it: it must not disturb other clients.
@@ -204,8 +205,7 @@ export class Session implements Answers, MemoryOwner {
 
   /** Closes the connection, whose client has sent a part of a long message and then nothing for longer than others. */
   drop(): void {
-    this.#options.log("closed a connection: its message was incomplete, and so were too many others");
-    this.#end();
+    this.abandon("its message was incomplete, and so were too many others");
   }
 
   /**
@@ -221,8 +221,9 @@ export class Session implements Answers, MemoryOwner {
     await this.#filesClosed;
   }
 
-  /** Closes the connection at once. */
-  abandon(): void {
+  /** Closes the connection at once, and reports why. */
+  abandon(reason: string): void {
+    if (!this.#ended) this.#options.onDrop(reason);
     this.#end();
   }
 

@@ -7,8 +7,9 @@
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
 import { oncePerMinute } from "../../internal/network/accept.ts";
+import { createDropLog, type DropLog } from "../../internal/network/drop_log.ts";
 import { type Certificate, ReplaceableListener } from "../../internal/network/listener.ts";
-import { type HttpServer, type HttpServerOptions, IDLE_MS, type Peer } from "./transport.ts";
+import { type HttpServer, type HttpServerOptions, IDLE_MS, type Peer, UNANSWERED_PING } from "./transport.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 
 /** Time until the server listens again after an error, in milliseconds. */
@@ -45,6 +46,18 @@ export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.A
   };
 }
 
+/** Deno closes a WebSocket by itself if its client is silent or breaks the protocol. Only an `error` tells why. */
+function logDrops(socket: WebSocket, address: string | undefined, logDrop: DropLog): WebSocket {
+  socket.addEventListener("error", (event) => {
+    const message = event instanceof ErrorEvent ? event.message : "";
+    if (/from ping/.test(message)) logDrop({ address }, UNANSWERED_PING);
+    else if (/invalid|frame|reserved|fragment/i.test(message)) {
+      logDrop({ address }, `the client broke a rule or a limit of WebSocket: ${message}`);
+    }
+  });
+  return socket;
+}
+
 /** Only the headers of a request that `Deno.serve` has made are immutable. */
 function isCopy({ headers }: Request): boolean {
   try {
@@ -64,11 +77,16 @@ function isCopy({ headers }: Request): boolean {
  */
 export function serveOnDeno({ handle, log, ...address }: HttpServerOptions<WebSocket>): HttpServer {
   const warn = oncePerMinute(log);
+  const logDrop = createDropLog(log);
   const stopping = Promise.withResolvers<void>();
   const finishing = new Set<Promise<void>>();
   const listener = new ReplaceableListener(address, (options) => {
     const server = Deno.serve({ ...options, onListen() {} }, (request, info) => {
-      return handle(request, denoPeer(request, info));
+      const { address, upgrade } = denoPeer(request, info);
+      return handle(request, {
+        address,
+        upgrade: (protocol, onSocket) => upgrade(protocol, (socket) => onSocket(logDrops(socket, address, logDrop))),
+      });
     });
     let hasFailed = false;
     const finished: Promise<void> = server.finished.catch((error) => {

@@ -49,6 +49,9 @@ export interface HttpServer {
 /** How long the client of a WebSocket may send nothing, in milliseconds. It is pinged before. */
 export const IDLE_MS = 30_000;
 
+/** The reason for closing a WebSocket after that time. */
+export const UNANSWERED_PING = "the client did not answer a ping";
+
 /** Whether a request asks for a WebSocket. */
 export function wantsWebSocket(upgrade: string | null | undefined): boolean {
   return tokensOf(upgrade).includes("websocket");

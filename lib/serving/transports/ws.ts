@@ -10,7 +10,8 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { stackOf } from "../../internal/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../internal/memory.ts";
-import { acceptAll } from "../../internal/network/accept.ts";
+import { acceptAll, EVICTED } from "../../internal/network/accept.ts";
+import { createDropLog, type DropLog } from "../../internal/network/drop_log.ts";
 import { closeStream, type DuplexStream } from "../../internal/network/input.ts";
 import { ServerListener } from "../../internal/network/listener.ts";
 import { NodeStream } from "../../internal/network/node_stream.ts";
@@ -129,15 +130,18 @@ class Connection extends NodeStream {
   check(now: number): void {
     if (this.writableLength === 0 || this.bytesSent > this.#sentBefore) this.#readAt = now;
     this.#sentBefore = this.bytesSent;
-    if (now - this.#readAt > KEEP_ALIVE_MS) this.destroy();
+    if (now - this.#readAt > KEEP_ALIVE_MS) this.abandon("the client has read nothing for a minute");
     else if (this.socket !== undefined) this.socket.check(now);
-    else if (this.#isLate(now - this.since)) this.destroy();
+    else this.#checkRequest(now - this.since);
   }
 
-  #isLate(milliseconds: number): boolean {
-    if (this.#hasSentAll) return milliseconds > PATIENCE_MS;
-    if (this.request === undefined) return milliseconds > KEEP_ALIVE_MS;
-    return !this.request.complete && isOverdue(milliseconds, this.bytesRead - this.bytesBefore);
+  #checkRequest(milliseconds: number): void {
+    if (this.#hasSentAll || this.request === undefined) {
+      // An idle connection costs its client nothing when it closes, so this is not logged.
+      if (milliseconds > (this.#hasSentAll ? PATIENCE_MS : KEEP_ALIVE_MS)) this.destroy();
+    } else if (!this.request.complete && isOverdue(milliseconds, this.bytesRead - this.bytesBefore)) {
+      this.abandon("the client sent its request too slowly");
+    }
   }
 }
 
@@ -149,6 +153,7 @@ export class WsConnections {
   readonly #plain = new Set<Connection>();
   readonly #unread = new SendBufferBudget(UNREAD_BYTES);
   readonly #handshakes: WsHandshakes;
+  readonly #logDrop: DropLog;
   readonly #server = createServer({
     maxHeaderSize: MAX_HEAD_BYTES,
     headersTimeout: PATIENCE_MS,
@@ -167,6 +172,7 @@ export class WsConnections {
   /** @param options the limit of a message, and the log */
   constructor(options: WsOptions) {
     this.#options = options;
+    this.#logDrop = createDropLog(options.log);
     const { maxMessageBytes } = options;
     const memory = new MemoryBudget(Math.max(INCOMPLETE_BYTES, INCOMPLETE_MESSAGES * maxMessageBytes));
     this.#handshakes = new WsHandshakes(maxMessageBytes, memory);
@@ -199,6 +205,16 @@ export class WsConnections {
     this.#all.add(connection);
     this.#plain.add(connection);
     connection.on("close", () => this.#forget(connection));
+    const logDrop = (reason: string) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason);
+    connection.on("drop", logDrop);
+    connection.on("error", (error) => {
+      // `node:http` destroys a connection with these.
+      const code = "code" in error ? String(error.code) : "";
+      if (code === "ERR_HTTP_REQUEST_TIMEOUT") logDrop("the client sent its request too slowly");
+      else if (code.startsWith("HPE_") && code !== "HPE_INVALID_EOF_STATE") {
+        logDrop(`the request is malformed: ${code}`);
+      }
+    });
     this.#server.emit("connection", connection);
     if (this.#closing !== undefined) connection.destroy();
     return connection;
@@ -207,7 +223,7 @@ export class WsConnections {
   /** Closes the connection that has kept the server waiting longest. Returns whether there was one. */
   evict(): boolean {
     const longest = this.#plain.values().find(({ isWaiting }) => isWaiting);
-    if (longest !== undefined) this.#forget(longest.destroy());
+    if (longest !== undefined) this.#forget(longest.abandon(EVICTED));
     return longest !== undefined;
   }
 
@@ -230,7 +246,9 @@ export class WsConnections {
   #enqueue(incoming: IncomingMessage, outgoing: ServerResponse | undefined): void {
     const connection = connectionOf(incoming.socket);
     const respond = () => connection.destroyed ? undefined : this.#respond(connection, incoming, outgoing);
-    if (++connection.requests > MAX_PIPELINED) return void connection.destroy();
+    if (++connection.requests > MAX_PIPELINED) {
+      return void connection.abandon("the client sent too many requests at once");
+    }
     if (connection.requests > 1) connection.hold(connection.answered);
     connection.answered = connection.answered.then(respond);
   }

@@ -10,7 +10,7 @@ import type { IncomingMessage } from "node:http";
 import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
 import type { NodeStream } from "../../internal/network/node_stream.ts";
 import { type Ws, ws } from "../../internal/network/ws.ts";
-import { IDLE_MS } from "./transport.ts";
+import { IDLE_MS, UNANSWERED_PING } from "./transport.ts";
 
 /** Time for a client to send a short request or message, or to answer a close frame, in milliseconds. */
 export const PATIENCE_MS = 10_000;
@@ -95,7 +95,11 @@ export class WsSocket implements MemoryOwner {
     socket.on("message", () => this.#complete());
     socket.on("close", () => this.#complete());
     // The package closes the connection of a client that breaks the protocol. Until then, it would read on.
-    socket.on("error", () => stream.hold(new Promise(() => {})));
+    socket.on("error", (error) => {
+      stream.hold(new Promise(() => {}));
+      const isViolation = "code" in error && String(error.code).startsWith("WS_ERR_");
+      if (isViolation) stream.emit("drop", `the client broke a rule or a limit of WebSocket: ${error.message}`);
+    });
     socket.on("pong", (payload) => this.#skip(payload));
     socket.on("ping", (payload) => {
       this.#skip(payload);
@@ -146,7 +150,9 @@ export class WsSocket implements MemoryOwner {
 
   /** Closes the connection at once, since other clients need the memory of its message. */
   drop(): void {
-    this.socket.close(1013, "too much is being received at once: send it again later");
+    const reason = "too much is being received at once: send it again later";
+    this.socket.close(1013, reason);
+    this.stream.emit("drop", reason);
     this.socket.terminate();
   }
 
@@ -157,8 +163,10 @@ export class WsSocket implements MemoryOwner {
     if (bytesRead > this.#heardBytes || isHeld) [this.#heardAt, this.#hasPinged] = [now, false];
     this.#heardBytes = bytesRead;
     this.#incompleteSince = this.#incompleteBytes > 0 && !isHeld ? this.#incompleteSince ?? now : undefined;
-    if (now - this.#heardAt > idleMs || isOverdue(now - (this.#incompleteSince ?? now), this.#incompleteBytes)) {
-      this.socket.terminate();
+    if (now - this.#heardAt > idleMs) {
+      this.stream.abandon(UNANSWERED_PING);
+    } else if (isOverdue(now - (this.#incompleteSince ?? now), this.#incompleteBytes)) {
+      this.stream.abandon("the client sent its message too slowly");
     } else if (now - this.#heardAt > idleMs / 2 && !this.#hasPinged) {
       this.#hasPinged = true;
       this.socket.ping();

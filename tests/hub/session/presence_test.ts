@@ -148,7 +148,7 @@ Deno.test("a client that polls stays connected between two requests, and leaves 
   const answers = new ActiveResponses(new ClientAccess(undefined, false), () => {}, (change, { id }) => {
     changes.push(`${change} ${id}`);
     if (change === "left") left.resolve();
-  }, 100);
+  }, { awayMs: 100 });
   const request = new Request("http://localhost/");
   const reader = { request, access: undefined, kind: "poll", filters: ["color"], mayRead: () => true } as const;
   const nothing = (): Promise<BusEvent | undefined> => Promise.resolve(undefined);

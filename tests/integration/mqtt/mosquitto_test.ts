@@ -80,7 +80,7 @@ Deno.test("ollie mqtt accepts the tokens of a hub as passwords", async () => {
   assert.match(await publish("s3cret", "away/a"), /Not authorized/i);
   assert.equal(
     await running.stderr.next(),
-    'ollie mqtt: closes the connection of "": this server does not know that password',
+    "ollie mqtt: closed a connection from 127.0.0.1: this server does not know that password",
   );
   Deno.writeTextFileSync(tokens, "0ther sensor\n");
   for (let line; (line = await running.stderr.next()) !== `ollie mqtt: reloaded ${tokens}`;) {

@@ -29,7 +29,7 @@ Deno.test("a client that reads slowly receives events in order until the hub clo
   }
   assert.match(
     await hub.running.stderr.next() ?? "",
-    /^ollie hub: connection 1 reads too slowly and was ended: \d+ bytes waited for it$/,
+    /^ollie hub: closed connection 1 from 127\.0\.0\.1: events came faster than they were read$/,
   );
   assert.deepEqual(
     [await hub.metric("connections"), await hub.metric("subscriptions"), await hub.metric("queued_bytes")],

@@ -88,6 +88,7 @@ function hostOf(bus: MemoryBus, filters: FilterQuota): ConnectionHost {
     connected: () => {},
     warn: () => {},
     report: () => {},
+    logDrop: () => {},
   };
 }
 

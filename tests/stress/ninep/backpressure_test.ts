@@ -239,6 +239,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
       unwritten: { bytes: 0 },
       onVersion() {},
       log: (line) => log.push(line),
+      onDrop: (reason) => log.push(reason),
     });
     return { stream, ended: session.run() };
   };
@@ -248,7 +249,7 @@ Deno.test("if incomplete messages take too much memory, the server closes the co
   const newest = connect(message.subarray(0, -1));
   await oldest.ended;
   assert.deepEqual([complete, oldest, newest].map(({ stream }) => stream.isClosed), [false, true, false]);
-  assert.deepEqual(log, ["closed a connection: its message was incomplete, and so were too many others"]);
+  assert.deepEqual(log, ["its message was incomplete, and so were too many others"]);
   for (const { stream, ended } of [complete, newest]) {
     stream.close();
     await ended;
@@ -275,6 +276,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
     held: { add() {} },
     unwritten: { bytes: 0 },
     trace: (direction) => received += direction === "<-" ? 1 : 0,
+    onDrop() {},
     onVersion() {},
     log() {},
   });
@@ -282,7 +284,7 @@ Deno.test("fids, filters and requests that wait count for the memory of a connec
   await until("the requests", () => received === requests.length);
   // Three fids, a subscription with three filters, and eight reads.
   assert.equal(session.kilobytes, 3 + (2 + 3) + 8 / 4);
-  session.abandon();
+  session.abandon("the test has ended");
   assert.equal(session.kilobytes, 0);
   await ended;
 });
