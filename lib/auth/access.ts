@@ -207,7 +207,7 @@ export class Access {
     return this.recipient === undefined ? [] : [`direct:${this.recipient}`, `direct:${this.recipient}.>`];
   }
 
-  /** Whether the client may read an event: it is for this client or an allowed filter matches, and it may receive it. */
+  /** Whether the client may read an event: one of its filters matches it, and it may receive it. */
   mayRead(topic: string, payload?: Uint8Array): boolean {
     return (recipientOf(topic) !== undefined || this.#maySubscribeTo(topic)) && this.mayReceive(topic, payload);
   }

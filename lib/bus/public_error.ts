@@ -1,5 +1,5 @@
 /**
- * The text of an error for the clients of a server. It names no path of the server's machine, and no address of its bus.
+ * The text of an error for the clients of a server. It names no path, and no address of the server's bus.
  *
  * @module
  */

@@ -31,8 +31,9 @@ export interface GroupSettings {
   readonly limit?: number | null;
   /**
    * Whether the end of each job is an event. Its topic is `ollie.job.GROUP.STATE`, where the state is `done`, `dead` or
-   * `cancelled`. Its payload is the job's {@linkcode JobStatus} with its `group`, as JSON. Such an event is a job only
-   * for other groups, and only if their filter begins with `ollie.`.
+   * `cancelled`. Its payload is the job's {@linkcode JobStatus} with its `group`, as JSON. For an event of
+   * `direct:NAME`, it has only the state. Such an event is a job only for other groups, and only if their filter begins
+   * with `ollie.`.
    *
    * @default {false}
    */

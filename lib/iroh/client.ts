@@ -6,11 +6,11 @@
  */
 import { type IncomingMessage, request } from "node:http";
 import type { Duplex } from "node:stream";
-import { arrayBuffer } from "node:stream/consumers";
 import { refusalReason } from "../hub/client/connect_error.ts";
 import type { HubResponse } from "../hub/client/http_request.ts";
 import type { OtherWebSocket, Transport } from "../hub/client/transport.ts";
 import { BATCH_PROTOCOL } from "../hub/protocol/subprotocols.ts";
+import { awaitAnswer, readAnswer } from "../internal/network/answer_timeout.ts";
 import type { DuplexStream } from "../internal/network/input.ts";
 import { NodeStream } from "../internal/network/node_stream.ts";
 import { ws } from "../internal/network/ws.ts";
@@ -85,14 +85,19 @@ function openWebSocket(address: IrohAddress): OtherWebSocket {
 
 /** Sends a request to the hub's HTTP server, over a connection of its own. */
 async function ask(address: IrohAddress, method: string, path: string, body: string | undefined): Promise<HubResponse> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request(`http://localhost/${path}`, { method, ...optionsFor(address) }, resolve).on("error", reject).end(body);
+  const done = new AbortController();
+  const head = new Promise<IncomingMessage>((resolve, reject) => {
+    request(`http://localhost/${path}`, { method, ...optionsFor(address, done.signal) }, resolve)
+      .on("error", reject).end(body);
   });
+  let response: IncomingMessage | undefined;
   try {
-    const bytes = new Uint8Array(await arrayBuffer(response));
+    response = await awaitAnswer(head);
+    const bytes = await readAnswer(ReadableStream.from<Uint8Array>(response));
     return { status: response.statusCode ?? 0, bytes, text: new TextDecoder().decode(bytes) };
   } finally {
-    response.socket?.destroy();
+    response?.socket?.destroy();
+    done.abort();
   }
 }
 

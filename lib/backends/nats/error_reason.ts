@@ -4,6 +4,7 @@
  * @module
  */
 import { reasonOf } from "../../internal/errors.ts";
+import { NO_ANSWER } from "../../internal/network/answer_timeout.ts";
 import { certificateProblem } from "../../internal/network/certificates.ts";
 import { errors } from "./library.ts";
 
@@ -34,6 +35,7 @@ export function isForbidden(error: unknown): boolean {
  * @param error the value that was thrown
  */
 export function jetStreamReason(error: unknown): string {
+  if (error instanceof errors.TimeoutError) return NO_ANSWER;
   return isWithoutJetStream(error) ? "the server has no JetStream; start it with -js" : natsReason(error);
 }
 

@@ -5,14 +5,15 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
+import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
 import type { NatsAddress } from "./address.ts";
 import { natsReason } from "./error_reason.ts";
 import { type ConnectionOptions, credsAuthenticator, errors, type NatsConnection } from "./library.ts";
 import type { NatsOptions } from "./options.ts";
 import { connect, DenoTransport } from "./transport.ts";
 
-/** Maximum time for connecting, in milliseconds. */
-const CONNECT_MS = 5000;
+/** Maximum time for connecting to one server, in milliseconds. It leaves time for another server of the address. */
+const CONNECT_MS = ANSWER_TIMEOUT_MS / 2;
 /** Time between two attempts to reconnect, in milliseconds, and its maximum random addition. */
 const RETRY_MS = 250;
 /** Time between two pings, in milliseconds. The connection is lost after two pings without an answer. */
@@ -90,7 +91,8 @@ export class ServerConnection {
     try {
       return new ServerConnection(await connect(options, () => new DenoTransport(ca)), address.shown);
     } catch (error) {
-      throw new BusError(`cannot connect to ${address.shown}: ${natsReason(error)}`, { cause: error });
+      const reason = error instanceof errors.TimeoutError ? NO_ANSWER : natsReason(error);
+      throw new BusError(`cannot connect to ${address.shown}: ${reason}`, { cause: error });
     }
   }
 

@@ -5,6 +5,7 @@
  */
 import { BusError } from "../../bus/errors.ts";
 import { causesOf, messageOf, reasonOf, withoutPermission } from "../../internal/errors.ts";
+import { SILENCE_REMEDY } from "../../internal/network/answer_timeout.ts";
 import { certificateProblem, isAnsweredWithoutTls } from "../../internal/network/certificates.ts";
 import type { RedisAddress } from "./address.ts";
 import { ErrorReply } from "./library.ts";
@@ -71,11 +72,13 @@ export function failureOf(error: unknown, address: RedisAddress): BusError | Con
 }
 
 /**
- * Returns the remedy if the scheme of the address may be the cause of a failed connection, or an empty text. Redis
+ * Returns the remedy for a failed connection, or an empty text. The scheme of the address may be the cause: Redis
  * closes a plain connection at its port for TLS, and mostly ignores a handshake at its plain port.
  */
-export function schemeHint({ message, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
-  if (!servers.every((server) => "host" in server)) return "";
+export function connectionRemedy({ message, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
+  const isTcp = servers.every((server) => "host" in server);
+  if (message === SILENT && !(isTcp && tls)) return `; ${SILENCE_REMEDY}`;
+  if (!isTcp) return "";
   if (!tls) return message === CLOSED ? "; if it requires TLS, write rediss in place of redis" : "";
   const mayBePlain = message === SILENT || isAnsweredWithoutTls(cause);
   return mayBePlain ? "; if it does not speak TLS, write redis in place of rediss" : "";

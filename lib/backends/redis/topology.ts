@@ -11,6 +11,7 @@ import { Buffer } from "node:buffer";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { BusError } from "../../bus/errors.ts";
 import { isIpAddress } from "../../internal/network/address.ts";
+import { ANSWER_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
 import { type Endpoint, FORMS, type Host, nameOfServer, type RedisAddress } from "./address.ts";
 import { ConnectionLostError, failureOf, isRefusal } from "./errors.ts";
 import {
@@ -23,8 +24,8 @@ import {
 } from "./library.ts";
 import type { Reply } from "./reply.ts";
 
-/** Time without traffic after which a connection counts as lost, in milliseconds. */
-export const SILENCE_MS = 6000;
+/** Time without traffic after which a connection counts as lost, in milliseconds. It leaves time for a failover. */
+export const SILENCE_MS: number = 0.6 * ANSWER_TIMEOUT_MS;
 /** Time between the pings that keep a healthy connection from being silent, in milliseconds. */
 const PING_MS = 2000;
 /** Time between two questions to the Sentinels, in milliseconds. They also report a failover at once. */

@@ -69,7 +69,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const { timeout = "30s" } = values;
   const timeoutMs = parseTimeout(timeout, "--timeout");
   const headers = headersOf(values.header);
-  const found = await findBus(address, given);
+  const found = await findBus(address, given, { isOneShot: true });
   await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
   keepPermissions(...found.permissions);
 

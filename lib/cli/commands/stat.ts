@@ -59,7 +59,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
   const address = busAddress(operands[0]);
-  const found = await findAnyBus(address, given);
+  const found = await findAnyBus(address, given, { isOneShot: true });
   keepPermissions(...found.permissions);
   let status = 0;
   const onMissing = (error: BusError) => {

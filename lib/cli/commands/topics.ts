@@ -61,7 +61,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.watch && (values.json || !Deno.stdout.isTerminal())) {
     throw new UsageError("--watch draws on a terminal; ollie sub --monitor prints new events anywhere");
   }
-  const found = await findBus(address, given);
+  const found = await findBus(address, given, { isOneShot: !values.watch });
   keepPermissions(...found.permissions);
   let status = 0;
   const onMissing = (error: BusError) => {

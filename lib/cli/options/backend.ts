@@ -16,11 +16,18 @@ import { optionalVariable } from "./environment.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { readOptionFile } from "./file.ts";
 import { type PermissionKind, permissionsFor } from "../sandbox/permissions.ts";
+import { OneShotBus } from "./one_shot_bus.ts";
 
 /** The BUS of a command line: a directory, which the subcommand opens itself, or a bus that is open. */
 export type FoundBus =
   & { readonly permissions: readonly PermissionKind[] }
   & ({ readonly path: string } | { readonly path?: undefined; readonly bus: Bus; readonly options: BusOptions });
+
+/** How a subcommand uses its bus. */
+export interface BusUse {
+  /** Whether it fails if its server is silent or away, instead of waiting for it. `@default {false}` */
+  readonly isOneShot?: boolean;
+}
 
 const ALL_OPTIONS: readonly BackendOption[] = BACKENDS.flatMap(({ options }) => Object.values(options));
 
@@ -53,12 +60,14 @@ export function backendOptionsOf({ operands }: Pick<Command, "operands">): Optio
  * @param address the bus's address
  * @param given options of its backend
  */
-export async function findAnyBus(address: string, given: GivenOptions): Promise<FoundBus> {
+export async function findAnyBus(address: string, given: GivenOptions, use: BusUse = {}): Promise<FoundBus> {
   checkShared(address);
   const options = await readBusOptions(address, given);
   const permissions = permissionsFor(await findBackend(address).access(address));
   const path = pathOfBus(address);
-  return path === undefined ? { permissions, bus: await openBus(address, options), options } : { permissions, path };
+  if (path !== undefined) return { permissions, path };
+  const bus = await openBus(address, options);
+  return { permissions, bus: use.isOneShot ? new OneShotBus(bus, address) : bus, options };
 }
 
 /**

@@ -8,7 +8,7 @@ import { isPath, quoteAddress } from "../../bus/address.ts";
 import { resolveParents, unlessMissing } from "../../internal/files/paths.ts";
 import { UsageError } from "../errors.ts";
 import { findOption, type GivenOptions, parseArgs, type ParsedArgs } from "./args.ts";
-import type { FoundBus } from "./backend.ts";
+import type { BusUse, FoundBus } from "./backend.ts";
 import type { OptionTable } from "./command.ts";
 import { optionalVariable } from "./environment.ts";
 
@@ -125,9 +125,9 @@ export async function parseBusArgs<const Table extends OptionTable>(
  * @throws {UsageError} If the options do not go with the address, or no other process could open the bus.
  * @throws {BusError} If it is not an address of a bus.
  */
-export async function findBus(address: string, given: GivenOptions): Promise<FoundBus> {
+export async function findBus(address: string, given: GivenOptions, use?: BusUse): Promise<FoundBus> {
   if (isPath(address) && Object.keys(given).length === 0) return { path: address, permissions: ["read", "write"] };
-  return await (await loadBackendOptions()).findAnyBus(address, given);
+  return await (await loadBackendOptions()).findAnyBus(address, given, use);
 }
 
 function loadBackendOptions(): Promise<typeof import("./backend.ts")> {

@@ -66,7 +66,7 @@ export async function printEvents(
   const pace = values.speed === undefined ? undefined : await loadPace(values.speed);
   const reportReady = values["ready-fd"] === undefined ? () => {} : await loadReady(values["ready-fd"]);
   const leaving = readerGone();
-  const found = await findBus(address, given);
+  const found = await findBus(address, given, { isOneShot: isStored && timeout === undefined });
   const { path } = found;
   const writer = await eventWriter(output, { ...values, path });
   const bar = new ProgressBar();

@@ -6,6 +6,7 @@
  */
 import { BusError } from "../../bus/errors.ts";
 import { detailOf, messageOf, missingPermission } from "../../internal/errors.ts";
+import { isTimeout, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
@@ -109,8 +110,15 @@ export async function requestFailureReason(
   error: unknown,
   reason: string = detailOf(error),
 ): Promise<string> {
+  // A further request would take as long again.
+  if (isTimeout(error)) return formatSilence(address);
   return missingPermission(messageOf(error)) ?? denoNetwork?.requestReason(address.url, error) ??
     await reasonOfScheme(address) ?? `no hub answers there (${reason})`;
+}
+
+function formatSilence({ url }: HubAddress): string {
+  const proxy = denoNetwork?.proxyName(url);
+  return proxy === undefined ? NO_ANSWER : `${NO_ANSWER} and of ${proxy}`;
 }
 
 /**

@@ -3,11 +3,9 @@
  *
  * @module
  */
+import { awaitAnswer, readAnswer } from "../../internal/network/answer_timeout.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
-
-/** Maximum time for a whole answer, in milliseconds. */
-const ANSWER_MS = 60_000;
 
 /** The answer of a hub to a request. */
 export interface HubResponse {
@@ -35,7 +33,7 @@ export function refusalOf({ status, text }: HubResponse): string {
  * @param path relative to the address: a proxy may serve the hub under a path of its own
  * @param body text
  * @throws {Error} If the hub cannot be reached.
- * @throws {DOMException} If the answer takes longer than a minute.
+ * @throws {DOMException} If the hub is silent for too long, before its answer or within it.
  */
 export async function requestTo(
   { url, token, ca }: HubAddress,
@@ -45,15 +43,21 @@ export async function requestTo(
 ): Promise<HubResponse> {
   const target = new URL(path, url);
   target.protocol = target.protocol === "wss:" ? "https:" : "http:";
-  const response = await (denoNetwork?.fetchByRule ?? fetch)(target, {
-    method,
-    body,
-    headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
-    // A WebSocket sends the cookie of `/login` to another origin, too.
-    credentials: "include",
-    redirect: "manual",
-    signal: AbortSignal.timeout(ANSWER_MS),
-  }, ca);
-  const bytes = new Uint8Array(await response.arrayBuffer());
-  return { status: response.status, bytes, text: new TextDecoder().decode(bytes) };
+  const abandon = new AbortController();
+  try {
+    const response = await awaitAnswer((denoNetwork?.fetchByRule ?? fetch)(target, {
+      method,
+      body,
+      headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+      // A WebSocket sends the cookie of `/login` to another origin, too.
+      credentials: "include",
+      redirect: "manual",
+      signal: abandon.signal,
+    }, ca));
+    const bytes = await readAnswer(response.body);
+    return { status: response.status, bytes, text: new TextDecoder().decode(bytes) };
+  } catch (error) {
+    abandon.abort();
+    throw error;
+  }
 }

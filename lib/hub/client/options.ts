@@ -7,6 +7,7 @@ import { MAX_RETRY_MS, RETRY_MS } from "../../internal/async/timers.ts";
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import type { EventKey } from "../../bus/event/event.ts";
 import type { Position } from "../../bus/position/position.ts";
+import { ANSWER_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
 import type { ConnectionTiming, Ending } from "./connection.ts";
 import type { Received } from "./received.ts";
 
@@ -113,10 +114,10 @@ export interface ClientTiming extends ConnectionTiming {
 
 /** The default timeouts. */
 export const TIMING: ClientTiming = {
-  connectMs: 10_000,
+  connectMs: ANSWER_TIMEOUT_MS,
   agreeMs: 1000,
   idleMs: 15_000,
-  answerMs: 10_000,
+  answerMs: ANSWER_TIMEOUT_MS,
   retryMs: RETRY_MS,
   maxRetryMs: MAX_RETRY_MS,
   drainMs: 5000,

@@ -5,6 +5,7 @@
  */
 import { BusError } from "../../bus/errors.ts";
 import type { Timer } from "../../bus/event/time.ts";
+import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
 import type { ByteStream } from "../../internal/network/input.ts";
 import {
   ConnectionLostError,
@@ -49,8 +50,6 @@ interface Pending {
   answered: boolean;
 }
 
-/** Maximum time for the server to accept a connection, in milliseconds. */
-const CONNECT_MS = 10_000;
 /** Time between two looks at whether the server has sent anything, in milliseconds. */
 const LOOK_MS = 10_000;
 /** Number of looks in a row without a byte from the server after which the connection is lost. */
@@ -120,14 +119,14 @@ export class NinepClient implements AsyncDisposable {
   static async connect(
     address: string | NinepAddress,
     signal?: AbortSignal,
-    connectMs = CONNECT_MS,
+    connectMs = ANSWER_TIMEOUT_MS,
   ): Promise<NinepClient> {
     const parsed = typeof address === "string" ? parseNinepAddress(address) : address;
     const client = new NinepClient(await connectTo(parsed), formatNinepAddress(parsed), signal);
     client.#reading = client.#read();
     if (signal?.aborted) client.#end(undefined);
     else signal?.addEventListener("abort", client.#abort);
-    const timer = setTimeout(() => client.#lose("it does not answer"), connectMs);
+    const timer = setTimeout(() => client.#lose(NO_ANSWER), connectMs);
     try {
       const { msize, version } = await client.#call("Tversion", { msize: MESSAGE_BYTES, version: "9P2000" });
       if (version !== "9P2000") {
@@ -163,7 +162,7 @@ export class NinepClient implements AsyncDisposable {
     this.#looks = setInterval(() => {
       silent = this.#isHeard ? 0 : silent + 1;
       this.#isHeard = false;
-      if (silent === MAX_SILENT_LOOKS) this.#lose("it does not answer");
+      if (silent === MAX_SILENT_LOOKS) this.#lose(NO_ANSWER);
       else if (silent === 1) this.#call("Tstat", { fid: ROOT }).catch(() => {});
     }, lookMs);
   }

@@ -22,5 +22,8 @@ Deno.test("an untrusted certificate is reported as the reason", () => {
 
 Deno.test("a server without JetStream is reported, with the remedy", () => {
   assert.match(jetStreamReason(new Error("JetStream not enabled for account")), /start it with -js/);
-  assert.equal(jetStreamReason(new errors.TimeoutError()), "it does not answer");
+  assert.equal(
+    jetStreamReason(new errors.TimeoutError()),
+    "it does not answer; check the address, and the log of the server",
+  );
 });

@@ -112,7 +112,9 @@ Deno.test("a client reports a missing server, and a server that does not speak 9
 Deno.test("a client gives up a server that does not answer, or is silent later", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const address = `tcp:127.0.0.1:${listener.addr.port}`;
-  const silence = { message: `the connection to ${address} ended: it does not answer` };
+  const silence = {
+    message: `the connection to ${address} ended: it does not answer; check the address, and the log of the server`,
+  };
   await assert.rejects(NinepClient.connect(address, undefined, 1), silence);
   (await listener.accept()).close();
 

@@ -3,19 +3,16 @@
  *
  * @module
  */
-import { waitAtMost } from "../../../internal/async/timers.ts";
 import type { Bus } from "../../../bus/bus.ts";
 import { parseHubAddress } from "../../../hub/client/address.ts";
 import { requestFailureReason } from "../../../hub/client/connect_error.ts";
 import { type HubResponse, requestTo } from "../../../hub/client/http_request.ts";
+import { awaitAnswer, isTimeout } from "../../../internal/network/answer_timeout.ts";
 import { VERSION } from "../../../internal/version.ts";
 import { messageOf } from "../../../internal/errors.ts";
 import { proxyFor } from "../../../internal/network/proxy.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
-
-/** How long a server may take to answer, in milliseconds. */
-const ANSWER_MS = 5000;
 
 /** What a hub answers to `GET /access`. The server may not be a hub, so any member can be missing. */
 interface HubAccess {
@@ -46,17 +43,14 @@ export async function checkHub(address: string, bus: Bus, ca?: string): Promise<
   const proxy = proxyFor(new URL(parsed.url));
   const way = proxy === undefined ? "" : ` through ${proxy.name}`;
   const began = Date.now();
-  let response: HubResponse | undefined;
+  let response: HubResponse;
   try {
-    await waitAtMost(ANSWER_MS, requestTo(parsed, "GET", "access", undefined).then((received) => response = received));
+    response = await requestTo(parsed, "GET", "access", undefined);
   } catch (error) {
     const reason = await requestFailureReason(parsed, error);
     return [explained("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address")];
   }
-  if (response === undefined) {
-    const remedy = proxy === undefined ? "look at the hub's log" : "look at the logs of the proxy and of the hub";
-    return [problem("server", `${parsed.url} has not answered${way} in ${ANSWER_MS / 1000} s`, remedy)];
-  }
+  const askedAt = (began + Date.now()) / 2;
   const { status, text } = response;
   const reached = ok("server", `${parsed.url} answers${way}`);
   if (status === 401) return [reached, problem("token", text.trimEnd(), "write the token as in ws://:TOKEN@HOST")];
@@ -69,7 +63,7 @@ export async function checkHub(address: string, bus: Bus, ca?: string): Promise<
     ok("token", access.name === undefined ? "the hub asks for no token" : `the hub knows you as ${access.name}`),
     // Some proxies pass HTTP, but no WebSocket.
     await checkIdentity(parsed.url, bus, "let the proxy before the hub pass WebSockets"),
-    checkHubClock(access, (began + Date.now()) / 2),
+    checkHubClock(access, askedAt),
     access.version === VERSION ? ok("version", `the hub has version ${VERSION}, as this program`) : note(
       "version",
       `the hub has version ${access.version ?? "0.1.0 or older"}, this program ${VERSION}`,
@@ -104,16 +98,12 @@ function parseAccess(text: string): HubAccess | undefined {
 
 /** Asks a bus for its identity, as each client does first. */
 async function checkIdentity(address: string, bus: Bus, remedy: string): Promise<Finding> {
-  let identity: string | undefined;
   try {
-    await waitAtMost(ANSWER_MS, bus.identity().then((found) => identity = found));
+    return ok("bus", `${address} serves the bus ${await awaitAnswer(bus.identity())}`);
   } catch (error) {
+    if (isTimeout(error)) return problem("bus", `${address} does not answer`, remedy);
     return explained("bus", messageOf(error), remedy);
   }
-  if (identity === undefined) {
-    return problem("bus", `${address} has not answered in ${ANSWER_MS / 1000} s`, remedy);
-  }
-  return ok("bus", `${address} serves the bus ${identity}`);
 }
 
 /** @param now the time on this machine when the hub read its clock, in milliseconds since 1970 */

@@ -115,7 +115,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkIds(values, action, operand ?? "BUS", ids);
   const address = busAddress(operand);
   checkOptions(values, action);
-  const found = await findAnyBus(address, given);
+  const found = await findAnyBus(address, given, { isOneShot: !values.watch && !values.follow });
   keepPermissions(...found.permissions);
   await using bus = open(found);
   const { groups } = bus;

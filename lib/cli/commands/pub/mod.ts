@@ -111,7 +111,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const address = targetOf("ollie pub", operands, values);
   const topic = operands[1] ?? values.topic ?? "event";
   checkTopic(topic);
-  const found = await findBus(address, given);
+  const found = await findBus(address, given, { isOneShot: !values.json && !values.lines });
   const sync = parseSync(values, found.path);
   if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).settleTimeZone();
   const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
