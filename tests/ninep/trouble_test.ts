@@ -407,7 +407,7 @@ Deno.test("no read returns an event of the old filter after the new one was writ
     const counters = { subscriptions: 0, published: 0, delivered: 0 };
     const how = openMode({ read: true });
     const source = { bus, counters };
-    const stream = await EventStream.open(source, { record: formatEventText, check() {} }, how);
+    const stream = await EventStream.open(source, { record: (event) => formatEventText(event), check() {} }, how);
     const answers: string[] = [];
     stream.read({
       offset: 0n,

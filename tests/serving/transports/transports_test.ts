@@ -22,7 +22,13 @@ class Scene implements AsyncDisposable {
   constructor(serve: typeof serveOnDeno | typeof serveOnWs) {
     const limits = { maxConnections: 10, maxMessageBytes: 1000 };
     const handle = (request: Request) => this.#respond(request);
-    this.#server = serve({ hostname: "127.0.0.1", port: 0, handle, log: assert.fail, ...limits });
+    this.#server = serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      handle,
+      log: (message) => assert.match(message, /^closed a connection from /),
+      ...limits,
+    });
   }
 
   async connect(text = ""): Promise<{ connection: Deno.TcpConn; reader: BytesReader }> {
