@@ -30,7 +30,7 @@ const HUGE = 600 * 1024 * 1024;
 
 /** The message that each interface reports. */
 const REPORT =
-  /cannot read the event "[^"]*_huge" in \S+: its payload has 629145600 bytes, and 10485760 are allowed; where the bus is a directory, ollie sub -f raw/;
+  /cannot read the event "[^"]*_huge" in (?:the bus|\S+): its payload has 629145600 bytes, and 10485760 are allowed; where the bus is a directory, ollie sub -f raw/;
 
 let now = BigInt(Date.now()) * 1_000_000n;
 /**

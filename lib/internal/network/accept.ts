@@ -114,7 +114,6 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
       if (isReset(error)) continue;
       if (isOutOfFiles(error)) {
         found = { max: Math.max(1, connections() + closing() - RESERVED_FILES), at: performance.now() };
-        while (connections() > found.max && evict());
         log(
           "files",
           `cannot accept a connection: ${
@@ -122,6 +121,7 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
           }; accepting at most ${found.max} connections: raise the limit ` +
             "(ulimit -n, or LimitNOFILE= of a systemd unit), or lower --max-connections",
         );
+        while (connections() > found.max && evict());
       } else {
         log("other", `cannot accept a connection: ${reasonOf(error)}`);
       }

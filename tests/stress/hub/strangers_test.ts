@@ -10,6 +10,9 @@ import { HubProcess } from "../../hub/hub_process.ts";
 import { encodeFrame, handshakeText, OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
 import { useTransport } from "../../hub/transport.ts";
 
+/** The line of a server that has closed a connection to make room for another. */
+const EVICTION = /: closed (a connection|connection \d+) from \S+: there are too many connections/;
+
 useTransport("ws");
 
 const utf8 = new TextEncoder();
@@ -80,7 +83,7 @@ Deno.test("a hub without free file descriptors reports it once, serves its clien
   assert.equal((await before.hear()).payload, "green");
   running.signal("SIGTERM");
   assert.equal((await running.status).code, 0);
-  assert.deepEqual(await running.stderr.rest(), []);
+  assert.deepEqual((await running.stderr.rest()).filter((line) => !EVICTION.test(line)), []);
 });
 
 Deno.test("a hub on the transport deno serves again once it has free file descriptors, and its WebSockets stay", async () => {
@@ -119,7 +122,7 @@ Deno.test("a 9P server without free file descriptors reports it once, and accept
   await using reader = new Running([...OLLIE, "9p", "-a", `tcp:127.0.0.1:${port}`, "ls", "/"]);
   assert.equal(await reader.stdout.next(), "error");
   running.signal("SIGTERM");
-  assert.deepEqual(await running.stderr.rest(), []);
+  assert.deepEqual((await running.stderr.rest()).filter((line) => !EVICTION.test(line)), []);
 });
 
 Deno.test("the hub closes a connection with an unfinished request, but not one that is idle between requests", async (t) => {
@@ -196,7 +199,7 @@ Deno.test("unfinished TLS handshakes do not take all files that a hub can open, 
   assert.equal((await running.status).code, 0);
   // New connections may come faster than the hub closes old ones.
   for (const line of await running.stderr.rest()) {
-    assert.match(line, /^ollie hub: there are \d+ connections, the maximum: others wait/);
+    if (!EVICTION.test(line)) assert.match(line, /^ollie hub: there are \d+ connections, the maximum: others wait/);
   }
 });
 
