@@ -176,10 +176,11 @@ export class Access {
    * clients. The announcement of a job's end shows the job's event, so the client must be allowed to read that, too.
    *
    * @param topic of the event
-   * @param payload of the event. Without it, only a client that may subscribe to `>` may receive an announcement
+   * @param payload of the event. Without it, only a client that may subscribe to `>` may receive an announcement.
+   * `"lost"` asks about the report of a gap or of an unreadable event, which shows no payload
    */
-  mayReceive(topic: string, payload?: Uint8Array): boolean {
-    if (isAnnouncement(topic) && !this.maySubscribe(">")) {
+  mayReceive(topic: string, payload?: Uint8Array | "lost"): boolean {
+    if (payload !== "lost" && isAnnouncement(topic) && !this.maySubscribe(">")) {
       const announced = payload && findAnnouncedTopic(payload);
       return announced !== undefined && this.mayRead(announced);
     }
@@ -208,7 +209,7 @@ export class Access {
   }
 
   /** Whether the client may read an event: one of its filters matches it, and it may receive it. */
-  mayRead(topic: string, payload?: Uint8Array): boolean {
+  mayRead(topic: string, payload?: Uint8Array | "lost"): boolean {
     return (recipientOf(topic) !== undefined || this.#maySubscribeTo(topic)) && this.mayReceive(topic, payload);
   }
 }

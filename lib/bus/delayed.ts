@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { formatJson } from "../internal/text/json.ts";
+import { formatPortableJson } from "../internal/text/json.ts";
 import type { EventHead, EventParts } from "./event/event.ts";
 import { increasing, systemClock, type Timer } from "./event/time.ts";
 
@@ -17,7 +17,7 @@ export interface DelayedEvent extends EventHead {
 
 /** Formats an event as `ollie later --json` and a hub do. */
 export function jsonOfDelayed({ id, time, topic, cron, timeZone: tz }: DelayedEvent): string {
-  return formatJson({ id, time, topic, cron, tz });
+  return formatPortableJson({ id, time, topic, cron, tz });
 }
 
 /** Compares events by the time when they are due, and then by id. */

@@ -4,7 +4,6 @@
  * @module
  */
 import { denoRuntime } from "./deno_runtime.ts";
-import { resolvePath } from "./files/paths.ts";
 
 /**
  * Returns the message of a thrown value.
@@ -137,11 +136,10 @@ export function withoutPermission(kind: string, what: string | undefined, direct
   // An executable has the permissions that it was compiled with.
   const remedy = `${denoRuntime()?.build.standalone ? "compile" : "start"} it with --allow-${kind}`;
   if (what === undefined || use === undefined) return `Deno does not let this program do that: ${remedy}`;
-  const scopes = (kind === "read" || kind === "write") && directory !== undefined ? [directory] : [what];
-  // For a directory behind a symbolic link, Deno asks for both of its paths.
-  const real = scopes[0] === what ? what : resolvePath(scopes[0]);
-  if (real !== scopes[0] && what.startsWith(real)) scopes.push(real);
+  const scope = kind === "read" || kind === "write" ? directory ?? what : what;
+  // Behind a symbolic link, Deno also asks for the other path of the directory, so the one that we know is not enough.
+  const isElsewhere = what.startsWith("/") && !what.startsWith(scope);
   // The temporary name of a new socket cannot be predicted, and a comma would begin another scope.
-  const isScope = !what.startsWith("unix:") && scopes.every((scope) => /^[\w./:[\]~+-]+$/.test(scope));
-  return `Deno does not let this program ${use} ${what}: ${remedy}${isScope ? `=${scopes.join()}` : ""}`;
+  const isScope = !isElsewhere && !what.startsWith("unix:") && /^[\w./:[\]~+-]+$/.test(scope);
+  return `Deno does not let this program ${use} ${what}: ${remedy}${isScope ? `=${scope}` : ""}`;
 }

@@ -13,7 +13,7 @@ import { Semaphore } from "../internal/async/semaphore.ts";
 import { MemoryBudget } from "../internal/memory.ts";
 import { oncePerMinute } from "../internal/network/accept.ts";
 import { HttpError } from "../internal/network/http_error.ts";
-import { formatJson } from "../internal/text/json.ts";
+import { formatPortableJson } from "../internal/text/json.ts";
 import { ActiveResponses } from "../serving/active_responses.ts";
 import { EventStream } from "../serving/event_stream.ts";
 import { type App, createApp, sizedResponse } from "../serving/http_app.ts";
@@ -222,7 +222,7 @@ export class NtfyServer {
     for (const filter of filters) checkMaySubscribe(access, filter);
     const format = formatNamed(formatName, topics, isPoll, this.#warn);
     const mayRead = (changed: Access) => filters.every((filter) => changed.maySubscribe(filter));
-    const mayReceive = (topic: string, payload?: Uint8Array) => access?.mayReceive(topic, payload) ?? true;
+    const mayReceive = (topic: string, payload?: Uint8Array | "lost") => access?.mayReceive(topic, payload) ?? true;
     const kind = isPoll ? "poll" : "stream";
     const stream: EventStream = this.#responses.add(
       { request: login, access, address, kind, filters, mayRead },
@@ -304,7 +304,7 @@ function decoded(text: string): string {
 }
 
 function json(value: unknown, status = 200, headers: Readonly<Record<string, string>> = {}): Response {
-  return sizedResponse(`${formatJson(value)}\n`, {
+  return sizedResponse(`${formatPortableJson(value)}\n`, {
     status,
     headers: { "content-type": "application/json", ...headers },
   });

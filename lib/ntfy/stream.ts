@@ -12,7 +12,7 @@ import type { StartPosition } from "../bus/position/position.ts";
 import { formatPublicError } from "../bus/public_error.ts";
 import { trySubscribe } from "../bus/subscription/trial.ts";
 import { HttpError } from "../internal/network/http_error.ts";
-import { formatJson } from "../internal/text/json.ts";
+import { formatPortableJson } from "../internal/text/json.ts";
 import type { StreamFormat } from "../serving/event_stream.ts";
 import { withPlus } from "../serving/http_event.ts";
 import type { WsSocket } from "../serving/transports/ws_socket.ts";
@@ -114,7 +114,7 @@ async function refusalOf(from: StartPosition, bus: Bus, filters: readonly string
 }
 
 const NDJSON = "application/x-ndjson; charset=utf-8";
-const jsonLine = (message: Message) => `${formatJson(message)}\n`;
+const jsonLine = (message: Message) => `${formatPortableJson(message)}\n`;
 
 type Write = (message: Message) => string;
 

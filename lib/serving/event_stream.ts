@@ -224,7 +224,7 @@ export interface EventTextsOptions extends StreamSelection {
   /** Formats the events. */
   readonly format: StreamFormat;
   /** Whether the client may receive an event, as `Access.mayReceive` decides it. */
-  readonly mayReceive: (topic: string, payload?: Uint8Array) => boolean;
+  readonly mayReceive: (topic: string, payload: Uint8Array | "lost") => boolean;
   /** Whether the client wants an event that it may receive. `@default all` */
   readonly accepts?: (event: BusEvent) => boolean;
   /** Whether to hide the ids of events that the client may not read. */
@@ -345,9 +345,9 @@ class EventTexts {
   #isSecret(error: unknown): boolean {
     const { mayReceive } = this.#options;
     if (error instanceof GapError) {
-      return error.topics !== undefined && !error.topics.some((topic) => mayReceive(topic));
+      return error.topics !== undefined && !error.topics.some((topic) => mayReceive(topic, "lost"));
     }
-    return error instanceof UnreadableEventError && error.event !== undefined && !mayReceive(error.event.topic);
+    return error instanceof UnreadableEventError && error.event !== undefined && !mayReceive(error.event.topic, "lost");
   }
 
   #reportOf(error: unknown): Uint8Array {

@@ -7,7 +7,7 @@ import type { BusEvent } from "../bus/event/event.ts";
 import { DIRECT_TOPIC } from "../bus/event/topic.ts";
 import type { JobStatus } from "../bus/work.ts";
 import { compileFilters } from "../filter/filter.ts";
-import { formatJson } from "../internal/text/json.ts";
+import { formatPortableJson } from "../internal/text/json.ts";
 import type { GroupPlace } from "./group_host.ts";
 
 const PREFIX = "ollie.job.";
@@ -60,7 +60,7 @@ export function endEvent(
   const shown = DIRECT_TOPIC.test(job.topic) ? { state: job.state } : job;
   return {
     topic: `${PREFIX}${group}.${job.state}`,
-    payload: formatJson({ group, ...shown, chain: [...chain, group] }),
+    payload: formatPortableJson({ group, ...shown, chain: [...chain, group] }),
   };
 }
 

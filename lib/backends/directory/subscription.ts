@@ -18,7 +18,7 @@ import { Queue } from "../../internal/async/queue.ts";
 import { isOutOfFiles } from "../../internal/errors.ts";
 import type { EventFiles } from "./event_files.ts";
 import { type Follower, PAGE } from "./follower.ts";
-import type { EventIndex, Query, Row } from "./index/event_index.ts";
+import { type EventIndex, findFutureKey, type Query, type Row } from "./index/event_index.ts";
 import {
   formatPosition,
   isBelowFloor,
@@ -176,7 +176,7 @@ export class DirectorySubscription extends PulledSubscription {
     }
     if ("last" in from && from.last === 0) return { seq: upTo };
     const newest = "last" in from && this.#end === LAST_KEY ? await this.#findFirstOfLast(index, 1, upTo) : undefined;
-    const order = newest !== undefined && index.isSkewed(newest) ? "arrival" : "date";
+    const order = newest !== undefined && newest.key > findFutureKey(index.bus) ? "arrival" : "date";
     const first = "last" in from ? await this.#findFirstOfLast(index, from.last, upTo, order) : undefined;
     if (order === "arrival") return { seq: (first?.seq ?? 1) - 1, selection: { upTo } };
     const time = first !== undefined ? keyBefore(timeOf(first.name)) : "since" in from ? keyBefore(from.since) : "";

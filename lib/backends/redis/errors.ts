@@ -75,7 +75,7 @@ export function failureOf(error: unknown, address: RedisAddress): BusError | Con
  * Returns the remedy for a failed connection, or an empty text. The scheme of the address may be the cause: Redis
  * closes a plain connection at its port for TLS, and mostly ignores a handshake at its plain port.
  */
-export function connectionRemedy({ message, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
+export function suggestRemedy({ message, cause }: ConnectionLostError, { tls, servers }: RedisAddress): string {
   const isTcp = servers.every((server) => "host" in server);
   if (message === SILENT && !(isTcp && tls)) return `; ${SILENCE_REMEDY}`;
   if (!isTcp) return "";

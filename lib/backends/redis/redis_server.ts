@@ -9,7 +9,7 @@ import { once } from "node:events";
 import { BusError } from "../../bus/errors.ts";
 import { RETRY_MS, retryDelay, waitAtMost } from "../../internal/async/timers.ts";
 import type { RedisAddress } from "./address.ts";
-import { ConnectionLostError, connectionRemedy, failureOf, isRefusal } from "./errors.ts";
+import { ConnectionLostError, failureOf, isRefusal, suggestRemedy } from "./errors.ts";
 import type { Reply } from "./reply.ts";
 import { type Route, SILENCE_MS, type Topology } from "./topology.ts";
 
@@ -151,7 +151,7 @@ export class RedisServer {
     const { shown } = this.address;
     if (this.#isClosed) return new BusError(`the bus at ${shown} was closed`, { cause: error });
     if (!(error instanceof ConnectionLostError)) return error;
-    return new BusError(`cannot connect to ${shown}: ${error.message}${connectionRemedy(error, this.address)}`, {
+    return new BusError(`cannot connect to ${shown}: ${error.message}${suggestRemedy(error, this.address)}`, {
       cause: error,
     });
   }

@@ -54,8 +54,8 @@ export function systemClock(): bigint {
 }
 
 /**
- * Makes a clock that returns the next nanosecond where the given one repeats a time or goes back. It follows only a step
- * back by more than {@linkcode MAX_SKEW_MS}, which corrects a wrong clock.
+ * Makes a clock that returns the next nanosecond where the given one repeats a time or goes back. It follows only a
+ * step back by more than {@linkcode MAX_SKEW_MS}, which corrects a wrong clock.
  *
  * @param clock the clock to read
  */

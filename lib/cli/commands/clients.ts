@@ -11,7 +11,7 @@ import { type HubAddress, parseHubAddress } from "../../hub/client/address.ts";
 import { requestFailureReason } from "../../hub/client/connect_error.ts";
 import { type HubResponse, refusalOf, requestTo } from "../../hub/client/http_request.ts";
 import { formatDuration } from "../../internal/text/duration.ts";
-import { formatJson } from "../../internal/text/json.ts";
+import { formatPortableJson } from "../../internal/text/json.ts";
 import type { ConnectionStatus } from "../../serving/connection_status.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
@@ -85,7 +85,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const clients = await clientsOf(hub);
   await printAnswer(
     values.json
-      ? clients.map((client) => `${formatJson(client)}\n`).join("")
+      ? clients.map((client) => `${formatPortableJson(client)}\n`).join("")
       : clientTable(clients, Date.now(), Deno.stdout.isTerminal()),
   );
   return 0;

@@ -9,7 +9,7 @@ import { BusError } from "../../bus/errors.ts";
 import { directoryIdentity, hasIdentity } from "../../backends/directory/identity.ts";
 import { type KnownCursor, knownCursors } from "../../backends/directory/known_cursors.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { formatJson } from "../../internal/text/json.ts";
+import { formatPortableJson } from "../../internal/text/json.ts";
 import { printable } from "../../internal/text/printable.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../options/backend.ts";
@@ -81,7 +81,7 @@ export async function run(args: readonly string[]): Promise<number> {
     },
   };
   const lines = Object.entries(description).flatMap(([name, value]) => formatMember(name, value));
-  await printAnswer(values.json ? `${formatJson(description)}\n` : lines.join(""));
+  await printAnswer(values.json ? `${formatPortableJson(description)}\n` : lines.join(""));
   return status;
 }
 

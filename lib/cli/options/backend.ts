@@ -66,8 +66,9 @@ export async function findAnyBus(address: string, given: GivenOptions, use: BusU
   const permissions = permissionsFor(await findBackend(address).access(address));
   const path = pathOfBus(address);
   if (path !== undefined) return { permissions, path };
-  const bus = await openBus(address, options);
-  return { permissions, bus: use.isOneShot ? new OneShotBus(bus, address) : bus, options };
+  const open = () => openBus(address, options);
+  const bus = await open();
+  return { permissions, bus: use.isOneShot ? new OneShotBus(bus, address, open) : bus, options };
 }
 
 /**

@@ -22,14 +22,17 @@ export class OneShotBus extends AbstractBus {
   readonly later: Bus["later"];
   readonly #bus: Bus;
   readonly #address: string;
+  readonly #reopen: () => Promise<Bus>;
   #isSilent = false;
 
   /**
    * @param bus the bus of a server, which closes with this one
    * @param address its address, for errors
+   * @param reopen opens the same bus with a connection of its own
    */
-  constructor(bus: Bus, address: string) {
+  constructor(bus: Bus, address: string, reopen: () => Promise<Bus>) {
     super();
+    this.#reopen = reopen;
     this.#bus = bus;
     this.#address = withoutSecrets(address);
     this.later = bus.later;
@@ -54,7 +57,7 @@ export class OneShotBus extends AbstractBus {
     return this.#limit("identify", this.#bus.identity());
   }
 
-  async close(): Promise<void> {
+  protected async closeBackend(): Promise<void> {
     await this.#unlessSilent(this.#bus.close());
   }
 
@@ -62,10 +65,16 @@ export class OneShotBus extends AbstractBus {
     const events = this.#bus.subscribe(filters, { ...options, cursor: undefined, ack: undefined });
     const { until } = options;
     const isStored = until === "now" || (until !== undefined && until.before <= timeAt(Date.now()));
-    const limit = <Answer>(answer: Promise<Answer>) => {
+    const limit = <Answer>(answer: Promise<Answer>, isAlive?: () => Promise<boolean>) => {
       // A bus may search through many events that do not match.
       let { position } = events;
-      return this.#limit("read the events of", answer, () => position !== (position = events.position));
+      const hasMoved = () => position !== (position = events.position);
+      return this.#limit("read the events of", answer, async () => hasMoved() || await isAlive?.() === true);
+    };
+    const nextStored = async () => {
+      await subscription.ready;
+      // A large event on a slow network shows no progress until it is complete.
+      return await limit(events.next(), () => this.#probe(filters));
     };
     let ready: Promise<void> | undefined;
     const subscription: Subscription = {
@@ -78,7 +87,7 @@ export class OneShotBus extends AbstractBus {
       get caughtUp() {
         return events.caughtUp;
       },
-      next: () => isStored ? limit(events.next()) : events.next(),
+      next: () => isStored ? nextStored() : events.next(),
       ack: (event) => events.ack(event),
       return: async () => {
         await this.#unlessSilent(events.return());
@@ -98,13 +107,30 @@ export class OneShotBus extends AbstractBus {
     });
   }
 
-  async #limit<Answer>(action: string, answer: Promise<Answer>, isAlive?: () => boolean): Promise<Answer> {
+  /** Whether the server answers a subscription on another connection. */
+  async #probe(filters: readonly string[]): Promise<boolean> {
+    const bus = await this.#reopen();
     try {
-      return await awaitAnswer(answer, isAlive);
-    } catch (error) {
-      if (!isTimeout(error)) throw error;
-      this.#isSilent = true;
-      throw new BusError(`cannot ${action} ${this.#address}: ${NO_ANSWER}`, { cause: error });
+      await awaitAnswer(bus.subscribe(filters).ready);
+      return true;
+    } catch {
+      return false;
+    } finally {
+      bus.close().catch(() => {});
+    }
+  }
+
+  /** @param isAlive is asked when the time is up. If it returns true, the time begins again */
+  async #limit<Answer>(action: string, answer: Promise<Answer>, isAlive?: () => boolean | Promise<boolean>) {
+    for (;;) {
+      try {
+        return await awaitAnswer(answer);
+      } catch (error) {
+        if (!isTimeout(error)) throw error;
+        if (await isAlive?.()) continue;
+        this.#isSilent = true;
+        throw new BusError(`cannot ${action} ${this.#address}: ${NO_ANSWER}`, { cause: error });
+      }
     }
   }
 

@@ -31,7 +31,9 @@ export function settleTimeZone(): void {
   if (local === undefined || hasOffsets(Temporal.Now.timeZoneId(), local)) return;
   // The name that the mount covers has the same file, too, but other offsets.
   const isLocal = (name: string) => readZoneFile(`${ZONES}/${name}`) === local && hasOffsets(name, local);
-  Deno.env.set("TZ", ["UTC", ...Intl.supportedValuesOf("timeZone")].find(isLocal) ?? UNKNOWN_ZONE);
+  const name = ["UTC", ...Intl.supportedValuesOf("timeZone")].find(isLocal);
+  // The first name may be a link to the usual one, as Arctic/Longyearbyen is to Europe/Berlin.
+  Deno.env.set("TZ", name === undefined ? UNKNOWN_ZONE : nameOfFile(`${ZONES}/${name}`) ?? name);
 }
 
 /** Returns the bytes of a zone file, one character for each; `undefined` if it cannot be read. */
@@ -51,9 +53,10 @@ function hasOffsets(name: string, file: string): boolean {
   const offsets = [parseOffset(standard)];
   if (daylightName !== undefined) offsets.push(daylight === undefined ? offsets[0] - 60 : parseOffset(daylight));
   if (nameOf(name) === undefined) return false;
-  const nextYear = Temporal.Now.zonedDateTimeISO(name).add({ years: 1 });
-  const actual = [1, 7].map((month) => nextYear.with({ month }).offsetNanoseconds / -60e9);
-  return offsets.every((offset) => actual.includes(offset));
+  const nextYear = new Date().getUTCFullYear() + 1;
+  const winterAndSummer = ["01", "07"].map((month) => Temporal.Instant.from(`${nextYear}-${month}-01T00:00Z`));
+  const actual = winterAndSummer.map((instant) => instant.toZonedDateTimeISO(name).offsetNanoseconds / -60e9);
+  return new Set(offsets).symmetricDifference(new Set(actual)).size === 0;
 }
 
 /** Parses an offset such as `-5:30` as minutes west of Greenwich. */

@@ -136,7 +136,7 @@ class Interfaces implements AsyncDisposable {
     if (protocol === "ntfy") return (await import("../../ntfy/serve.ts")).serveNtfy(this.#bus, options);
     const { verbose, clients } = this.#settings;
     const { serveHub } = await import("../../hub/serve.ts");
-    const hub = await serveHub(this.#bus, { ...options, ...verbose && verboseHubLog(this.#who) });
+    const hub = await serveHub(this.#bus, { ...options, ...verbose && createVerboseCallbacks(this.#who) });
     if (clients !== undefined) clients.onmessage = ({ data, ports: [port] }) => hub.accept(new LentStream(port, data));
     return hub;
   }
@@ -172,7 +172,7 @@ async function listenFailure(listener: Listener, error: unknown): Promise<unknow
 }
 
 /** Returns the callbacks of a hub with `--verbose`. */
-function verboseHubLog(who: string): ServeHubOptions {
+function createVerboseCallbacks(who: string): ServeHubOptions {
   const log = ({ id, name }: { id: number; name?: string }, what: string) => {
     const named = name === undefined ? "" : ` (${JSON.stringify(name)})`;
     logLine(who, `connection ${id}${named} ${what}`, { connection: id, client: name });

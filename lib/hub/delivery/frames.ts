@@ -5,7 +5,7 @@
  */
 import type { BusEvent } from "../../bus/event/event.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { formatJson, writeJson } from "../../internal/text/json.ts";
+import { formatPortableJson, writeJson } from "../../internal/text/json.ts";
 import { envelopeOf, withMembers } from "../protocol/envelope.ts";
 
 /**
@@ -63,7 +63,7 @@ export function frameOf(text: string, time?: string): Frame {
  * @param payload a JSON value
  */
 export function controlFrame(type: string, payload: unknown): Frame {
-  return frameOf(`{"type":${JSON.stringify(type)},"id":"","payload":${formatJson(payload)}}`);
+  return frameOf(`{"type":${JSON.stringify(type)},"id":"","payload":${formatPortableJson(payload)}}`);
 }
 
 /**

@@ -17,7 +17,7 @@ import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { MemoryBudget } from "../../internal/memory.ts";
 import { AddressRange, isLoopback } from "../../internal/network/address.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
-import { formatJson } from "../../internal/text/json.ts";
+import { formatPortableJson } from "../../internal/text/json.ts";
 import { VERSION } from "../../internal/version.ts";
 import { ActiveResponses } from "../../serving/active_responses.ts";
 import { type App, type AppContext, createApp, route, sizedResponse } from "../../serving/http_app.ts";
@@ -199,7 +199,7 @@ export class HubServer {
       const connections: string[] = [];
       for (const connection of [...this.hub.connections, ...this.#responses.clients]) {
         if (isTurnOver()) await yieldToEventLoop();
-        connections.push(formatJson(mayReadAddresses ? connection : { ...connection, address: undefined }));
+        connections.push(formatPortableJson(mayReadAddresses ? connection : { ...connection, address: undefined }));
       }
       return new TextEncoder().encode(`[${connections.join()}]\n`);
     });
@@ -217,7 +217,7 @@ export class HubServer {
       version: VERSION,
       time: timeAt(Date.now()),
     };
-    return text(`${formatJson(description)}\n`, "application/json");
+    return text(`${formatPortableJson(description)}\n`, "application/json");
   }
 
   async #login(request: Request): Promise<Response> {

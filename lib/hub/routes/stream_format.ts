@@ -9,7 +9,7 @@ import type { BusEvent, EventKey } from "../../bus/event/event.ts";
 import { jsonOf, safeJson } from "../../bus/event/json.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { concatenated } from "../../internal/bytes.ts";
-import { formatJson } from "../../internal/text/json.ts";
+import { formatPortableJson } from "../../internal/text/json.ts";
 import type { StreamFormat } from "../../serving/event_stream.ts";
 import { gapReport } from "../../serving/private_texts.ts";
 import { cloudEventOf } from "../protocol/cloud_event.ts";
@@ -56,7 +56,7 @@ export const SERVER_SENT_EVENTS: StreamFormat = {
 };
 
 function controlBlock(type: string, data: unknown, position?: Position): Uint8Array {
-  return utf8.encode(`${idField(position)}event: ${type}\ndata: ${formatJson(data)}\n\n`);
+  return utf8.encode(`${idField(position)}event: ${type}\ndata: ${formatPortableJson(data)}\n\n`);
 }
 
 /** Formats an id. Without one, the client resumes after the previous id. */

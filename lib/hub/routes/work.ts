@@ -21,7 +21,7 @@ import { BusError } from "../../bus/errors.ts";
 import { formatPublicError } from "../../bus/public_error.ts";
 import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../bus/work.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
-import { formatJson } from "../../internal/text/json.ts";
+import { formatPortableJson } from "../../internal/text/json.ts";
 import { type App, type AppContext, route, sizedResponse } from "../../serving/http_app.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
@@ -152,7 +152,7 @@ export class WorkPaths {
       for (const job of order === "newest" ? jobs.toReversed() : jobs) {
         if (listed.length >= limit) break;
         if (isTurnOver()) await yieldToEventLoop();
-        if (context.access?.mayRead(job.topic) ?? true) listed.push(formatJson(job));
+        if (context.access?.mayRead(job.topic) ?? true) listed.push(formatPortableJson(job));
       }
       return jsonText(`[${listed.join()}]`);
     });
@@ -239,7 +239,7 @@ function groupsOf({ bus }: RequestContext): WorkGroups {
 }
 
 function json(value: unknown): Response {
-  return jsonText(formatJson(value));
+  return jsonText(formatPortableJson(value));
 }
 
 function jsonText(text: string): Response {

@@ -230,7 +230,7 @@ export class ClientSession implements HubConnection {
   }
 
   /** Whether the client may receive an event that one of its filters matches. */
-  mayReceive({ topic, payload }: { readonly topic: string; readonly payload?: Uint8Array }): boolean {
+  mayReceive({ topic, payload }: { readonly topic: string; readonly payload?: Uint8Array | "lost" }): boolean {
     if (this.access === undefined) return true;
     return this.isChecked ? this.access.mayReceive(topic, payload) : this.access.mayRead(topic, payload);
   }
@@ -340,14 +340,14 @@ export class ClientSession implements HubConnection {
 
   #tellUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
     const { event } = error;
-    if (!this.#isOpen || (event !== undefined && !this.mayReceive(event))) return;
+    if (!this.#isOpen || (event !== undefined && !this.mayReceive({ topic: event.topic, payload: "lost" }))) return;
     this.tellError(event === undefined && this.access !== undefined ? UNREADABLE : formatPublicError(error));
     this.tellPosition(position, ref);
   }
 
   /** Reports a gap, unless the client may receive none of its topics. */
   #tellGap(gap: GapError, matched: readonly string[] | undefined, members: object): void {
-    const topics = matched?.filter((topic) => this.mayReceive({ topic }));
+    const topics = matched?.filter((topic) => this.mayReceive({ topic, payload: "lost" }));
     if (topics?.length === 0) return;
     const listed = topics !== undefined && topics.length <= MAX_GAP_TOPICS ? topics : undefined;
     this.tell("__gap", { ...gapReport(gap, this.access !== undefined), topics: listed, ...members });

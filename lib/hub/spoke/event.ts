@@ -74,7 +74,7 @@ export function eventOf(type: string, topic: string, received: Received): SpokeE
 }
 
 /** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */
-function readDetail({ payload, payload_base64 }: Received): unknown {
+export function readDetail({ payload, payload_base64 }: Received): unknown {
   if (payload_base64 === undefined) return payload;
   try {
     return readPayload(fromBase64(payload_base64))?.json?.value ?? payload;

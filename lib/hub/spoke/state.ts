@@ -9,7 +9,7 @@ import { parseHubAddress } from "../client/address.ts";
 import type { HubClient } from "../client/hub_client.ts";
 import type { Received } from "../client/received.ts";
 import { connect } from "./connect.ts";
-import { SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
+import { readDetail, SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
 import { type Transport, transportTo } from "../client/transport.ts";
 
 /** Options of a {@linkcode SpokeState}. */
@@ -171,13 +171,16 @@ export class SpokeState<Detail = unknown> extends EventTarget
     this.dispatchEvent(new CustomEvent("error", { detail }));
   }
 
-  #receive(topic: string, { payload, at: id = "", time = "", headers }: Received): void {
+  #receive(topic: string, received: Received): void {
+    const { at: id = "", time = "", headers } = received;
     const last = this.#events.get(topic);
     // After a reconnect, the hub sends the last events again.
     if (id === last?.id) return;
     // A slow publisher's event can arrive after a later one.
     if (isOrderedByTime(id, time) && last !== undefined && !isNewer({ id, time }, last)) return;
-    const event = new SpokeEvent<Detail>("change", { detail: payload as Detail, topic, id, time, headers });
+    // The caller has declared the type of the payloads.
+    const detail = readDetail(received) as Detail;
+    const event = new SpokeEvent<Detail>("change", { detail, topic, id, time, headers });
     this.#events.set(topic, event);
     this.dispatchEvent(event);
   }

@@ -18,16 +18,15 @@ export const NO_ANSWER = `it does not answer; ${SILENCE_REMEDY}`;
  * Waits for an answer of a server.
  *
  * @param answer the promise of the answer
- * @param isAlive is asked when the time is up. If it returns true, the time begins again
  * @throws {DOMException} A `TimeoutError` with the message {@linkcode NO_ANSWER}, if the time is up.
  */
-export async function awaitAnswer<Answer>(answer: Promise<Answer>, isAlive = () => false): Promise<Answer> {
+export async function awaitAnswer<Answer>(answer: Promise<Answer>): Promise<Answer> {
   const late = Promise.withResolvers<never>();
   // After a pause of the process, a timer runs before the answer is read. So the time has several steps.
   const steps = 10;
   let step = 0;
   const timer = setInterval(() => {
-    if (++step % steps === 0 && !isAlive()) late.reject(new DOMException(NO_ANSWER, "TimeoutError"));
+    if (++step === steps) late.reject(new DOMException(NO_ANSWER, "TimeoutError"));
   }, ANSWER_TIMEOUT_MS / steps);
   try {
     return await Promise.race([answer, late.promise]);

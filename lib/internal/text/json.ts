@@ -102,7 +102,7 @@ export function writeJson(value: unknown): string {
  *
  * @param value a JSON value or a {@linkcode JsonText}
  */
-export function formatJson(value: unknown): string {
+export function formatPortableJson(value: unknown): string {
   return replaceLoneSurrogates(writeJson(value));
 }
 

@@ -70,7 +70,7 @@ export interface SessionOptions {
   readonly trace?: (direction: "<-" | "->", message: Message) => void;
   /** Called when a version is agreed on: the client speaks 9P. */
   readonly onVersion: () => void;
-  /** Receives the reason why the server closed the connection, and internal errors. */
+  /** Receives internal errors. */
   readonly log: (message: string) => void;
   /** Receives the reason when the server closes the connection. */
   readonly onDrop: (reason: string) => void;

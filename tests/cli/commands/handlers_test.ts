@@ -110,6 +110,8 @@ Deno.test("ollie work refuses handlers that the server of a bus could write", as
   const { path } = directory;
   await succeed("pub", "-d", "red", `${path}/served`, "color");
   for (const bus of ["served", "new"]) Deno.mkdirSync(`${path}/${bus}/handlers`, { recursive: true });
+  // A server has made this bus, and no client has published yet.
+  for (const part of ["events", "index", "handlers"]) Deno.mkdirSync(`${path}/unused/${part}`, { recursive: true });
   Deno.symlinkSync("served/handlers", `${path}/link`);
   for (
     const [handlers, bus, owner] of [
@@ -118,6 +120,7 @@ Deno.test("ollie work refuses handlers that the server of a bus could write", as
       ["link", "served", "served"],
       ["served/handlers", "ws://127.0.0.1:1", "served"],
       ["new/handlers", "new", "new"],
+      ["unused/handlers", "ws://127.0.0.1:1", "unused"],
     ]
   ) {
     const { code, stderr } = await ollie(["work", "--handlers", handlers, bus], { cwd: path });

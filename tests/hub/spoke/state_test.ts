@@ -89,3 +89,14 @@ Deno.test("a state reports that a hub stores no events, and closes with its Spok
   );
   port2.close();
 });
+
+Deno.test("a state has the published value when strict parsers would refuse it", async () => {
+  using directory = temporaryDirectory();
+  await using bus = new DirectoryBus(directory.path);
+  await bus.publishJson("a", { text: "\ud83d" });
+  await using hub = await startHub(directory.path);
+  await using spoke = new Spoke(hub.url);
+  const state = spoke.state(">");
+  await within(state.ready, "the state");
+  assert.deepEqual(contentOf(state), { a: { text: "\ud83d" } });
+});

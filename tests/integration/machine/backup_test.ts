@@ -18,6 +18,14 @@ Deno.test("doctor warns of a bus in a directory that the system cleans, also beh
   }
 });
 
+Deno.test("the script removes nothing when one of its arguments is wrong", async () => {
+  using directory = temporaryDirectory();
+  const cwd = directory.path;
+  await shell(`${examplesOf("docs/guides/backup.md")[0].code}mkdir unmounted; ollie pub -d red ./copy color`, { cwd });
+  for (const args of ["unmounted copy", "copy ."]) assert.equal((await shell(`./backup-bus ${args}`, { cwd })).code, 1);
+  assert.equal(await succeed("events", "-f", "text", `${cwd}/copy`), "color red\n");
+});
+
 Deno.test("a backup of a busy bus has whole events, and each of them is a job that is done or still to do", async () => {
   using directory = temporaryDirectory();
   const cwd = directory.path;

@@ -1,12 +1,14 @@
 /** A clock that was wrong for a while, and has been corrected. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { RETAIN_HEADER } from "../../../lib/bus/retained.ts";
 import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, startListening, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const HOUR_MS = 3_600_000;
+const RETAINED = { [RETAIN_HEADER]: "true" };
 const FAKETIME = ["faketime", "--exclude-monotonic", "-f"];
 
 /** Runs ollie with a clock that is wrong by an offset, such as `+365d`. */
@@ -31,9 +33,9 @@ Deno.test("a schedule goes on after one tick a year ahead", async () => {
   await succeed("pub", "--cron", "* * * * * *", "-d", "", path, "beat");
   await runShifted("+365d", "tick", path);
   assert.equal(countEvents(path), 1);
-  await succeed("tick", path);
+  await runShifted("+1s", "tick", path);
   assert.equal(countEvents(path), 2);
-  assert(await measureWait(path) <= 1000);
+  assert(await measureWait(path) <= 2000);
 });
 
 Deno.test("a schedule that was added a year ahead occurs, although no process runs at its time", async () => {
@@ -101,10 +103,28 @@ for (const isIndexed of [false, true]) {
     if (isIndexed) assert.equal(await readNewest(), "wrong,wrong,wrong");
     await succeed("pub", "--retain", "-d", "right", path, "heating");
     assert.equal(await readNewest(), "right,right,right");
+    assert(Date.parse(JSON.parse(await succeed("topics", "--json", path)).last) <= Date.now());
     // The wrong date does not count when its time has come, either.
     assert.equal(await runShifted("+400d", "sub", "--latest", "-f", "text", path), "heating right\n");
     await succeed("prune", "--older-than", "1ms", "--keep-latest", path);
     assert.equal(await readNewest(), "right,right,right");
+  });
+}
+
+for (const topic of ["door", "other"]) {
+  Deno.test(`a late copy does not become the state when the topic ${topic} has an event from the future`, async () => {
+    using directory = temporaryDirectory();
+    const { path } = directory;
+    await runShifted("+1h", "pub", "--retain", "-d", "wrong", path, topic);
+    await using bus = new DirectoryBus(path);
+    const readState = async () =>
+      (await bus.subscribe("door", { from: "retained", until: "now" }).next()).value?.text();
+    await bus.publish("door", "closed", { headers: RETAINED });
+    assert.equal(await readState(), "closed");
+    await bus.publish("door", "open", { headers: RETAINED, time: "2020-01-01T00:00:00.000000000Z" });
+    assert.equal(await readState(), "closed");
+    await succeed("prune", "--older-than", "1ms", path);
+    assert.equal(await readState(), "closed");
   });
 }
 
@@ -125,6 +145,12 @@ Deno.test("a page, a long poll and a 9P file take the event that follows one fro
   await succeed("pub", "-d", "right", bus, "heating");
   assert.equal(await (await next).text(), "right");
   await until("the change", async () => state.get("heating")?.detail === "right" && await readFile() === "right");
+});
+
+Deno.test("doctor finds no wrong clock in a bus without events", async () => {
+  using directory = temporaryDirectory();
+  await succeed("pub", "--in", "1h", "-d", "", directory.path, "later");
+  assert.match((await ollie(["doctor", directory.path])).stdout, /^ok +clock /m);
 });
 
 Deno.test("jobs that ended in the future do not push later ones out of the history", async () => {

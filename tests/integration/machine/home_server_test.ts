@@ -1,5 +1,6 @@
 /** docs/guides/home-server.md, as it is written, on a machine with systemd and the `.deb`. */
 import assert from "node:assert/strict";
+import { BUNDLE, bundleArguments } from "../../../tools/release/program.ts";
 import { until } from "../../support/deadline.ts";
 import { examplesOf } from "../docs/page.ts";
 import { bootCopy } from "../packages/machine_copy.ts";
@@ -10,11 +11,23 @@ const BUS = "/var/lib/ollie/home";
 Deno.test("the guide to a home server sets up a hub, a worker, retention and a backup", async (test) => {
   await using podman = new Podman();
   const run = await bootCopy(podman, "deb");
-  const awaitOutput = (script: string, output: string) =>
-    until(`${output} from ${script}`, async () => await run(`{ ${script}\n} || true`) === output);
+  const awaitOutput = async (script: string, expected: string) => {
+    let output = "";
+    const isReached = async () => (output = await run(`{ ${script}\n} || true`)) === expected;
+    await until(script, isReached).catch(async () => {
+      assert.fail(`${script} prints ${JSON.stringify(output)}\n${await run("journalctl -o cat -u 'ollie-*'")}`);
+    });
+  };
   await run("dpkg --no-triggers --install /mnt/ollie.deb");
+  // Where Deno cannot download its base, the executable has an older one. So run the bundle in its place.
+  await run(`mkdir /opt/ollie; cp ${Deno.execPath()} /opt/ollie/deno; cp -r ${BUNDLE} /opt/ollie/bundle
+    chmod -R a+rX /opt/ollie
+    printf '#!/bin/sh\\nexec /opt/ollie/deno run --quiet %s "$@"\\n' '${
+    bundleArguments("/opt/ollie/bundle").join(" ")
+  }' \\
+      > /usr/bin/ollie`);
 
-  await test.step("its commands print what it says", async () => {
+  const isSetUp = await test.step("its commands print what it says", async () => {
     const [script] = examplesOf("docs/guides/backup.md");
     await run(script.code);
     for (const { code, mark, prints = "" } of examplesOf("docs/guides/home-server.md")) {
@@ -22,6 +35,8 @@ Deno.test("the guide to a home server sets up a hub, a worker, retention and a b
       else assert.equal(await run(code), prints.trim(), code);
     }
   });
+
+  if (!isSetUp) return;
 
   await test.step("the restored bus has its schedule, and has not repeated a job", async () => {
     assert.equal(await run(`ollie later --json ${BUS} | jq -r .cron`), "0 3 * * *");

@@ -66,6 +66,13 @@ Deno.test("an announcement shows a job only when the client may read the job's e
     const first = await succeed("events", "-c", "1", "-e", "ollie.job.>", bus);
     assert.deepEqual(JSON.parse(first), { group: "g", state: "dead", chain: ["g"] });
   });
+  await test.step("a client that may read only some announcements learns of a gap", async () => {
+    const resume = () => ollie(["sub", "--all", "--cursor", `${bus}.cursor`, "-e", "ollie.job.>", address("some")]);
+    await resume();
+    await succeed("pub", "-d", "{}", bus, "ollie.job.g.done");
+    await succeed("prune", "-e", "ollie.job.>", "--older-than", "1ms", bus);
+    assert.match((await resume()).stderr, /were removed before they were read/);
+  });
 });
 
 Deno.test("no interface names the path of the bus when it reports a gap or an error", async (test) => {

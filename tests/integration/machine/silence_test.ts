@@ -76,6 +76,43 @@ Deno.test({
   }));
 });
 
+Deno.test({
+  name: "ollie events waits for an event that takes longer than the timeout to arrive",
+  sanitizeOps: false,
+  sanitizeResources: false,
+}, async () => {
+  using directory = temporaryDirectory();
+  const payload = "x".repeat(100_000);
+  await succeed("pub", "-d", payload, directory.path, "large");
+  await using servers = await startServers(directory.path);
+  await Promise.all([servers.hub.replace("http", "ws"), servers.ninep].map(async (address) => {
+    // It holds the payload back until the client has asked on a second connection whether the server is there.
+    const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+    let held: PromiseWithResolvers<void> | undefined;
+    const serve = async (client: Deno.Conn) => {
+      held?.resolve();
+      const server = await Deno.connect({ hostname: "127.0.0.1", port: parsePort(address) });
+      const answers = new TransformStream<Uint8Array, Uint8Array>({
+        async transform(bytes, controller) {
+          if (bytes.length > 1000) await (held ??= Promise.withResolvers()).promise;
+          controller.enqueue(bytes);
+        },
+      });
+      await Promise.allSettled([
+        client.readable.pipeTo(server.writable),
+        server.readable.pipeThrough(answers).pipeTo(client.writable),
+      ]);
+    };
+    (async () => {
+      // The server may have stopped before the last connection is passed on.
+      for await (const client of listener) serve(client).catch(() => {});
+    })();
+    const { stdout, stderr } = await ollie(["events", address.replace(/:\d+\/?$/, `:${listener.addr.port}`)]);
+    listener.close();
+    assert.deepEqual([stdout.trimEnd().length, stderr], [payload.length, ""], address);
+  }));
+});
+
 Deno.test("ollie jobs fails when a hub stops in the middle of its answer", async () => {
   const body = () => new ReadableStream({ start: (controller) => controller.enqueue(new TextEncoder().encode("[")) });
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response(body()));

@@ -282,12 +282,16 @@ export class RecurringEvents {
   #findStart(id: string, added: number, claimed: number, files: readonly string[]): number {
     const now = Number(this.#clock() / 1_000_000n);
     const isPlausible = (time: number) => time <= now + MAX_SKEW_MS;
-    if (isPlausible(claimed) && isPlausible(added)) return Math.max(added, claimed);
+    if (isPlausible(claimed) && isPlausible(added)) {
+      // A record of one wrong clock must not count for the next one.
+      for (const name of files) if (SINCE.test(name)) discard(`${this.#path}/${id}/${name}`);
+      return Math.max(added, claimed);
+    }
     if (isPlausible(claimed) && claimed > 0) return claimed;
     const recorded = files.map((name) => Number(SINCE.exec(name)?.[1])).filter(isPlausible);
     if (recorded.length > 0) return Math.max(...recorded);
     // The clock was corrected a while before this process noticed it.
-    const since = Math.max(0, now - MAX_SKEW_MS);
+    const since = Math.max(isPlausible(added) ? added : 0, now - MAX_SKEW_MS);
     try {
       const permissions = inheritPermissions(checkPart(this.#later, `recurring/${id}`), "file");
       createFile(`${this.#path}/${id}/since-${since}`, "", permissions).close();

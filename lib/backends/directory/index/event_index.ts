@@ -9,8 +9,8 @@
  *   another epoch. So the index knows which positions belong to its own history. The first commit of an epoch is
  *   synced. So after a power cut, the index knows the epoch of each position, and how much of it is lost.
  * - If prune has removed an event that this index has never numbered, a tombstone stands for it, too.
- * - The newest event is the last by date, so that linked buses agree on it. But while a stored event is dated in the
- *   future, a clock has been wrong. Among the events that have arrived by then, the newest is the last to arrive.
+ * - The newest event is the last by date, so that linked buses agree on it. But an event that was dated in the
+ *   future counts only until the next one of its topic arrives.
  *
  * @module
  */
@@ -29,13 +29,14 @@ import { type PrunedName, readPrunedNames } from "./last_pruned.ts";
 
 /**
  * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `pruned` has the names from
- * `DIR/pruned` that have been checked. `skewed` is the last number that was given while an event was dated in the future.
+ * `DIR/pruned` that have been checked. `skewed` is the last number that was given while the topic had an event
+ * dated in the future, which then began after the key `future`.
  */
 export const SCHEMA: readonly string[] = [
-  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL, skewed INTEGER NOT NULL) STRICT",
+  "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL, stamp TEXT NOT NULL, complete INTEGER NOT NULL) STRICT",
   "CREATE TABLE pruned (name TEXT PRIMARY KEY) STRICT, WITHOUT ROWID",
   "CREATE TABLE epochs (first INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE) STRICT",
-  "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL) STRICT",
+  "CREATE TABLE topics (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, events INTEGER NOT NULL, bytes INTEGER NOT NULL, skewed INTEGER NOT NULL, future TEXT NOT NULL) STRICT",
   "CREATE TABLE events (seq INTEGER PRIMARY KEY, key TEXT NOT NULL, topic INTEGER NOT NULL, bytes INTEGER NOT NULL, retained INTEGER NOT NULL, removed INTEGER NOT NULL) STRICT",
   "CREATE UNIQUE INDEX by_key ON events (key, removed)",
   "CREATE INDEX by_topic ON events (topic)",
@@ -145,7 +146,7 @@ export class EventIndex {
   set freshness({ stamp, complete }: Freshness) {
     this.database.write(() => {
       this.database.run(
-        "INSERT INTO state VALUES (1, 0, ?, ?, 0) ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
+        "INSERT INTO state VALUES (1, 0, ?, ?) ON CONFLICT DO UPDATE SET stamp = excluded.stamp, complete = excluded.complete",
         stamp,
         complete,
       );
@@ -181,7 +182,7 @@ export class EventIndex {
         if (info === undefined) {
           // The tombstone takes the place of the missing event, so that a gap comes where that event would have.
           for (const scope of [topic, undefined]) {
-            last = this.#checkPruned(last, unchecked?.get(scope) ?? []);
+            last = this.#addTombstones(last, unchecked?.get(scope) ?? []);
             unchecked?.delete(scope);
           }
           continue;
@@ -199,8 +200,23 @@ export class EventIndex {
         this.database.run(rows === 1 ? INSERT_ONE : INSERT_MANY, ...values.splice(0, VALUES_OF_A_ROW * rows));
       }
       for (const { id, events, bytes } of topics.values()) this.#count(id, events, bytes);
+      this.#recordSkew(Array.from(topics.values(), ({ id }) => id), last);
       return last;
     });
+  }
+
+  /** Marks those of some topics that have an event dated in the future. */
+  #recordSkew(topics: readonly number[], last: number): void {
+    const future = findFutureKey(this.bus);
+    if (this.database.get("SELECT 1 FROM events WHERE key > ? AND removed = 0", future) === undefined) return;
+    this.database.run(
+      `UPDATE topics SET skewed = ?, future = ? WHERE id IN (SELECT value FROM json_each(?))
+       AND EXISTS (SELECT 1 FROM events INDEXED BY by_topic_and_key WHERE topic = id AND key > ? AND removed = 0)`,
+      last,
+      future,
+      JSON.stringify(topics),
+      future,
+    );
   }
 
   /** Turns the events whose files are gone into tombstones. */
@@ -209,7 +225,7 @@ export class EventIndex {
     if (gone.length === 0) return;
     this.#change((before) => {
       // Check while the tombstones that this deletes are still there.
-      const last = this.#checkPruned(before, [...this.#takeUnchecked().values()].flat());
+      const last = this.#addTombstones(before, [...this.#takeUnchecked().values()].flat());
       for (const name of gone) {
         const row = this.database.get<StoredRow>(
           "UPDATE events SET removed = ? WHERE key = ? AND removed = 0 RETURNING *",
@@ -237,12 +253,12 @@ export class EventIndex {
     const unchecked = [...this.#readUnchecked(readPrunedNames(this.bus)).values()].flat();
     const isMissed = ({ name }: PrunedName) => this.seqOf(name) === undefined && this.#file(name) === undefined;
     const { missed = [], others } = Object.groupBy(unchecked, (pruned) => isMissed(pruned) ? "missed" : "others");
-    if (others !== undefined) this.#change((last) => this.#checkPruned(last, others));
+    if (others !== undefined) this.#change((last) => this.#addTombstones(last, others));
     return missed.map(({ name }) => name);
   }
 
   /** Adds a tombstone for each name that has no number, in place of the earlier ones. Returns the new last number. */
-  #checkPruned(last: number, names: readonly PrunedName[]): number {
+  #addTombstones(last: number, names: readonly PrunedName[]): number {
     const missed = names.filter(({ name }) => this.seqOf(name) === undefined);
     for (const { name, topic } of missed.sort((a, b) => keyOf(a.name) < keyOf(b.name) ? -1 : 1)) {
       const id = topic === undefined ? 0 : this.#topicId(topic);
@@ -253,7 +269,7 @@ export class EventIndex {
     return last;
   }
 
-  /** Does what `#readUnchecked` does in a transaction, and forgets the names that have left the file. */
+  /** Returns the unchecked names, and forgets those that have left the file. Call it in a transaction. */
   #takeUnchecked(): Map<string | undefined, PrunedName[]> {
     const all = readPrunedNames(this.bus);
     const sql = "DELETE FROM pruned WHERE name NOT IN (SELECT value FROM json_each(?))";
@@ -297,11 +313,8 @@ export class EventIndex {
         this.database.run("INSERT OR REPLACE INTO epochs VALUES (?, ?)", before + 1, id.toString(36));
       }
       this.database.run(
-        `INSERT INTO state VALUES (1, ?, '', 0, ? * EXISTS (SELECT 1 FROM events WHERE key > ? AND removed = 0))
-         ON CONFLICT DO UPDATE SET last = excluded.last, skewed = max(skewed, excluded.skewed)`,
+        "INSERT INTO state VALUES (1, ?, '', 0) ON CONFLICT DO UPDATE SET last = excluded.last",
         last,
-        last,
-        findFutureKey(this.bus),
       );
       return true;
     };
@@ -322,7 +335,7 @@ export class EventIndex {
   #topicId(decoded: string): number {
     const topic = encodeTopic(decoded);
     const row = this.database.get<{ id: number }>("SELECT id FROM topics WHERE name = ?", topic) ??
-      this.database.get<{ id: number }>("INSERT INTO topics VALUES (NULL, ?, 0, 0) RETURNING id", topic);
+      this.database.get<{ id: number }>("INSERT INTO topics VALUES (NULL, ?, 0, 0, 0, '') RETURNING id", topic);
     return row?.id ?? 0;
   }
 
@@ -420,11 +433,6 @@ export class EventIndex {
     return ids;
   }
 
-  /** Whether a wrong clock may have dated an event or one before it. */
-  isSkewed({ seq }: Row): boolean {
-    return this.database.get("SELECT 1 FROM state WHERE skewed >= ?", seq) !== undefined;
-  }
-
   /** Returns the newest stored event of each topic that may match, or the newest retained one, in pieces. */
   *latest({ filters, upTo, limit }: Omit<Query, "removedAfter">, among: "all" | "retained" = "all"): Generator<Row[]> {
     const latest = (topics: string) =>
@@ -448,10 +456,11 @@ export class EventIndex {
 
   /** Returns each topic that has stored events, with their counts. */
   topics(): TopicCount[] {
-    const edge = (order: string) =>
-      `(SELECT key FROM events INDEXED BY by_topic_and_key WHERE topic = id AND removed = 0 ORDER BY key ${order} LIMIT 1)`;
+    const first = `SELECT key FROM events INDEXED BY by_topic_and_key
+      WHERE topic = id AND removed = 0 ORDER BY key LIMIT 1`;
+    const last = `SELECT key FROM events WHERE seq = ${selectNewest("all", "topics.id", "(SELECT last FROM state)")}`;
     return this.database.all<{ name: string; events: number; bytes: number; first: string; last: string }>(
-      `SELECT name, events, bytes, ${edge("ASC")} AS first, ${edge("DESC")} AS last FROM topics
+      `SELECT name, events, bytes, (${first}) AS first, (${last}) AS last FROM topics
        WHERE events > 0 AND first NOT NULL`,
     ).map(({ name, events, bytes, first, last }) => {
       return {
@@ -545,11 +554,13 @@ export function findFutureKey(bus: string): string {
  */
 function selectNewest(among: "all" | "retained", topic: string, upTo: string): string {
   const stored = `topic = ${topic} AND removed = 0 AND +seq <= ${upTo}${among === "all" ? "" : " AND retained"}`;
-  return `(SELECT iif(seq > (SELECT skewed FROM state), seq, (
-      SELECT seq FROM events INDEXED BY by_topic WHERE ${stored} ORDER BY seq DESC LIMIT 1))
-    FROM events INDEXED BY ${
-    among === "all" ? "by_topic_and_key" : "retained"
-  } WHERE ${stored} ORDER BY key DESC LIMIT 1)`;
+  const byDate = `FROM events INDEXED BY ${among === "all" ? "by_topic_and_key" : "retained"} WHERE ${stored}`;
+  const future = `(SELECT future FROM topics AS marked WHERE marked.id = ${topic})`;
+  const lastRightlyDated = `(SELECT seq ${byDate} AND key <= ${future} ORDER BY key DESC LIMIT 1)`;
+  const afterSkew = `(SELECT iif(key > ${future}, seq, ${lastRightlyDated})
+    FROM events INDEXED BY by_topic WHERE ${stored} ORDER BY seq DESC LIMIT 1)`;
+  return `(SELECT iif(seq > (SELECT skewed FROM topics AS marked WHERE marked.id = ${topic}), seq, ${afterSkew})
+    ${byDate} ORDER BY key DESC LIMIT 1)`;
 }
 
 function rowOf({ seq, key, topic, bytes, retained, removed }: StoredRow): Row {

@@ -196,11 +196,12 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   }
 }
 
-/** Returns the key of the time when a misdated event was written. If that is wrong, too, it comes before all others. */
+/** Returns the key of the time when a misdated event arrived. If its file has no right time either, it comes first. */
 function estimateArrival(bus: string, name: string, future: string): string {
-  const written = unlessMissing(() => Deno.lstatSync(`${bus}/events/${name}`))?.mtime?.getTime() ?? 0;
-  const key = keyBefore(timeAt(Math.max(0, written)));
-  return key > future ? "" : key;
+  const { mtime, ctime } = unlessMissing(() => Deno.lstatSync(`${bus}/events/${name}`)) ?? {};
+  // Deno returns `ctime` in whole seconds.
+  const times = [Number(mtime), Number(ctime) + 999].filter((time) => time >= 0);
+  return times.map((time) => keyBefore(timeAt(time))).find((key) => key <= future) ?? "";
 }
 
 function pause(milliseconds: number): Promise<void> {

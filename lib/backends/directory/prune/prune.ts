@@ -400,14 +400,14 @@ class Pruning implements PruneRun {
   *#selectBeyond(own: RuleEvents, { olderThanMs }: Rule, excess: Excess, now: string): Generator<Row | undefined> {
     const oldest = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
     const oldestKey = keyBefore(timeAt(oldest));
-    // An event that arrived before one that is too old is too old itself, whatever its date.
+    // An event is too old, whatever its date, if a later one has been here for too long.
     let lastOldSeq = 0;
     present: for (const rows of own.byDate("")) {
       for (const row of rows) {
         const isOver = row.key <= excess.lastKey;
         if (row.key >= now || (!isOver && row.key >= oldestKey)) break present;
-        const age = isOver ? 0 : this.#readAge(row.name);
-        if (age > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
+        const { age, stay } = isOver ? { age: 0, stay: 0 } : this.#readAge(row.name);
+        if (stay > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
         // A write far in the future is from a clock that was wrong. Then the date decides.
         if (isOver || Math.abs(age) > (olderThanMs ?? Infinity)) yield row;
       }
@@ -416,17 +416,17 @@ class Pruning implements PruneRun {
     for (const rows of own.byDate(now)) {
       for (const row of rows) {
         const isOver = row.seq <= Math.max(excess.lastSeq, lastOldSeq);
-        if (isOver || (olderThanMs !== undefined && this.#readAge(row.name) > olderThanMs)) yield row;
+        if (isOver || (olderThanMs !== undefined && this.#readAge(row.name).age > olderThanMs)) yield row;
         else this.removed.ahead++;
       }
       yield undefined;
     }
   }
 
-  /** Returns the time since the last write to an event, in milliseconds; `Infinity` if it is missing. */
-  #readAge(name: string): number {
-    const written = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`))?.mtime;
-    return Date.now() - (written?.getTime() ?? -Infinity);
+  /** Returns the milliseconds since the last write to an event, and since its arrival. A copy can have an old write. */
+  #readAge(name: string): { readonly age: number; readonly stay: number } {
+    const { mtime, ctime } = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`)) ?? {};
+    return { age: Date.now() - (mtime?.getTime() ?? -Infinity), stay: Date.now() - (ctime?.getTime() ?? Infinity) };
   }
 
   /** Removes the events of one rule that are beyond its limits, except for those that have to stay. */
@@ -435,6 +435,7 @@ class Pruning implements PruneRun {
     using snapshot = new DisposableStack();
     snapshot.use(index.database.snapshot());
     const own = await RuleEvents.count(index, rule, earlier, () => this.#looked());
+    // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
     const now = keyBefore(timeAt(Date.now() + 1));
     const excess = await this.#findExcess(own, rule, now);
     snapshot.dispose();

@@ -72,7 +72,7 @@ export async function checkDirectory(path: string, facts: SystemFacts): Promise<
     await checkClock(path),
     isSubset("rx", facts.rights.tmp) ? await checkLeftovers(path) : undefined,
     checkFileSystem(facts),
-    checkPlace(path),
+    checkTemporaryDirectory(path),
     checkUsage("space", "of the disk is", facts.space, "remove events with ollie prune, or other files"),
     checkUsage("inodes", "of the inodes are", facts.inodes, "remove events with ollie prune, or other files"),
     checkUsage(
@@ -199,7 +199,8 @@ async function checkClock(path: string): Promise<Finding> {
     );
   }
   const written = unlessMissing(() => Deno.lstatSync(`${path}/events/${newest.name}`))?.mtime?.getTime() ?? 0;
-  if (written - newest.at <= CLOCK_TOLERANCE_MS) return ok("clock", "the dates of the events agree with this clock");
+  const isBehind = newest.name !== "" && written - newest.at > CLOCK_TOLERANCE_MS;
+  if (!isBehind) return ok("clock", "the dates of the events agree with this clock");
   return note(
     "clock",
     `the newest event was written ${formatDuration(written - newest.at)} after its date`,
@@ -240,7 +241,7 @@ function checkFileSystem({ fileSystem }: SystemFacts): Finding | undefined {
   return ok("disk", `${fileSystem} reports new events at once`);
 }
 
-function checkPlace(path: string): Finding | undefined {
+function checkTemporaryDirectory(path: string): Finding | undefined {
   const real = `${resolvePath(path)}/`;
   const temporary = TEMPORARY.find((directory) => real.startsWith(`${resolvePath(directory)}/`));
   if (temporary === undefined) return undefined;

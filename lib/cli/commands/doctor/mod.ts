@@ -5,7 +5,7 @@
  */
 import { findBackend, pathOfBus } from "../../../backends/registry.ts";
 import { withoutSecrets } from "../../../bus/address.ts";
-import { formatJson } from "../../../internal/text/json.ts";
+import { formatPortableJson } from "../../../internal/text/json.ts";
 import { printable } from "../../../internal/text/printable.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../../options/backend.ts";
@@ -55,7 +55,7 @@ export async function run(args: readonly string[]): Promise<number> {
   checkOperands(operands, 1);
   const address = busAddress(operands[0], { otherwise: "." });
   const findings = await examine(address, given);
-  await printAnswer(findings.map(values.json ? (finding) => `${formatJson(finding)}\n` : lineOf).join(""));
+  await printAnswer(findings.map(values.json ? (finding) => `${formatPortableJson(finding)}\n` : lineOf).join(""));
   return findings.some(({ level }) => level === "problem") ? 1 : 0;
 }
 

@@ -69,7 +69,9 @@ export function resolveHandlerDirectory(directory: string, bus: string | undefin
   const isDirectory = (path: string) => unlessMissing(() => Deno.statSync(path))?.isDirectory === true;
   if (!isDirectory(path)) throw refused("it is not a directory; name the directory that has the files");
   for (const parent of [path, ...listParents(path)]) {
-    if (parent !== ownBus && !(isBus(parent) && isDirectory(`${parent}/tmp`))) continue;
+    // A user may have a directory `events` for other purposes.
+    const isOtherBus = isBus(parent) && ["tmp", "index"].some((part) => isDirectory(`${parent}/${part}`));
+    if (parent !== ownBus && !isOtherBus) continue;
     throw refused(`the servers of the bus ${parent} may write there; move the handlers out of the bus`);
   }
   return path;

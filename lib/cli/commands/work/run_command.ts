@@ -99,8 +99,11 @@ export async function runCommand(run: CommandRun, attempt: Attempt, children: Ch
   const status = await child.status;
   await Promise.all([stdout.readRest(aborted.promise), stderr.readRest(aborted.promise)]);
   const hasSucceeded = endedBy === undefined && status.code === 0 && status.signal === undefined;
-  if (hasSucceeded) { for (const pipe of [stdout, stderr]) pipe.keepOpen(environment); }
-  else if (endedBy === undefined) await attempt.end();
+  if (hasSucceeded) {
+    for (const pipe of [stdout, stderr]) pipe.keepOpen(environment);
+  } else if (endedBy === undefined) {
+    await attempt.end();
+  }
   return { status, endedBy, errors: errors.trim(), output: concatenated(output) };
 }
 

@@ -30,8 +30,15 @@ Deno.test("prune keeps the present events when those dated in the future have la
   assert.deepEqual(await pruneAfter([PRESENT, AHEAD], { keep: 2 }), [...PRESENT.slice(1), ...AHEAD.slice(1)]);
 });
 
-Deno.test("prune removes an event dated in the future when a later arrival is too old", async () => {
-  assert.deepEqual(await pruneAfter([[AHEAD[0]], PRESENT, [AHEAD[1]]], { olderThanMs: 1000 }), [AHEAD[1]]);
+Deno.test("prune removes an event dated in the future when a later arrival has been stored for too long", async () => {
+  const { now } = Date;
+  using _clock = { [Symbol.dispose]: () => void (Date.now = now) };
+  Date.now = () => now() + 7_200_000;
+  assert.deepEqual(await pruneAfter([[AHEAD[0]], PRESENT, [AHEAD[1]]], { olderThanMs: 3_600_000 }), [AHEAD[1]]);
+});
+
+Deno.test("prune keeps an event dated in the future when old events are copied in after it", async () => {
+  assert.deepEqual(await pruneAfter([[AHEAD[0]], PRESENT], { olderThanMs: 3_600_000 }), [AHEAD[0]]);
 });
 
 Deno.test("prune goes by the date or the write of an event when the other is in the future", async () => {
