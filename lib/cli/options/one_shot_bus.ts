@@ -9,9 +9,10 @@ import { withoutSecrets } from "../../bus/address.ts";
 import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { timeAt } from "../../bus/event/time.ts";
+import { trySubscribe } from "../../bus/subscription/trial.ts";
 import type { WorkGroups } from "../../bus/work.ts";
 import { findBackend } from "../../backends/registry.ts";
-import { awaitAnswer, isTimeout, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
+import { ANSWER_TIMEOUT_MS, awaitAnswer, isTimeout, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
 
 /** A payload gets the timeout once more for each so many bytes, since a slow network takes long to send them. */
 const BYTES_PER_TIMEOUT = 256 * 1024;
@@ -65,16 +66,22 @@ export class OneShotBus extends AbstractBus {
     const events = this.#bus.subscribe(filters, { ...options, cursor: undefined, ack: undefined });
     const { until } = options;
     const isStored = until === "now" || (until !== undefined && until.before <= timeAt(Date.now()));
-    const limit = <Answer>(answer: Promise<Answer>, isAlive?: () => Promise<boolean>) => {
+    const limit = async <Answer>(answer: Promise<Answer>) => {
       // A bus may search through many events that do not match.
       let { position } = events;
-      const hasMoved = () => position !== (position = events.position);
-      return this.#limit("read the events of", answer, async () => hasMoved() || await isAlive?.() === true);
-    };
-    const nextStored = async () => {
-      await subscription.ready;
-      // A large event on a slow network shows no progress until it is complete.
-      return await limit(events.next(), () => this.#probe(filters));
+      // A large event on a slow network shows no progress until it is complete. So ask on another connection.
+      let probes = 0;
+      const probing = setInterval(() => this.#probe(filters).then((isUp) => probes += +isUp), ANSWER_TIMEOUT_MS / 2);
+      const isAlive = () => {
+        const hasProgress = position !== events.position || probes > 0;
+        [position, probes] = [events.position, 0];
+        return hasProgress;
+      };
+      try {
+        return await this.#limit("read the events of", answer, isAlive);
+      } finally {
+        clearInterval(probing);
+      }
     };
     let ready: Promise<void> | undefined;
     const subscription: Subscription = {
@@ -87,7 +94,7 @@ export class OneShotBus extends AbstractBus {
       get caughtUp() {
         return events.caughtUp;
       },
-      next: () => isStored ? nextStored() : events.next(),
+      next: () => isStored ? limit(events.next()) : events.next(),
       ack: (event) => events.ack(event),
       return: async () => {
         await this.#unlessSilent(events.return());
@@ -107,12 +114,12 @@ export class OneShotBus extends AbstractBus {
     });
   }
 
-  /** Whether the server answers a subscription on another connection. */
+  /** Whether the server answers a question for stored events on another connection. */
   async #probe(filters: readonly string[]): Promise<boolean> {
     const bus = await this.#reopen();
     try {
-      await awaitAnswer(bus.subscribe(filters).ready);
-      return true;
+      const trial = trySubscribe(bus, filters, { from: { since: timeAt(Date.now()) }, until: "now" });
+      return (await awaitAnswer(trial)).refusal === undefined;
     } catch {
       return false;
     } finally {
@@ -121,13 +128,13 @@ export class OneShotBus extends AbstractBus {
   }
 
   /** @param isAlive is asked when the time is up. If it returns true, the time begins again */
-  async #limit<Answer>(action: string, answer: Promise<Answer>, isAlive?: () => boolean | Promise<boolean>) {
+  async #limit<Answer>(action: string, answer: Promise<Answer>, isAlive?: () => boolean) {
     for (;;) {
       try {
         return await awaitAnswer(answer);
       } catch (error) {
         if (!isTimeout(error)) throw error;
-        if (await isAlive?.()) continue;
+        if (isAlive?.()) continue;
         this.#isSilent = true;
         throw new BusError(`cannot ${action} ${this.#address}: ${NO_ANSWER}`, { cause: error });
       }

@@ -208,11 +208,9 @@ export class WsConnections {
     const logDrop = (reason: string) => this.#logDrop({ address: stream.remoteAddr?.hostname }, reason);
     connection.on("drop", logDrop);
     connection.on("error", (error) => {
-      // `node:http` destroys a connection with these.
-      const code = "code" in error ? String(error.code) : "";
-      if (code === "ERR_HTTP_REQUEST_TIMEOUT") logDrop("the client sent its request too slowly");
-      else if (code.startsWith("HPE_") && code !== "HPE_INVALID_EOF_STATE") {
-        logDrop(`the request is malformed: ${code}`);
+      // `node:http` destroys the connection of such a request without an answer.
+      if ("code" in error && error.code === "ERR_HTTP_REQUEST_TIMEOUT") {
+        logDrop("the client sent its request too slowly");
       }
     });
     this.#server.emit("connection", connection);

@@ -10,6 +10,8 @@ import { until } from "../../support/deadline.ts";
 /** Characters that control a terminal. */
 const HOSTILE = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202eabc\u2066\x7f\b\r";
 const SHOWN = "\\x1b]0;owned\\x07\\x1b[2J\\x9b31m\\u202eabc\\u2066\\x7f\\x08\\x0d";
+/** A format with an event on each line has escaped the line break already. */
+const IN_LINE = SHOWN.replace("\\x0d", "\\r");
 const OBEYED = /[^\t\n\P{Cc}]|[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/u;
 
 /** Returns what a command prints on a terminal, on standard output and standard error. */
@@ -25,7 +27,7 @@ Deno.test("ollie sub shows control characters escaped on a terminal, in every fo
   await bus.publish("n", `${HOSTILE}\n`);
   const env = { BUS: directory.path };
   assert.equal(await onTerminal('sub --all "$BUS"', env), `${SHOWN}\n`);
-  assert.equal(await onTerminal('sub --all -f text "$BUS"', env), `n ${SHOWN}\n`);
+  assert.equal(await onTerminal('sub --all -f text "$BUS"', env), `n ${IN_LINE}\n`);
   assert.equal((await onTerminal('sub --all -0 "$BUS"', env)).replace("\0", ""), `${SHOWN}\n`);
   const json = await onTerminal('sub --all -f json "$BUS"', env);
   assert(!OBEYED.test(json), json);
@@ -90,7 +92,7 @@ Deno.test("ollie sub escapes the fields of a template on a terminal", async () =
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   await bus.publish("n", HOSTILE);
-  assert.equal(await onTerminal('events -f "{topic} {payload}" "$BUS"', { BUS: directory.path }), `n ${SHOWN}\n`);
+  assert.equal(await onTerminal('events -f "{topic} {payload}" "$BUS"', { BUS: directory.path }), `n ${IN_LINE}\n`);
 });
 
 Deno.test("ollie topics --watch updates its table when events are published", async () => {
@@ -143,7 +145,7 @@ Deno.test("ollie 9p shows files escaped on a terminal", async () => {
     do line = await terminal.stdout.next(); while (line !== undefined && !line.includes("owned"));
     const shown = (line ?? "").replace(/\r$/, "");
     assert(!OBEYED.test(shown), JSON.stringify(shown));
-    if (file === "event") assert(shown.endsWith(`n ${SHOWN}`), shown);
+    if (file === "event") assert(shown.endsWith(`n ${IN_LINE}`), shown);
   }
 });
 

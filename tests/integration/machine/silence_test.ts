@@ -157,11 +157,6 @@ for (const transport of ["deno", "ws"]) {
       await nextDrop() ?? "",
       /^ollie hub: MQTT: closed a connection of "a\\n\\u001b" from 127.0.0.1: .*CONNACK/,
     );
-    await sendThrice(servers.ntfy, String.raw`\1\2\r\n\r\n`);
-    assert.match(
-      await nextDrop() ?? "",
-      /^ollie hub: ntfy: closed a connection from 127.0.0.1: the request is malformed/,
-    );
 
     using broken = await RawWebSocket.connect(parsePort(hub));
     await broken.send({ opcode: OPCODE.text + 2, payload: "" });

@@ -7,6 +7,7 @@ import { Redis } from "ioredis";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { topicOf } from "../../../lib/bus/event/type_and_id.ts";
 import { serveHub } from "../../../lib/hub/mod.ts";
+import { isPortableJson } from "../../../lib/internal/text/json.ts";
 import { IDS } from "../../hub/application_ids.ts";
 import { EDGE_VALUES, jsonValue } from "../../hub/json_payloads.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
@@ -79,7 +80,10 @@ Deno.test("property: each JSON payload crosses unchanged between Yoga and a clie
       await client.say({ type: "out", id: "1", payload });
       assert.deepEqual(await within(heard.promise, "the event"), payload);
       yoga.dispatchEvent(new CustomEvent("in:1", { detail: payload }));
-      assert.deepEqual(await client.hear(), { type: "in", id: "1", payload });
+      const frame = await client.hear();
+      const json = JSON.stringify(payload);
+      if (isPortableJson(json)) assert.deepEqual(frame, { type: "in", id: "1", payload });
+      else assert.equal(frame.payload_base64, new TextEncoder().encode(json).toBase64());
     }),
     { examples: EDGE_VALUES.map((value) => [value]), numRuns: 200, endOnFailure: true },
   );

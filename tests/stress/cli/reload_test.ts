@@ -18,6 +18,13 @@ async function hubWith(directory: string, tokens: string, ...args: string[]) {
   return { file, hub: await HubProcess.start("--tokens", file, ...args) };
 }
 
+/** Returns the next line of the log that is not about a closed connection. */
+async function skipDrops({ stderr }: HubProcess["running"]): Promise<string | undefined> {
+  let line;
+  do line = await stderr.next(); while (line?.startsWith("ollie hub: closed "));
+  return line;
+}
+
 Deno.test("at SIGHUP, the hub closes only the connections whose tokens were removed", async () => {
   using directory = temporaryDirectory();
   const { file, hub } = await hubWith(directory.path, "a alice\nb bob sub=color\n", `${directory.path}/bus`);
@@ -40,7 +47,7 @@ Deno.test("at SIGHUP, the hub closes only the connections whose tokens were remo
   assert.deepEqual([error.event, JSON.parse(error.data).reason], ["__error", "the token is not valid any more"]);
   assert.equal(await stream.next(), undefined);
   await (await poll).body?.cancel();
-  assert.equal(await hub.running.stderr.next(), `ollie hub: reloaded ${file}`);
+  assert.equal(await skipDrops(hub.running), `ollie hub: reloaded ${file}`);
 
   await alice.say({ type: "color", payload: "red" });
   assert.equal((await alice.hear()).payload, "red");
@@ -68,7 +75,7 @@ Deno.test("a connection stays open while its token allows its subscriptions, and
   assert.deepEqual(await bob.ending(), { code: 4401, reason: `${changed} bob may not subscribe to ">"` });
   assert.deepEqual(await will.ending(), { code: 4401, reason: `${changed} will may not work in the group "resize"` });
   // The hub changes the permissions of one connection after another.
-  assert.equal(await hub.running.stderr.next(), `ollie hub: reloaded ${file}`);
+  assert.equal(await skipDrops(hub.running), `ollie hub: reloaded ${file}`);
   await alice.say({ type: "color", payload: "red", ref: 1 }, { type: "__subscribe", payload: { topic: "shape" } });
   assert.match((await alice.hear()).payload.reason, /^alice may not publish "color"$/);
   assert.match((await alice.hear()).payload.reason, /^alice may not subscribe to "shape", only to "color"$/);

@@ -29,5 +29,8 @@ Deno.test("the hub notices that a client was killed", async () => {
   const sub = await Running.sub("-m", hub.address);
   assert.equal(await hub.running.stderr.next(), "ollie hub: connection 1 has come");
   await sub[Symbol.asyncDispose]();
-  assert.equal(await hub.running.stderr.next(), "ollie hub: connection 1 has gone");
+  // The reason comes first if the ping has noticed it before the transport.
+  let line = await hub.running.stderr.next();
+  if (line?.endsWith("the client did not answer a ping")) line = await hub.running.stderr.next();
+  assert.equal(line, "ollie hub: connection 1 has gone");
 });
