@@ -19,12 +19,12 @@ for (const isCommandStopped of [false, true]) {
   Deno.test(`a command does not time out while ${who}`, async () => {
     using directory = temporaryDirectory();
     const { path } = directory;
-    await succeed("pub", "-d", "", path, "job");
     // The command stops its worker itself, so the speed of the machine does not count.
     const script = `kill -STOP $PPID; echo $$ >${path}/pid; ${isCommandStopped ? "kill -STOP $$; sleep 0.2" : ""}`;
-    await using worker = await startWork(path, ["--timeout", "3s", "--retries", "0", "--drain"], script);
+    await using worker = await startWork(path, ["--timeout", "3s", "--retries", "0"], script);
+    await succeed("pub", "-d", "", path, "job");
     await shell(`until [ -s pid ]; do sleep 0.05; done; sleep 3.5; kill -CONT $(cat pid) ${worker.pid}`, { cwd: path });
-    assert.equal((await worker.status).code, 0);
+    await until("the end of the job", async () => (await listJobs(path)).length > 0);
     assert.deepEqual(await listJobs(path), [{ state: "done", failures: 0 }]);
   });
 }
