@@ -5,7 +5,7 @@
  * 1. Stage each event: create `tmp/NAME`, which locks the name, and its sidecar files in `headers/` and `via/`.
  * 2. Sync these files, and the directories of the sidecar files.
  * 3. Rename each `tmp/NAME` into `events/`. So a reader never sees a part of an event, also after a power cut.
- * 4. Sync `events/`, while the next batch begins.
+ * 4. Sync `events/`, while the next batch begins. Acknowledge the events after those of the earlier batches.
  *
  * The syncs run at once on other threads. All other system calls are synchronous, since each takes only microseconds.
  *
@@ -84,6 +84,8 @@ export class EventWriter {
   readonly #freeNames = new FreeNames();
   /** The batch between steps 1 and 3. */
   #batch: Batch | undefined;
+  /** Resolves when all batches so far have passed step 4. */
+  #acknowledged = Promise.resolve();
   #isRunning = false;
   #isBusSynced = false;
 
@@ -124,7 +126,7 @@ export class EventWriter {
       const staged = await this.#stage(batch);
       const renamed = await this.#rename(batch, staged);
       this.#batch = undefined;
-      this.#acknowledge(renamed);
+      this.#acknowledged = this.#acknowledge(renamed, this.#acknowledged);
       if (staged.length === 0 && this.#queue.size > 0) await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
     this.#isRunning = false;
@@ -191,11 +193,15 @@ export class EventWriter {
     }
   }
 
-  /** Does step 4, and resolves the writes. */
-  async #acknowledge(renamed: readonly Staged[]): Promise<void> {
+  /**
+   * Does step 4, and resolves the writes.
+   *
+   * @param earlier step 4 of the earlier batches, which may have more to sync
+   */
+  async #acknowledge(renamed: readonly Staged[], earlier: Promise<void>): Promise<void> {
     for (const { name, event, result } of renamed) if (event.sync === false) result.resolve(name);
     const waiting = renamed.filter(({ event }) => event.sync !== false);
-    if (waiting.length === 0) return;
+    if (waiting.length === 0) return await earlier;
     // The writer of a stored event may have been killed before its syncs, or may have opted out of them.
     const others = waiting.filter(({ isNew }) => !isNew).flatMap(({ name, event }) => [
       `events/${name}`,
@@ -207,8 +213,10 @@ export class EventWriter {
       const syncs = others.map((path) => syncIfReadable(`${this.#bus}/${path}`));
       await Promise.all([syncPath(`${this.#bus}/events`), ...syncs]);
       this.#isBusSynced = true;
+      await earlier;
       for (const { name, result } of waiting) result.resolve(name);
     } catch (error) {
+      await earlier;
       const warning = `but it may not survive a power cut: ${reasonOf(error)}`;
       for (const { name, result } of waiting) {
         result.reject(new BusError(`published as ${name}, ${warning}`, { cause: error }));
