@@ -94,7 +94,11 @@ export class OneShotBus extends AbstractBus {
       get caughtUp() {
         return events.caughtUp;
       },
-      next: () => isStored ? limit(events.next()) : events.next(),
+      next: async () => {
+        const result = events.next();
+        // Most events have arrived with earlier ones. Timers for each of them would almost double the CPU time.
+        return isStored ? await Promise.race([result, undefined]) ?? await limit(result) : await result;
+      },
       ack: (event) => events.ack(event),
       return: async () => {
         await this.#unlessSilent(events.return());
