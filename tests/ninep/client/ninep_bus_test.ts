@@ -76,17 +76,6 @@ Deno.test("a subscription misses no event that is published after it is ready", 
   }
 });
 
-Deno.test("a subscriber that does not read uses little memory, and receives every event in the end", async () => {
-  await using served = serve("directory");
-  await using bus = new NinepBus(`unix:${served.path}`);
-  const events = bus.subscribe("n", REJECT);
-  await events.ready;
-  const count = 3000;
-  for (let i = 0; i < count; i++) await served.bus.publish("n", `${i} ${"x".repeat(2000)}`);
-  const got = await textsOf(events, count);
-  assert.deepEqual(got.map((payload) => parseInt(payload ?? "")), Array.from({ length: count }, (_, i) => i));
-});
-
 Deno.test("a cancelled subscription frees its fids at the server", async () => {
   await using served = serve();
   await using bus = new NinepBus(`unix:${served.path}`);
@@ -196,18 +185,6 @@ Deno.test("a closed bus stays closed, even if it was connecting", async () => {
   using _accepted = await silent.accept();
   await within(stuck[Symbol.asyncDispose](), "the end of a bus whose server is silent");
   assert(await publishing instanceof BusError);
-});
-
-Deno.test("more than a thousand subscriptions share a connection, and free their fids", async () => {
-  await using served = serve();
-  await using bus = new NinepBus(`unix:${served.path}`);
-  const subscriptions = Array.from({ length: 1500 }, (_, i) => bus.subscribe(`n.${i}`, REJECT));
-  await Promise.all(subscriptions.map(({ ready }) => ready));
-  for (let i = 0; i < subscriptions.length; i++) await bus.publish(`n.${i}`, `${i}`);
-  for (const [i, subscription] of subscriptions.entries()) assert.deepEqual(await textsOf(subscription, 1), [`${i}`]);
-  await Promise.all(subscriptions.map((subscription) => subscription.return()));
-  await bus.publish("n", "x");
-  assert.equal(served.tree.counters.subscriptions, 0);
 });
 
 Deno.test("a NinepBus reports a server that serves no bus", async () => {

@@ -10,7 +10,7 @@ import type { SubscribeOptions } from "../../../lib/bus/bus.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { namesIn } from "./bus_files.ts";
+import { namesIn } from "../../backends/directory/bus_files.ts";
 
 type Step =
   | { readonly publish: string }
