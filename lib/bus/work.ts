@@ -102,8 +102,8 @@ export type WorkOrder = "none" | "topic";
  */
 export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDisposable {
   /**
-   * Resolves once the group exists, so that it receives each event published from then on. Rejects if the worker could
-   * not begin.
+   * Resolves once the group exists, so that it receives each event published from then on. No job comes before. Rejects
+   * if the worker could not begin.
    */
   readonly ready: Promise<void>;
   /**

@@ -44,6 +44,8 @@ interface Worker {
   readonly syncs: boolean;
   /** `undefined` until it has joined. */
   member?: Member;
+  /** Whether its `ready` has resolved. It gets no job before. */
+  isReady: boolean;
 }
 
 /** A job that a worker has taken. */
@@ -100,6 +102,7 @@ export class Workers {
     const worker: Worker = {
       team,
       syncs: options.sync ?? true,
+      isReady: false,
       jobs: new WorkerJobs({
         joined,
         wanted: () => this.#feed(team),
@@ -108,6 +111,12 @@ export class Workers {
     };
     team.workers.add(worker);
     this.#present.add(worker);
+    joined.then(() => {
+      worker.isReady = true;
+      this.#feed(team);
+    }, () => {
+      // A failure reaches the calls of next().
+    });
     return worker.jobs;
   }
 
@@ -128,7 +137,6 @@ export class Workers {
     } catch (error) {
       throw failureOf(this.#host, error);
     }
-    this.#feed(team);
   }
 
   async #begin(): Promise<Session> {
@@ -241,7 +249,7 @@ export class Workers {
 
   /** Takes jobs for those workers of a team that wait. */
   #feed(team: Team): void {
-    if (!team.workers.values().some(({ member, jobs }) => member !== undefined && jobs.wanted > 0)) return;
+    if (!team.workers.values().some(({ isReady, jobs }) => isReady && jobs.wanted > 0)) return;
     this.#hungry.add(team);
     if (!this.#isChanging) this.#changeAll();
   }
@@ -319,8 +327,9 @@ export class Workers {
   /** Takes jobs for a team. Returns why there are too few, if that is so. */
   #take(store: JobStore, { name, workers }: Team, taken: Taken[]): Refusal | undefined {
     for (const worker of workers) {
-      const { member, jobs } = worker;
-      for (let rest = jobs.wanted; rest > 0 && member !== undefined; rest--) {
+      const { member, jobs, isReady } = worker;
+      if (!isReady || member === undefined) continue;
+      for (let rest = jobs.wanted; rest > 0; rest--) {
         const row = store.take(name, member);
         if (typeof row !== "object") return row;
         taken.push({ worker, member, row });
