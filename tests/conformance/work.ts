@@ -129,7 +129,7 @@ export function testWork(backend: Backend): void {
     const ids: string[] = [];
     for (const state of states) ids.push((await bus.publish("n", state)).id);
     const other = await bus.publish("other", "");
-    const [dead, retrying] = await Promise.all([takeJob(jobs), takeJob(jobs), takeJob(jobs)]);
+    const [dead, retrying] = [await takeJob(jobs), await takeJob(jobs), await takeJob(jobs)];
     await Promise.all([dead.fail("odd"), retrying.retry(HOUR_MS)]);
     const found = await Promise.all(ids.map((id) => bus.groups.job("g", id)));
     assert.deepEqual(found.map((job) => job?.state), states);
