@@ -127,7 +127,8 @@ export async function refresh(index: EventIndex, options: ListingOptions = {}): 
 export async function list(index: EventIndex, options: ListingOptions, isNeedless = () => false): Promise<void> {
   const { signal, onProgress } = options;
   const before = freshnessNow(index.bus);
-  const began = keyBefore(formatTime(systemClock()));
+  const moment = systemClock();
+  const [earlier, began] = [moment - 1n, moment].map((time) => keyBefore(formatTime(time)));
   let future = findFutureKey(index.bus);
   const { seq } = index.head();
   const turn = async () => {
@@ -153,7 +154,7 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
         const key = keyOf(name);
         // An event that arrives during this listing may be later than `future`, too.
         const isMisdated = key > future && key > (future = findFutureKey(index.bus));
-        found.add(isMisdated ? `${estimateArrival(index.bus, name, future)}/${name}` : key);
+        found.add(isMisdated ? `${estimateArrival(index.bus, name, earlier, future)}/${name}` : key);
         hasNew ||= key < began && !index.has(name);
       }
       if (++listed % 200 !== 0 || !isTurnOver()) continue;
@@ -196,12 +197,21 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   }
 }
 
-/** Returns the key of the time when a misdated event arrived. If its file has no right time either, it comes first. */
-function estimateArrival(bus: string, name: string, future: string): string {
+/**
+ * Returns the key of the time when a misdated event arrived. If its file has no right time either, it comes first.
+ *
+ * @param earlier the last key before the listing began
+ * @param future the key after which times are wrong
+ */
+function estimateArrival(bus: string, name: string, earlier: string, future: string): string {
   const { mtime, ctime } = unlessMissing(() => Deno.lstatSync(`${bus}/events/${name}`)) ?? {};
   // Deno returns `ctime` in whole seconds.
-  const times = [Number(mtime), Number(ctime) + 999].filter((time) => time >= 0);
-  return times.map((time) => keyBefore(timeAt(time))).find((key) => key <= future) ?? "";
+  const [written, changed] = [Number(mtime), Number(ctime) + 999]
+    .map((time) => time >= 0 ? keyBefore(timeAt(time)) : undefined);
+  if (written !== undefined && written <= future) return written;
+  if (changed === undefined || changed > future) return "";
+  // The end of that second may fall into the listing, which would leave out an event that was here before.
+  return changed < earlier ? changed : earlier;
 }
 
 function pause(milliseconds: number): Promise<void> {

@@ -121,6 +121,25 @@ Deno.test("a listing keeps the order of events that are renamed while it runs, t
   }
 });
 
+Deno.test("a listing has a stored event of a wrong date when it outlasts the second of its arrival", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  const name = "2999-01-01T00:00:00,000000000+00:00_n";
+  make(path, [name]);
+  const { readDir } = Deno;
+  Deno.readDir = async function* (listed) {
+    Deno.readDir = readDir;
+    Deno.writeTextFileSync(`${path}/events/README`, "");
+    await new Promise((resolve) => setTimeout(resolve, 1001 - Date.now() % 1000));
+    yield* readDir(listed);
+  };
+  try {
+    assert.deepEqual(await readStored(path, { from: "start" }), [name]);
+  } finally {
+    Deno.readDir = readDir;
+  }
+});
+
 Deno.test("an event that cannot be written does not fail those of other callers", async () => {
   using directory = temporaryDirectory();
   Deno.writeTextFileSync(`${directory.path}/headers`, "");
