@@ -25,8 +25,9 @@ import { caProblem } from "../internal/network/certificates.ts";
  *
  * @param address the bus's address
  * @param options options that are not in the address
- * @returns the bus, which has not connected or created anything yet
- * @throws {BusError} If no backend has such addresses, if it does not run here, or if `ca` cannot be used.
+ * @returns the bus, which has created nothing yet. Only a bus on NATS may have connected, to search for its stream
+ * @throws {BusError} If no backend has such addresses, if it does not run here, if `ca` cannot be used, or if that
+ * search fails.
  *
  * @example
  * ```ts

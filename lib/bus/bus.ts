@@ -85,7 +85,7 @@ export interface Bus extends Publisher {
 
   /**
    * Subscribes to live events by filters that change while the subscription runs. `undefined` if the bus cannot do
-   * that, or is known to keep events. A hub uses it to read only what its clients want.
+   * that, or keeps events. A hub uses it to read only what its clients want.
    *
    * @param options of the subscription, which begins now
    */

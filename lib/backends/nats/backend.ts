@@ -55,6 +55,6 @@ Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-
     // Deno and bundlers would always load it.
     const url = new URL("./nats_bus.ts", import.meta.url).href;
     const { NatsBus }: typeof import("./nats_bus.ts") = await import(url);
-    return new NatsBus(address, options);
+    return await NatsBus.open(address, options);
   },
 };

@@ -3,8 +3,7 @@
  * suffice. A topic is a subject below a prefix, so any NATS client can take part.
  *
  * A server alone only passes events on. A JetStream stream also stores them. A subscription is then a position in the
- * stream. The bus searches its stream when it connects. If it finds none, it searches again from time to time, and for
- * each call that needs one.
+ * stream. Whether a bus has a stream is decided when it is opened, and never changes.
  *
  * @module
  */
@@ -15,7 +14,6 @@ import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
 import { refuseRecurrence } from "../../bus/recurrence.ts";
-import type { Timer } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
 import { LiveSelection } from "../../bus/subscription/live_source.ts";
@@ -31,7 +29,6 @@ import { parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
 import type { NatsOptions } from "./options.ts";
-import { ProvisionalSubscription } from "./provisional_subscription.ts";
 import { NatsPublisher } from "./publisher.ts";
 import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
@@ -49,8 +46,11 @@ import { NatsWorker } from "./work/nats_worker.ts";
 const MAX_CONSUMERS = 16;
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
 const CLOSE_MS = 5000;
-/** Time between two searches for a stream that was missing, in milliseconds. */
-const SEARCH_MS = 5000;
+
+const UNNAMED: NoStream = {
+  kind: "unnamed",
+  explanation: "its options name no stream; name one, or use NatsBus.open, which searches for it",
+};
 
 /** The parts of a connected bus. */
 type Connected = WithStream | WithoutStream;
@@ -66,8 +66,6 @@ interface WithoutStream {
   readonly connection: ServerConnection;
   readonly publisher: NatsPublisher;
   readonly stream?: undefined;
-  /** The result of the last search. */
-  noStream: NoStream;
 }
 
 /**
@@ -106,12 +104,10 @@ export class NatsBus extends AbstractBus {
   readonly #workers = new Set<NatsWorker>();
   /** Connections to each server of a cluster; `undefined` if there is one server, or no selection. */
   #barrier: SubscriptionBarrier | undefined;
-  /** The name of the stream, once it is known. The bus never continues without a stream that it has used. */
+  /** The name of the stream, once it is known. */
   #streamName: string | undefined;
-  #searching: Promise<void> | undefined;
-  #searchTimer: Timer | undefined;
-  /** The publisher from before the bus found its stream. It may still have queued events. */
-  #earlierPublisher: NatsPublisher | undefined;
+  /** Why the bus has no stream; `undefined` if it has one. */
+  #noStream: NoStream | undefined;
   #connecting: Promise<Connected> | undefined;
   #connected: Connected | undefined;
   /** The identity, and the name that it was computed from. */
@@ -119,7 +115,7 @@ export class NatsBus extends AbstractBus {
   #closed = false;
 
   /**
-   * Does not connect yet.
+   * Does not connect yet. The bus has a stream only if the options have `stream` or `createStream`.
    *
    * @param address `nats://[USER:PASSWORD@]HOST[:PORT][,HOST…]/PREFIX`, or `tls://` for an encrypted connection
    * @param options options of the bus
@@ -131,6 +127,7 @@ export class NatsBus extends AbstractBus {
     this.#options = options;
     this.#backlog = new Backlog(options.maxQueueBytes);
     this.#streamName = options.stream;
+    if (options.stream === undefined && !options.createStream) this.#noStream = UNNAMED;
     const delayed = async () => (await this.#connectToStream("use the delayed events")).delayed;
     this.#later = {
       list: async () => await (await delayed()).list(),
@@ -140,47 +137,49 @@ export class NatsBus extends AbstractBus {
   }
 
   /**
-   * The work groups of the stream; `undefined` while the bus is connected without one. Before the bus has connected, it
-   * has them, and their methods reject if it finds no stream.
+   * Opens a bus, as `openBus` does. If the options name no stream, it connects and searches the one that stores the
+   * prefix. The bus does not use a stream that is created later.
+   *
+   * @param address as for the constructor
+   * @param options options of the bus
+   * @throws {BusError} If the text is not an address, or if the search gets no answer.
    */
+  static async open(address: string, options: NatsOptions = {}): Promise<NatsBus> {
+    const bus = new NatsBus(address, options);
+    if (bus.#noStream === UNNAMED) {
+      bus.#noStream = undefined;
+      await bus.#connect();
+    }
+    return bus;
+  }
+
+  /** The work groups of the stream; `undefined` without one. */
   get groups(): WorkGroups | undefined {
-    return this.#isWithoutStream ? undefined : this.#groups;
+    return this.#hasStream ? this.#groups : undefined;
   }
 
-  /**
-   * The delayed events, which this object publishes when they are due, once it has connected. They need a stream, as
-   * {@linkcode NatsBus.groups} do.
-   */
+  /** The delayed events, which the connected bus publishes when they are due; `undefined` without a stream. */
   get later(): DelayedEvents | undefined {
-    return this.#isWithoutStream ? undefined : this.#later;
+    return this.#hasStream ? this.#later : undefined;
   }
 
-  /**
-   * Subscribes to live events by filters that change; `undefined` once the bus is known to have a stream. If the bus
-   * finds one when it connects, the selection returns all events, with positions. If it finds one later, the selection
-   * fails.
-   */
+  /** Subscribes to live events by filters that change; `undefined` with a stream. */
   get select(): ((options?: SubscribeOptions) => Selection) | undefined {
     return this.#hasStream ? undefined : (options = {}) => this.#select(options);
   }
 
-  /** That the bus keeps no events, and why; `undefined` unless it has connected and is sure to have no stream. */
+  /** That the bus keeps no events, and why; `undefined` if a stream may store them, even one that it cannot use. */
   get noStream(): string | undefined {
-    const connected = this.#connected;
-    if (connected === undefined || connected.stream !== undefined) return undefined;
-    const { kind, explanation } = connected.noStream;
-    // In the other cases, a stream that this bus cannot use may store its events.
-    if (kind !== "missing" && kind !== "disabled") return undefined;
-    return `${this.#address.shown} keeps no events, since ${explanation}`;
+    const kind = this.#noStream?.kind;
+    return kind === "missing" || kind === "disabled" ? this.#explainNoStream() : undefined;
   }
 
-  /** Whether the bus is known to use a stream, even if it has not connected. */
   get #hasStream(): boolean {
-    return this.#streamName !== undefined || this.#options.createStream === true;
+    return this.#noStream === undefined;
   }
 
-  get #isWithoutStream(): boolean {
-    return this.#connected !== undefined && this.#connected.stream === undefined;
+  #explainNoStream(): string {
+    return `${this.#address.shown} keeps no events, since ${this.#noStream?.explanation}`;
   }
 
   /**
@@ -268,13 +267,12 @@ export class NatsBus extends AbstractBus {
     for (const subscription of this.#subscriptions) subscription.end();
     await Promise.all(Array.from(this.#workers, ({ jobs }) => jobs.return()));
     await this.#connecting?.catch(() => {});
-    clearInterval(this.#searchTimer);
     await this.#barrier?.close();
     const connected = this.#connected;
     this.#connected = undefined;
     if (connected === undefined) return;
     const stored = connected.stream === undefined ? undefined : connected;
-    const senders = [this.#earlierPublisher, connected.publisher, stored?.delayed, stored?.retained];
+    const senders = [connected.publisher, stored?.delayed, stored?.retained];
     await waitAtMost(CLOSE_MS, Promise.all(senders.map((sender) => sender?.settled())));
     for (const sender of senders) sender?.close();
     stored?.records.close();
@@ -287,11 +285,12 @@ export class NatsBus extends AbstractBus {
       this.#subscriptions.delete(subscription);
       shared?.leave(subscription, filters);
     });
-    return this.#beginLive(subscription, filters, options, async (connection) => {
+    this.#begin(subscription, this.#connected ?? this.#connect(), async ({ connection }) => {
       shared = this.#live ??= new SharedSubscription(connection, this.#address.prefix, () => this.#live = undefined);
       await shared.join(subscription, filters);
       subscription.begin();
     });
+    return subscription;
   }
 
   #select(options: SubscribeOptions): Selection {
@@ -299,7 +298,7 @@ export class NatsBus extends AbstractBus {
       this.#subscriptions.delete(selection);
       selection.leave();
     });
-    const subscription = this.#beginLive(selection, [">"], options, async (connection) => {
+    this.#begin(selection, this.#connected ?? this.#connect(), async ({ connection }) => {
       await this.#watchCluster(connection);
       // The hub that reads this selection may have closed it meanwhile. Then nothing would end the shared subscription.
       if (!this.#subscriptions.has(selection)) return;
@@ -309,26 +308,7 @@ export class NatsBus extends AbstractBus {
       await source.checkRights();
       selection.begin();
     });
-    // A selection that was replaced has no source, and ignores its filters.
-    return Object.assign(subscription, {
-      add: selection.add.bind(selection),
-      delete: selection.delete.bind(selection),
-    });
-  }
-
-  /** Begins a live subscription when the bus is connected, or replaces it if the bus has found a stream by then. */
-  #beginLive(
-    live: QueuedSubscription,
-    filters: readonly string[],
-    options: SubscribeOptions,
-    begin: (connection: ServerConnection) => Promise<void>,
-  ): Subscription {
-    const provisional = new ProvisionalSubscription(live);
-    this.#begin(live, this.#connected ?? this.#connect(), async ({ connection, stream }) => {
-      provisional.decide(stream && this.#subscribeToStream(filters, options));
-      if (stream === undefined) await begin(connection);
-    });
-    return provisional;
+    return selection;
   }
 
   /** Lets subscriptions begin only when all named servers know them. */
@@ -397,18 +377,12 @@ export class NatsBus extends AbstractBus {
     return shared;
   }
 
-  /** Connects for an action that needs a stream. Searches it again if it was missing before this call. */
+  /** Connects for an action that needs a stream. */
   async #connectToStream(action: string, failure = BusError): Promise<WithStream> {
-    if (this.#isWithoutStream) {
-      // A running search may have begun before the stream was created.
-      await this.#searching?.catch(() => {});
-      await this.#searchAgain();
-    }
     const connected = this.#connected ?? await this.#connect();
     if (connected.stream !== undefined) return connected;
-    throw new failure(
-      `cannot ${action}: ${this.#address.shown} keeps no events, since ${connected.noStream.explanation}`,
-    );
+    const restart = this.#noStream?.kind === "missing" ? ", and restart the programs that run without it" : "";
+    throw new failure(`cannot ${action}: ${this.#explainNoStream()}${restart}`);
   }
 
   #connect(): Promise<Connected> {
@@ -424,12 +398,11 @@ export class NatsBus extends AbstractBus {
   async #open(): Promise<Connected> {
     const connection = await ServerConnection.open(this.#address, this.#options);
     try {
-      const found = await this.#openStream(connection);
+      const found = this.#noStream ?? await this.#openStream(connection);
       this.#connected = found instanceof Stream ? this.#withStream(found) : this.#withoutStream(connection, found);
       const lost = () => {
         if (this.#connected?.stream !== undefined) this.#connected.delayed.settled();
         this.#connected = this.#connecting = undefined;
-        clearInterval(this.#searchTimer);
       };
       connection.add({ down() {}, up() {}, lost });
       return this.#connected;
@@ -464,38 +437,7 @@ export class NatsBus extends AbstractBus {
   }
 
   #withoutStream(connection: ServerConnection, noStream: NoStream): WithoutStream {
-    const publisher = new NatsPublisher(connection, undefined, this.#backlog.maxQueueBytes);
-    const connected = { connection, publisher, noStream };
-    this.#searchTimer = setInterval(() => {
-      // The server logs each refused request. A failed search is repeated anyway.
-      if (connection.hasJetStream && connected.noStream.kind !== "forbidden") this.#searchAgain().catch(() => {});
-    }, SEARCH_MS);
-    return connected;
-  }
-
-  /** Begins to use a stream that was created after the bus connected. Callers at the same time share one search. */
-  #searchAgain(): Promise<void> {
-    return this.#searching ??= this.#adoptStream().finally(() => this.#searching = undefined);
-  }
-
-  async #adoptStream(): Promise<void> {
-    const before = this.#connected;
-    if (before === undefined || before.stream !== undefined || !before.connection.isUp) return;
-    const found = await this.#openStream(before.connection);
-    if (this.#connected !== before) return;
-    if (!(found instanceof Stream)) {
-      before.noStream = found;
-      return;
-    }
-    clearInterval(this.#searchTimer);
-    this.#earlierPublisher = before.publisher;
-    this.#connected = this.#withStream(found);
-    // Other live subscriptions continue. But a hub must begin again, since it joins replays to live events by positions.
-    const changed = new BusError(
-      `${this.#address.shown} now keeps its events in the stream ${JSON.stringify(found.name)}`,
-    );
-    for (const subscription of this.#subscriptions) {
-      if (subscription instanceof LiveSelection) subscription.fail(changed);
-    }
+    this.#noStream = noStream;
+    return { connection, publisher: new NatsPublisher(connection, undefined, this.#backlog.maxQueueBytes) };
   }
 }

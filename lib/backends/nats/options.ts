@@ -13,7 +13,8 @@ export interface NatsOptions {
   readonly credentials?: string;
   /**
    * The name of the JetStream stream that stores the events. With a name, the bus fails if that stream is missing.
-   * `@default the stream that stores the prefix; without one, subscribers only receive new events`
+   * Without a stream, subscribers only receive new events.
+   * `@default the stream that stores the prefix when the bus is opened; none for the constructor`
    */
   readonly stream?: string;
   /**

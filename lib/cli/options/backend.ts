@@ -21,7 +21,7 @@ import { OneShotBus } from "./one_shot_bus.ts";
 /** The BUS of a command line: a directory, which the subcommand opens itself, or a bus that is open. */
 export type FoundBus =
   & { readonly permissions: readonly PermissionKind[] }
-  & ({ readonly path: string } | { readonly path?: undefined; readonly bus: Bus; readonly options: BusOptions });
+  & ({ readonly path: string } | { readonly path?: undefined; readonly bus: Bus });
 
 /** How a subcommand uses its bus. */
 export interface BusUse {
@@ -68,7 +68,7 @@ export async function findAnyBus(address: string, given: GivenOptions, use: BusU
   if (path !== undefined) return { permissions, path };
   const open = () => openBus(address, options);
   const bus = await open();
-  return { permissions, bus: use.isOneShot ? new OneShotBus(bus, address, open) : bus, options };
+  return { permissions, bus: use.isOneShot ? new OneShotBus(bus, address, open) : bus };
 }
 
 /**

@@ -120,7 +120,8 @@ export class OneShotBus extends AbstractBus {
 
   /** Whether the server answers a question for stored events on another connection. */
   async #probe(filters: readonly string[]): Promise<boolean> {
-    const bus = await this.#reopen();
+    const bus = await this.#reopen().catch(() => undefined);
+    if (bus === undefined) return false;
     try {
       const trial = trySubscribe(bus, filters, { from: { since: timeAt(Date.now()) }, until: "now" });
       return (await awaitAnswer(trial)).refusal === undefined;

@@ -58,10 +58,11 @@ const TRIAL_TOPIC = "ollie";
 serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
   const { who } = supervisor;
   const tokens = await readTokens(who, settings);
-  const bus = await supervisor.openBus();
+  // Do not wait for the bus once the server is stopped, since the bus may be away for long.
+  const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
+  if (bus === undefined) return;
   await using interfaces = new Interfaces(who, bus, settings, { ...settings.options, tls: settings.files.tls, tokens });
   const start = async () => ({ keepsEvents: await keepsEvents(bus), addresses: await interfaces.start() });
-  // Do not wait for the bus once the server is stopped, since the bus may be away for long.
   const serving = await Promise.race([start(), supervisor.stopped]);
   if (serving === undefined) return;
   followChanges(who, interfaces.reloadable, settings);

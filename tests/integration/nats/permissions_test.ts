@@ -19,7 +19,7 @@ async function tryWith(permissions: string, run: (bus: NatsBus, server: NatsServ
   const url = (user: string) => server.url("app").replace("//", `//${user}:x@`);
   await using admin = new NatsBus(url("admin"), { stream: "EVENTS", createStream: true });
   await admin.publish("a", "1");
-  await using bus = new NatsBus(url("me"));
+  await using bus = await NatsBus.open(url("me"));
   await run(bus, server);
 }
 

@@ -1,18 +1,17 @@
-/** A bus whose options name no stream finds the one that stores its prefix, also if that is created later. */
+/** A bus whose options name no stream finds the one that stores its prefix when it is opened. */
 import assert from "node:assert/strict";
 import { RetentionPolicy, type StreamConfig } from "../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { serveNtfy } from "../../../lib/ntfy/mod.ts";
 import { type Bus, openBus, RefusedEventError } from "../../../mod.ts";
-import { until } from "../../support/deadline.ts";
 import { payloadsOf, REJECT, take, takeJob, textsOf } from "../../support/reading.ts";
 import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
 
 const FAR = "2999-12-24";
 const STORED_ID = /^\d+-[0-9a-z]+$/;
 
-/** Runs a test on a new server, with a bus that has the prefix `app` and has not connected. */
+/** Runs a test on a new server, with a bus that has the prefix `app` and was opened before any stream existed. */
 function test(
   name: string,
   run: (bus: Bus, server: NatsServer) => Promise<void>,
@@ -42,7 +41,7 @@ async function checkOnlyLive(bus: Bus, reason: RegExp): Promise<void> {
   await assert.rejects(storedTexts(bus), reason);
 }
 
-test("a bus finds its stream for each call that is its first", async (bus, server) => {
+test("a bus finds its stream for each call that is its first", async (_, server) => {
   await addStream(server, "OTHER", "other.>");
   await addStream(server, "EVENTS", "app.>");
   const first = async <Result>(call: (bus: Bus) => Promise<Result>) => {
@@ -56,7 +55,7 @@ test("a bus finds its stream for each call that is its first", async (bus, serve
   const { id } = await first((bus) => bus.publish("n", "2", { due: FAR }));
   assert.deepEqual((await first(async (bus) => await bus.later?.list()))?.map(({ id }) => id), [id]);
   await using named = new NatsBus(server.url("app"), { stream: "EVENTS" });
-  assert.equal(await bus.identity(), await named.identity());
+  assert.equal(await first((bus) => bus.identity()), await named.identity());
 });
 
 test("a bus finds a stream that also stores other prefixes", async (_, server) => {
@@ -67,8 +66,9 @@ test("a bus finds a stream that also stores other prefixes", async (_, server) =
   assert.deepEqual(await storedTexts(two), ["2"]);
 });
 
-test("a subscription from before the bus has connected reads the stream, with positions", async (bus, server) => {
+test("the first subscription of a bus reads the stream that it found, with positions", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
+  await using bus = await openBus(server.url("app"));
   await using events = bus.subscribe("n", REJECT);
   const asked = [events.next(), events.next()];
   await events.ready;
@@ -77,8 +77,8 @@ test("a subscription from before the bus has connected reads the stream, with po
   assert.deepEqual((await Promise.all(asked)).map(({ value }) => value?.id), published.map(({ id }) => id));
 });
 
-test("a subscription that is cancelled before the bus has connected stays cancelled", async (bus, server) => {
-  await addStream(server, "EVENTS", "app.>");
+test("a subscription that is cancelled before the bus has connected stays cancelled", async (_, server) => {
+  await using bus = new NatsBus(server.url("app"), { createStream: true });
   const stop = new AbortController();
   const [returned, aborted] = [bus.subscribe("n"), bus.subscribe("n", { signal: stop.signal })];
   const asked = [returned.next(), aborted.next()];
@@ -88,8 +88,9 @@ test("a subscription that is cancelled before the bus has connected stays cancel
   for (const next of [...asked, returned.next(), aborted.next()]) assert.equal((await next).done, true);
 });
 
-test("a hub finds the stream, and joins its replay to live events", async (bus, server) => {
+test("a hub finds the stream, and joins its replay to live events", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
+  await using bus = await openBus(server.url("app"));
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using client = new HubBus(hub.url.replace("http", "ws"));
   await client.publish("n", "1");
@@ -113,9 +114,6 @@ test("createStream names a new stream after the prefix, and keeps one that exist
 
 test("a bus without a stream refuses each call that needs one, with the remedy", async (bus) => {
   const reason = /keeps no events, since no stream stores app\.>; create one with --create-stream/;
-  const { groups, later } = bus;
-  await assert.rejects(async () => await groups?.list(), reason);
-  await assert.rejects(async () => await later?.list(), reason);
   await assert.rejects(bus.work("g").ready, reason);
   await assert.rejects(bus.publish("n", "", { due: FAR }), RefusedEventError);
   await checkOnlyLive(bus, reason);
@@ -126,11 +124,12 @@ test("a bus is only live on a server without JetStream", (bus) => checkOnlyLive(
 
 test(
   "a bus is only live if a subscriber to all subjects receives its search, and no server answers",
-  async (bus, server) => {
+  async (_, server) => {
     const nats = await server.connect();
     try {
       nats.subscribe(">");
       await nats.flush();
+      await using bus = await openBus(server.url("app"));
       await checkOnlyLive(bus, /start it with -js/);
     } finally {
       await nats.close();
@@ -139,18 +138,21 @@ test(
   {},
 );
 
-test("a bus is only live, and names the streams, if they store parts of its prefix", async (bus, server) => {
+test("a bus is only live, and names the streams, if they store parts of its prefix", async (_, server) => {
   await addStream(server, "A", "app.a.>");
+  await using bus = await openBus(server.url("app"));
   await checkOnlyLive(bus, /the stream "A" stores only a part of app\.>, with app\.a\.>; use the prefix of that part/);
   await addStream(server, "B", "app.b.>");
   const reason = /the streams "A" and "B" each store only a part of app\.>; use the prefix of one of them/;
-  await checkOnlyLive(bus, reason);
+  await using second = await openBus(server.url("app"));
+  await checkOnlyLive(second, reason);
   await using creating = await openBus(server.url("app"), { createStream: true });
   await assert.rejects(creating.publish("n", ""), reason);
 });
 
-test("a bus is only live if its stream is a work queue, or acknowledges nothing", async (bus, server) => {
+test("a bus is only live if its stream is a work queue, or acknowledges nothing", async (_, server) => {
   await addStream(server, "QUEUE", "app.>", { retention: RetentionPolicy.Workqueue });
+  await using bus = await openBus(server.url("app"));
   await checkOnlyLive(bus, /"QUEUE" is a work queue/);
   await addStream(server, "SILENT", "silent.>", { no_ack: true });
   await using silent = await openBus(server.url("silent"));
@@ -178,40 +180,19 @@ test("a bus is only live if its user may not ask for the stream", async (_, serv
   config: `no_auth_user: admin\nauthorization { users = [{ user: admin, password: x }, ${USERS.join(", ")}] }`,
 });
 
-test("a bus uses a stream that was created later, and its live subscriptions continue", async (bus, server) => {
-  await using live = bus.subscribe("n", REJECT);
-  await live.ready;
-  await bus.publish("n", "1");
-  await addStream(server, "EVENTS", "app.>");
-  await bus.publish("n", "2");
-  assert.deepEqual(await storedTexts(bus), ["2"]);
-  assert.match((await bus.publish("n", "3")).id, STORED_ID);
-  assert.deepEqual(await textsOf(live, 3), ["1", "2", "3"]);
-});
-
-test("a hub finds a new stream by itself, and begins again with positions", async (bus, server) => {
+test("a hub stays live, and asks for a restart, when the stream is created after its start", async (bus, server) => {
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using client = new HubBus(hub.url.replace("http", "ws"));
-  await using live = client.subscribe("n", REJECT);
-  await live.ready;
   await addStream(server, "EVENTS", "app.>");
-  await assert.rejects(take(live, 1), /events may have been missed/);
-  await until("a position", async () => {
-    await using events = client.subscribe("n", REJECT);
-    return await events.ready.then(() => events.position !== undefined, () => false);
-  });
-  assert.match((await client.publish("n", "1")).id, STORED_ID);
+  await checkOnlyLive(client, /--create-stream, and restart the programs that run without it/);
+  await using restarted = await openBus(server.url("app"));
+  assert.deepEqual(await storedTexts(restarted), ["live"]);
 });
 
-test("a hub refuses a replay until there is a stream, and then serves it", async (bus, server) => {
-  await using hub = await serveHub(bus, { port: 0, dashboard: false });
-  await using client = new HubBus(hub.url.replace("http", "ws"));
-  await assert.rejects(storedTexts(client), /no stream stores app\.>/);
+test("a constructed bus is only live, and names the remedy, when its options name no stream", async (_, server) => {
   await addStream(server, "EVENTS", "app.>");
-  await client.publish("n", "1");
-  // The hub closes its connections when it finds the stream, and refuses new ones for a moment.
-  await until("a replay", () => storedTexts(client).then(() => true, () => false));
-  assert.deepEqual(await storedTexts(client), ["1"]);
+  await using bus = new NatsBus(server.url("app"));
+  await checkOnlyLive(bus, /its options name no stream; name one, or use NatsBus\.open/);
 });
 
 test("without a stream, a client of ntfy can update a notification, also behind a hub", async (bus, server) => {

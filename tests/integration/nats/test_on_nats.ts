@@ -19,7 +19,7 @@ export function testOnNats(
     name,
     fn: async () => {
       await using server = await NatsServer.start({ jetStream: options.stream !== undefined });
-      await using bus = new NatsBus(server.url(), options);
+      await using bus = await NatsBus.open(server.url(), options);
       await run(bus, server, options);
     },
   });

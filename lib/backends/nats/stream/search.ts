@@ -22,7 +22,7 @@ const REMOTE_ANSWER_MS = 1000;
 /** Why a bus has no stream. */
 export interface NoStream {
   /** `"taken"` means that streams which the bus cannot use store its subjects. */
-  readonly kind: "missing" | "taken" | "forbidden" | "disabled";
+  readonly kind: "unnamed" | "missing" | "taken" | "forbidden" | "disabled";
   /** `REASON; REMEDY`, for an error. */
   readonly explanation: string;
 }

@@ -3,12 +3,13 @@
  *
  * @module
  */
+import { openBus } from "../../../backends/open.ts";
 import { findBackend, pathOfBus } from "../../../backends/registry.ts";
 import { withoutSecrets } from "../../../bus/address.ts";
 import { formatPortableJson } from "../../../internal/text/json.ts";
 import { printable } from "../../../internal/text/printable.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
-import { BACKEND_OPTIONS, findAnyBus } from "../../options/backend.ts";
+import { BACKEND_OPTIONS, checkShared, readBusOptions } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
 import { checkDirectory } from "./directory_checks.ts";
@@ -16,7 +17,7 @@ import type { Finding } from "./finding.ts";
 import { checkHub, checkServer } from "./server_checks.ts";
 import { readSystemFacts } from "./system_facts.ts";
 import { printAnswer } from "../../output/stdout.ts";
-import { keepPermissions } from "../../sandbox/permissions.ts";
+import { keepPermissions, permissionsFor } from "../../sandbox/permissions.ts";
 
 const options = {
   ...formatOptions("an object for each check, on a line, with check, level, found and remedy"),
@@ -59,7 +60,7 @@ export async function run(args: readonly string[]): Promise<number> {
   return findings.some(({ level }) => level === "problem") ? 1 : 0;
 }
 
-async function examine(address: string, given: Parameters<typeof findAnyBus>[1]): Promise<readonly Finding[]> {
+async function examine(address: string, given: Parameters<typeof readBusOptions>[1]): Promise<readonly Finding[]> {
   const path = pathOfBus(address);
   if (path !== undefined) {
     // Start the shell first, and then drop the permission to start programs. Other users may have written the files
@@ -68,14 +69,14 @@ async function examine(address: string, given: Parameters<typeof findAnyBus>[1])
     keepPermissions("read", "write");
     return await checkDirectory(path, facts);
   }
-  const found = await findAnyBus(address, given);
-  keepPermissions(...found.permissions);
-  // Only a directory has a path, and the lines above have checked it.
-  if (found.path !== undefined) return [];
-  await using bus = found.bus;
-  return await (findBackend(address).name === "hub"
-    ? checkHub(address, bus, found.options.ca)
-    : checkServer(withoutSecrets(address), bus));
+  const backend = findBackend(address);
+  checkShared(address);
+  const options = await readBusOptions(address, given);
+  keepPermissions(...permissionsFor(await backend.access(address)));
+  const open = () => openBus(address, options);
+  return await (backend.name === "hub"
+    ? checkHub(address, open, options.ca)
+    : checkServer(withoutSecrets(address), open));
 }
 
 function lineOf({ check, level, found, remedy }: Finding): string {

@@ -219,7 +219,8 @@ async function begin(bus: Bus, worker: NewWorker): Promise<void> {
 }
 
 serveSandboxed<MessagePort>(async (port, supervisor) => {
-  const bus = await supervisor.openBus();
+  const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
+  if (bus === undefined) return;
   port.onmessage = ({ data }: MessageEvent<NewWorker>) => begin(bus, data);
   supervisor.ready();
   await supervisor.stopped;
