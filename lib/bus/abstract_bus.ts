@@ -6,7 +6,7 @@
 import { filterList } from "../filter/filter.ts";
 import type { Bus, Published, PublishOptions, RequestOptions, SubscribeOptions, Subscription } from "./bus.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
-import { BusError } from "./errors.ts";
+import { BusError, NO_WORK_GROUPS } from "./errors.ts";
 import type { BusEvent } from "./event/event.ts";
 import { canonicalTime } from "./event/parse_time.ts";
 import { request } from "./request.ts";
@@ -122,7 +122,7 @@ export abstract class AbstractBus implements Bus {
    * @param _options of the worker
    */
   protected workOn(group: string, _filters: readonly string[] | undefined, _options: WorkOptions): Jobs {
-    throw new BusError(`cannot work on the group ${group}: this bus has no work groups`);
+    throw new BusError(`cannot work on the group ${group}: ${NO_WORK_GROUPS}`);
   }
 
   async close(): Promise<void> {

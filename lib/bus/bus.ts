@@ -171,9 +171,8 @@ export interface PublishOptions {
   /**
    * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode Bus.later} has
    * it, under the id that `publish` returns. If the time has come already, the event is published at once. A `mem:` bus
-   * publishes it while it is open, a directory while a process subscribes to it or serves it, and a stream on NATS or
-   * Redis while a process is connected. `ollie tick` publishes it, too. Without a stream, NATS and Redis refuse such an
-   * event.
+   * publishes it while it is open, a directory while a process subscribes to it or serves it, and a stream on NATS
+   * while a process is connected. `ollie tick` publishes it, too. Redis, and NATS without a stream, refuse it.
    */
   readonly due?: string;
   /**

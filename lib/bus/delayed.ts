@@ -5,7 +5,7 @@
  */
 import { formatPortableJson } from "../internal/text/json.ts";
 import type { EventHead, EventParts } from "./event/event.ts";
-import { increasing, systemClock, type Timer } from "./event/time.ts";
+import { increasing, systemClock } from "./event/time.ts";
 
 /** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
 export interface DelayedEvent extends EventHead {
@@ -53,7 +53,7 @@ export interface DelayedEvents {
   cancel(id: string): Promise<boolean>;
 
   /**
-   * Publishes the events that are due. Only buses on servers have this method.
+   * Publishes the events that are due. Only a bus on NATS has this method.
    *
    * @returns the ids of the published events
    * @throws {BusError} If one of them cannot be published.
@@ -61,7 +61,7 @@ export interface DelayedEvents {
   publishDue?(): Promise<readonly string[]>;
 }
 
-// The ids of delayed events on the bus of a server. An id has the time when the event is due, and then a unique text
+// The ids of delayed events on NATS and `mem:`. An id has the time when the event is due, and then a unique text
 // that begins with the time when the id was made. So sorted ids are in the order in which the events are due. Events
 // that are due at the same time are in the order in which programs delayed them.
 
@@ -85,69 +85,7 @@ export function newDelayedId(due: string): string {
  *
  * @returns `undefined` if the text is not the id of a delayed event
  */
-export function dueOfDelayedId(id: string): string | undefined {
+export function parseDueTime(id: string): string | undefined {
   const [, second, fraction] = ID.exec(id) ?? [];
   return second === undefined ? undefined : `${second}.${fraction}`;
-}
-
-/** Time between two checks, in milliseconds. */
-const LOOK_MS = 1000;
-
-/**
- * Publishes the delayed events of a server's bus for as long as a process is connected.
- *
- * A timer waits until the next event is due. Other processes may add earlier events, so the timer checks once a second.
- */
-export class DueTimer {
-  readonly #publish: () => Promise<number | undefined>;
-  #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
-  #hasNews = false;
-  #isClosed = false;
-
-  /**
-   * Creates a timer that has not started.
-   *
-   * @param publish publishes the events that are due. It returns the time until the next one is due, in milliseconds.
-   * It returns `undefined` if this process may not publish them, and the timer stops
-   */
-  constructor(publish: () => Promise<number | undefined>) {
-    this.#publish = publish;
-  }
-
-  /** Starts the timer. A process that ends within a second leaves the events to others. */
-  begin(): void {
-    if (!this.#isClosed) this.#timer ??= setTimeout(() => this.look(), LOOK_MS);
-  }
-
-  /** Checks now. Call it when this process has added an event. */
-  look(): void {
-    this.#hasNews = true;
-    if (this.#isClosed || this.#running !== undefined) return;
-    clearTimeout(this.#timer);
-    this.#running = this.#run();
-  }
-
-  /** Stops the timer. */
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    clearTimeout(this.#timer);
-    await this.#running;
-  }
-
-  async #run(): Promise<void> {
-    let wait = LOOK_MS;
-    try {
-      while (this.#hasNews && !this.#isClosed) {
-        this.#hasNews = false;
-        const next = await this.#publish();
-        if (next === undefined) this.#isClosed = true;
-        else wait = Math.min(LOOK_MS, next);
-      }
-    } catch {
-      // The events stay stored, and the next check tries again.
-    }
-    this.#running = undefined;
-    if (!this.#isClosed) this.#timer = setTimeout(() => this.look(), wait);
-  }
 }

@@ -150,3 +150,6 @@ export function missingGroup(group: string): BusError {
 export function groupInUse(group: string, workers: number): BusError {
   return new BusError(`cannot delete the work group ${group}: it has ${workers} workers; stop them first`);
 }
+
+/** The reason and the remedy for a call that needs work groups, on a bus without them. */
+export const NO_WORK_GROUPS = "this bus has no work groups; use a directory, or NATS with a stream";

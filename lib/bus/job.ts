@@ -213,7 +213,7 @@ export class Job extends BusEvent {
 
   /**
    * Adds text to the output of this attempt, which `ollie jobs logs` prints. The group keeps the last 65,536
-   * characters. NATS and Redis keep none, and no group keeps text that follows the answer.
+   * characters. NATS keeps none, and no group keeps text that follows the answer.
    *
    * @param text the text, with its own newlines
    */

@@ -194,7 +194,7 @@ export interface Attempt {
 
 /** One job with its history. */
 export interface JobDetails extends JobStatus {
-  /** Its last 25 attempts, the oldest first. NATS and Redis keep none. */
+  /** Its last 25 attempts, the oldest first. NATS keeps none. */
   readonly attempts: readonly Attempt[];
 }
 

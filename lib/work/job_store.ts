@@ -32,7 +32,7 @@ import {
 } from "../bus/work.ts";
 import type { Sqlite } from "../internal/sqlite.ts";
 import { endEvent, selectorOf } from "./end_events.ts";
-import { VANISHED } from "./engines.ts";
+import { VANISHED } from "./worker_jobs.ts";
 import type { GroupDatabase, GroupHost, GroupPlace } from "./group_host.ts";
 
 const GROUP = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";

@@ -1,7 +1,6 @@
 /** The limits of delayed events. */
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
-import { RedisBus } from "../../lib/backends/redis/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
@@ -10,15 +9,10 @@ const FAR = "2999-12-24T18:00:00.000000000Z";
 Deno.test("an event that cannot be delayed is refused", async () => {
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
-  await using redis = new RedisBus("redis://127.0.0.1:1");
   await using memory = new MemoryBus({ maxQueueBytes: 600 });
   await assert.rejects(bus.publish("n", "", { due: "soon" }), /cannot publish "n" later: "soon" is not a time/);
   await assert.rejects(bus.publish("n", "", { due: FAR, time: FAR }), /leave out one of due and time/);
   await assert.rejects(bus.publish("n", "", { due: FAR, deduplicationId: "1" }), /leave out the id or the due time/);
-  await assert.rejects(
-    redis.publish("n", "", { due: FAR }),
-    /cannot publish "n" later: .* has only channels, .* name a/,
-  );
   for (let i = 0; i < 2; i++) await memory.publish("n", "", { due: FAR });
   await assert.rejects(memory.publish("n", "", { due: FAR }), /2 events \(512 bytes\) wait already/);
 });

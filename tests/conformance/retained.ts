@@ -72,7 +72,9 @@ export function testRetainedAfterRemoval(backend: StoringBackend): void {
       await using bus = store.open();
       await using live = bus.subscribe("delayed");
       await live.ready;
-      await bus.publish("delayed", "due", { ...RETAIN, due: new Date(Date.now() + 50).toISOString() });
+      // Redis has no delayed events.
+      const due = bus.later && new Date(Date.now() + 50).toISOString();
+      await bus.publish("delayed", "due", { ...RETAIN, due });
       ids.push((await take(live, 1))[0].id);
       for (const [topic, payload] of [["lamp", "old"], ["lamp", "keep"], ["cleared", "on"], ["cleared", ""]]) {
         ids.push((await bus.publish(topic, payload, RETAIN)).id);

@@ -188,13 +188,13 @@ export function testWork(backend: Backend): void {
   );
 }
 
-/** Tests that NATS and Redis refuse the features that they lack. */
+/** Tests that NATS refuses the features that it lacks. */
 export function testEngineWork(backend: Backend): void {
   test(backend, "a worker is refused with an option that the engine cannot honour", async (bus) => {
     for (
       const options of [{ rate: { jobs: 1, periodMs: 1000 } }, { announce: true }, { history: 10 }, { sync: true }]
     ) {
-      const refusal = new RegExp(`cannot work on the group g with the option ${Object.keys(options)}: (NATS|Redis) `);
+      const refusal = new RegExp(`cannot work on the group g with the option ${Object.keys(options)}: NATS `);
       assert.throws(() => bus.work("g", "n", options), refusal);
     }
     await using jobs = bus.work("g", "n", { rate: null, limit: null, announce: false, history: 0, sync: false });

@@ -7,10 +7,11 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { type DelayedEvents, dueOfDelayedId, DueTimer, newDelayedId } from "../../bus/delayed.ts";
+import { type DelayedEvents, newDelayedId, parseDueTime } from "../../bus/delayed.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import type { EventHead } from "../../bus/event/event.ts";
 import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
+import { DueTimer } from "./due_timer.ts";
 import { isForbidden, jetStreamReason } from "./error_reason.ts";
 import {
   asHeaders,
@@ -73,7 +74,7 @@ export class NatsDelayedEvents implements DelayedEvents {
     // This id makes the headers as long as they will be when the event is published. So if the event is too long, the
     // server refuses it now, and not when it is due.
     await side?.publisher.publish(subject, payload, { ...options, deduplicationId: id });
-    this.#timer.look();
+    this.#timer.poll();
     return { id, time: due };
   }
 
@@ -83,7 +84,7 @@ export class NatsDelayedEvents implements DelayedEvents {
 
   async cancel(id: string): Promise<boolean> {
     // Refuse any other text, since one such as `*` would match other events.
-    if (dueOfDelayedId(id) === undefined) return false;
+    if (parseDueTime(id) === undefined) return false;
     const side = await this.#side.open(false);
     return side !== undefined && await cancelDelayed(side.stream, this.#subjects(id));
   }
@@ -150,7 +151,7 @@ export class NatsDelayedEvents implements DelayedEvents {
     );
     return Object.keys(subjects).sort().flatMap((subject) => {
       const [id] = subject.slice(stream.prefix.length + 1).split(".", 1);
-      const time = dueOfDelayedId(id);
+      const time = parseDueTime(id);
       const topic = topicOfSubject(`${stream.prefix}.${id}.${this.#bus.prefix}`, subject);
       return time === undefined ? [] : [{ id, time, topic, subject }];
     });

@@ -37,7 +37,8 @@ import { SharedConsumer, type SharedConsumerReader } from "./stream/shared_consu
 import { Stream } from "./stream/stream.ts";
 import { StreamSubscription } from "./stream/subscription.ts";
 import { subjectOf } from "./subject.ts";
-import { checkNatsOptions, GroupConsumer } from "./work/group_consumer.ts";
+import { checkNatsOptions } from "./work/errors.ts";
+import { GroupConsumer } from "./work/group_consumer.ts";
 import { JobRecords } from "./work/job_records.ts";
 import { type GroupSource, NatsGroups } from "./work/nats_groups.ts";
 import { NatsWorker } from "./work/nats_worker.ts";

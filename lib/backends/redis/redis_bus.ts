@@ -5,7 +5,6 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { DelayedEvents } from "../../bus/delayed.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
@@ -16,7 +15,6 @@ import { LiveSelection } from "../../bus/subscription/live_source.ts";
 import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
 import { RetainedSubscription } from "../../bus/subscription/retained.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { formOf, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
@@ -24,7 +22,6 @@ import { ChannelReader } from "./channels/reader.ts";
 import type { RedisOptions } from "./options.ts";
 import { RedisServer } from "./redis_server.ts";
 import { textOf } from "./reply.ts";
-import { RedisDelayedEvents } from "./stream/delayed_events.ts";
 import { StreamFollower } from "./stream/follower.ts";
 import { BEFORE_FIRST, checkEventId } from "./stream/id.ts";
 import { StreamKeys } from "./stream/keys.ts";
@@ -33,7 +30,6 @@ import { retainedEvents } from "./stream/retained_events.ts";
 import { Retention } from "./stream/retention.ts";
 import { StreamSubscription } from "./stream/subscription.ts";
 import { Topology } from "./topology.ts";
-import { RedisGroups } from "./work/redis_groups.ts";
 
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
 const CLOSE_MS = 5000;
@@ -42,12 +38,10 @@ const CLOSE_MS = 5000;
 interface StreamParts {
   readonly keys: StreamKeys;
   readonly publisher: RedisPublisher;
-  readonly groups: RedisGroups;
-  readonly delayed: RedisDelayedEvents;
 }
 
 /**
- * A bus on Redis or Valkey.
+ * A bus on Redis or Valkey. It has no work groups and no delayed events.
  *
  * While the server is away, published events are queued for up to two minutes. An event whose acknowledgement was lost
  * is sent again, and the server recognizes it. Subscriptions resume when the server is back, and report a gap if it has
@@ -69,13 +63,6 @@ interface StreamParts {
  * ```
  */
 export class RedisBus extends AbstractBus {
-  /** The work groups of the stream; `undefined` without a stream. */
-  readonly groups?: WorkGroups;
-  /**
-   * The delayed events, which this object publishes when they are due, once it has connected; `undefined` without a
-   * stream.
-   */
-  readonly later?: DelayedEvents;
   /** Subscribes to live events by filters that change; `undefined` with a stream. */
   readonly select?: (options?: SubscribeOptions) => Selection;
   /** Whether the bus has a stream. A channel carries no headers. */
@@ -125,13 +112,7 @@ export class RedisBus extends AbstractBus {
       channels,
       retention,
     });
-    const bus = { server: this.#server, keys, connect: () => this.#connect() };
-    const delayed = this.later = new RedisDelayedEvents(bus);
-    const groups = this.groups = new RedisGroups({
-      ...bus,
-      subscribe: (filters, options) => this.subscribeTo(filters, options),
-    });
-    this.#stream = { keys, publisher, groups, delayed };
+    this.#stream = { keys, publisher };
   }
 
   /**
@@ -139,7 +120,7 @@ export class RedisBus extends AbstractBus {
    *
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
-   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or a channel cannot carry the event.
+   * @throws {RefusedEventError} If the event is delayed or longer than 10 MiB, or a channel cannot carry it.
    * @throws {BusError} If Redis refuses the event, cannot be reached at first, or is away for too long, or if the queue
    * is full.
    */
@@ -148,13 +129,14 @@ export class RedisBus extends AbstractBus {
     const bytes = checkedPayload(topic, payload);
     refuseRecurrence(topic, options, "Redis");
     const checked = options && checkedPublishOptions(topic, options);
-    if (this.#stream === undefined && checked?.due !== undefined) {
-      throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)} later: ${this.noStream}`);
+    if (checked?.due !== undefined) {
+      throw new RefusedEventError(
+        `cannot publish ${JSON.stringify(topic)} later: a bus on Redis has no delayed events; ` +
+          "use a directory, or NATS with a stream",
+      );
     }
     await (this.#connected ?? this.#connect());
-    const published = await this.#publisher.publish(topic, bytes, checked);
-    if (checked?.due !== undefined) this.#stream?.delayed.timer.look();
-    return published;
+    return await this.#publisher.publish(topic, bytes, checked);
   }
 
   /**
@@ -168,16 +150,6 @@ export class RedisBus extends AbstractBus {
       : this.#subscribeToStream(this.#stream, filters, options);
     if (options.signal?.aborted) subscription.end();
     return subscription;
-  }
-
-  /**
-   * Adds a worker to a work group.
-   *
-   * @throws {BusError} If there is no stream, or Redis cannot honour an option.
-   */
-  protected override workOn(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    if (this.#stream !== undefined) return this.#stream.groups.work(name, filters, options);
-    throw new BusError(`cannot work on the group ${name}: ${this.noStream}`);
   }
 
   /**
@@ -210,11 +182,7 @@ export class RedisBus extends AbstractBus {
     if (this.#connected !== undefined) {
       // Events that were published before this call are in the queue from here on.
       await this.#connected.catch(() => {});
-      closing = Promise.allSettled([
-        this.#stream?.groups.close(),
-        this.#stream?.delayed.timer.close(),
-        this.#publisher.settled().then(() => this.#stream?.publisher.close()),
-      ]);
+      closing = this.#publisher.settled().then(() => this.#stream?.publisher.close()).catch(() => {});
       await waitAtMost(CLOSE_MS, closing);
     }
     this.#isClosed = true;
@@ -225,7 +193,7 @@ export class RedisBus extends AbstractBus {
   }
 
   #subscribeToStream(
-    { keys, publisher }: Pick<StreamParts, "keys" | "publisher">,
+    { keys, publisher }: StreamParts,
     filters: readonly string[],
     options: SubscribeOptions,
   ): PulledSubscription {
@@ -295,7 +263,7 @@ export class RedisBus extends AbstractBus {
 
   #connect(): Promise<void> {
     if (this.#isClosed) return Promise.reject(new BusError(`the bus at ${this.#address.shown} was closed`));
-    return this.#connected ??= this.#server.connect().then(() => this.#stream?.delayed.timer.begin(), (error) => {
+    return this.#connected ??= this.#server.connect().catch((error) => {
       // The next call tries again.
       this.#connected = undefined;
       throw error;

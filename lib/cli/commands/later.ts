@@ -36,7 +36,7 @@ export const command: Command = {
   name: "later",
   operands: [
     { value: "ACTION", words: ACTIONS, skippable: true },
-    { value: "BUS", backends: ["directory", "hub", "iroh", "nats", "redis"], optional: true },
+    { value: "BUS", backends: ["directory", "hub", "iroh", "nats"], optional: true },
     { value: "ID...", optional: true },
   ],
   description:
@@ -69,8 +69,8 @@ export async function run(args: readonly string[]): Promise<number> {
   await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
   if (bus.later === undefined) {
     throw new UsageError(
-      `cannot list the delayed events of ${address}: it is not a directory, a stream or a hub; ` +
-        "name the bus that this server serves",
+      `cannot list the delayed events of ${address}: it is not a directory, a hub, or NATS with a stream; ` +
+        "name one of these, such as the bus of a 9P server",
     );
   }
   keepPermissions(...found.permissions);

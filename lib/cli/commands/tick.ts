@@ -22,7 +22,7 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "tick",
-  operands: [{ value: "BUS", backends: ["directory", "nats", "redis"], optional: true }],
+  operands: [{ value: "BUS", backends: ["directory", "nats"], optional: true }],
   description:
     `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in, --at and --cron
 add such events.
@@ -53,7 +53,8 @@ export async function run(args: readonly string[]): Promise<number> {
     const { later } = bus;
     if (later?.publishDue === undefined) {
       throw new UsageError(
-        `cannot publish the delayed events of ${address}: it is neither a directory nor a stream; its server publishes them`,
+        `cannot publish the delayed events of ${address}: it is neither a directory nor NATS with a stream; ` +
+          "name one of these, or leave it to the hub or the 9P server that serves one",
       );
     }
     keepPermissions(...found.permissions);

@@ -235,7 +235,7 @@ async function changeGroup(
 
 function groupsOf({ bus }: RequestContext): WorkGroups {
   if (bus.groups !== undefined) return bus.groups;
-  throw new HttpError(409, "the bus of this hub has no work groups");
+  throw new HttpError(409, "the bus of this hub has no work groups; serve a directory, or NATS with a stream");
 }
 
 function json(value: unknown): Response {

@@ -94,8 +94,8 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
     [["pub", "--tz", "UTC", bus], "--tz needs --cron"],
     [["later", "cancel", bus], "name the events to cancel: cancel BUS ID..."],
     [["later", bus, "1"], 'unexpected argument "1"'],
-    [["later", "unix:/run/ollie"], "it is not a directory, a stream or a hub; name the bus that this server serves"],
-    [["tick", "unix:/run/ollie"], "it is neither a directory nor a stream; its server publishes them"],
+    [["later", "unix:/run/ollie"], "it is not a directory, a hub, or NATS with a stream; name one of these"],
+    [["tick", "unix:/run/ollie"], "it is neither a directory nor NATS with a stream; name one of these"],
   ];
   for (const [args, message] of mistakes) {
     const { code, stderr } = await ollie(args);

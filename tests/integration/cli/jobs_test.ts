@@ -1,12 +1,12 @@
 /** `ollie jobs` in a terminal, and on a bus that keeps no output. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { NatsBus } from "../../../lib/backends/nats/mod.ts";
 import { jobs, threeJobs } from "../../cli/commands/three_jobs.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { takeJob } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { TestRedis } from "../redis/redis_server.ts";
+import { NatsServer } from "../nats/nats_server.ts";
 
 Deno.test("ollie jobs --watch updates the table when jobs are added", async () => {
   using directory = temporaryDirectory();
@@ -36,16 +36,16 @@ Deno.test("ollie jobs logs escapes control characters on a terminal, and only th
   assert.equal((await ollie(logs)).stdout, "\x1b[2Jclear\n");
 });
 
-Deno.test("ollie jobs shows a dead job on Redis, and reports that Redis keeps no output", async () => {
-  await using server = await TestRedis.start();
-  await using bus = new RedisBus(server.url());
+Deno.test("ollie jobs shows a dead job on NATS, and reports that NATS keeps no output", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url(), { createStream: true });
   const { id } = await bus.publish("a", "the payload");
   await (await takeJob(bus.work("g", ">"))).fail("no disk");
   assert.match(
     await jobs("show", server.url()),
-    /^reason +no disk\npayload +the payload\nattempts +\(not kept: NATS and Redis keep none, .*\)$/m,
+    /^reason +no disk\npayload +the payload\nattempts +\(not kept: NATS keeps none, .*\)$/m,
   );
   const { code, stderr } = await ollie(["jobs", "logs", "-f", server.url(), id]);
   assert.equal(code, 1);
-  assert.match(stderr, /^ollie jobs: cannot print the output of .*: NATS and Redis keep none, /);
+  assert.match(stderr, /^ollie jobs: cannot print the output of .*: NATS keeps none, /);
 });

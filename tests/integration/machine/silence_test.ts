@@ -53,7 +53,7 @@ Deno.test({
     ["ws://HOST/", hub, atOnce, "jobs later clients pub events stat topics request doctor"],
     ["tcp:HOST", ninep, atOnce, "jobs pub"],
     ["nats://HOST/a", nats.port, atOnce, "later pub"],
-    ["redis://HOST/a", redis.port, atOnce, "later pub"],
+    ["redis://HOST/a", redis.port, atOnce, "stat pub"],
     // After the handshake of a WebSocket, after Tattach, and at the commands that publish or read.
     ["ws://HOST/", hub, /^[^G]/, "pub events stat request"],
     ["tcp:HOST", ninep, /^.{4}n/s, "jobs pub events request"],

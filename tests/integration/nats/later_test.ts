@@ -1,7 +1,7 @@
 /** Delayed events in a JetStream stream, with races between processes, and with killed processes and servers. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { cancelWhenDue, tickAtOnce } from "../bus/delayed_races.ts";
+import { cancelWhenDue, tickAtOnce } from "./delayed_races.ts";
 import { storedTexts, textsOf } from "../../support/reading.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { until, within } from "../../support/deadline.ts";

@@ -51,7 +51,7 @@ Deno.test("a client of a hub receives the events of Yoga that have its id, and n
   assert.equal(await parts.server.run("PUBSUB", "NUMPAT"), "0");
 });
 
-Deno.test("Yoga receives the events of its id from channels and from a stream, also delayed ones", async () => {
+Deno.test("Yoga receives the events of its id from channels and from a stream", async () => {
   await using parts = await start();
   await using stream = new RedisBus(parts.server.url(), { channels: true });
   await using stored = stream.subscribe(">");
@@ -62,9 +62,9 @@ Deno.test("Yoga receives the events of its id from channels and from a stream, a
   for (const id of IDS) {
     for (const bus of [parts.bus, stream]) await bus.publish(topicOf({ type: "k", id }), "now");
   }
-  await stream.publish("k:Living%20Room", "later", { due: new Date(Date.now() + 100).toISOString() });
-  await until("the delayed event", () => heard.includes("Living Room later"));
-  assert.deepEqual(heard, [...IDS.flatMap((id) => [`${id} now`, `${id} now`]), "Living Room later"]);
+  await stream.publish("k:Living%20Room", "last");
+  await until("the last event", () => heard.includes("Living Room last"));
+  assert.deepEqual(heard, [...IDS.flatMap((id) => [`${id} now`, `${id} now`]), "Living Room last"]);
 });
 
 Deno.test("property: each JSON payload crosses unchanged between Yoga and a client of a hub", async () => {

@@ -72,3 +72,24 @@ Deno.test("the command line and a hub use a server at a Unix socket", async () =
   assert.match((await ollie(["pub", "-d", "red", keyInPath, "color"])).stderr, /a key follows its path as \?key=KEY/);
   assert.match((await ollie(["events", keyInPath])).stderr, /name a stream, as in redis\+unix:\/\/\/PATH\?key=KEY/);
 });
+
+Deno.test("each subcommand for jobs or delayed events names NATS and a directory on Redis", async () => {
+  await using server = await TestRedis.start();
+  await using hub = await startHub(server.url());
+  for (const bus of [server.url(), server.url(""), hub.url]) {
+    const commands = [
+      ["work", "-g", "g", bus, "--", "cat"],
+      ["work", "--drain", "-g", "g", bus, "--", "cat"],
+      ["jobs", "pause", "-g", "g", bus],
+      ["pub", "--in", "1h", "-d", "x", bus, "n"],
+      ["later", bus],
+      ["tick", bus],
+    ];
+    await Promise.all(commands.map(async (args) => {
+      const { code, stderr } = await ollie(args);
+      assert.notEqual(code, 0, args.join(" "));
+      assert.match(stderr, /a directory.* NATS with a stream/, `${args.join(" ")}: ${stderr}`);
+    }));
+  }
+  assert.equal(await server.run("DBSIZE"), "0");
+});

@@ -40,10 +40,6 @@ Deno.test("a bus in a cluster works at any of its servers, also when its slot mo
   for (const events of subscriptions) assert.deepEqual(await textsOf(events, 3), ["0", "1", "2"]);
   assert.equal(new Set(await Promise.all(buses.map((bus) => bus.identity()))).size, 1);
   const [bus] = buses;
-  await using jobs = bus.work("g", "n");
-  for (let i = 0; i < 3; i++) await (await jobs.next()).value?.ack();
-  await bus.publish("n", "later", { due: new Date(Date.now() + 20).toISOString() });
-  for (const events of subscriptions) assert.deepEqual(await textsOf(events, 1), ["later"]);
 
   const next = servers.find((server) => server !== owner) ?? owner;
   const [slot, from, to] = [

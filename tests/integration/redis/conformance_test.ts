@@ -1,12 +1,10 @@
 /** The conformance suite on Redis. */
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { hubOn, storing } from "../../conformance/backend.ts";
-import { testDelayedEvents } from "../../conformance/delayed.ts";
 import { testEvents } from "../../conformance/events.ts";
 import { testGaps } from "../../conformance/gaps.ts";
 import { testPeriods } from "../../conformance/periods.ts";
 import { testRetained, testRetainedAfterRemoval } from "../../conformance/retained.ts";
-import { testEngineWork, testOrderedWork, testWork } from "../../conformance/work.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const redis = storing("a Redis stream", async (stack) => {
@@ -27,7 +25,3 @@ testPeriods(hubOn(redis));
 testGaps(redis);
 testRetained(redis);
 testRetainedAfterRemoval(redis);
-testDelayedEvents(redis);
-testWork(redis);
-testEngineWork(redis);
-testOrderedWork(redis);

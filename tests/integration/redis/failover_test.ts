@@ -47,25 +47,14 @@ function publish(bus: Bus, from: number, to: number): Promise<Published[]> {
   return Promise.all(Array.from({ length: to - from }, (_, at) => bus.publish("n", `${from + at}`)));
 }
 
-Deno.test("publishers, subscribers and workers continue when a replica that has all events takes over", async () => {
+Deno.test("publishers and subscribers continue when a replica that has all events takes over", async () => {
   await using redis = await ReplicatedRedis.start();
   await using bus = new RedisBus(redis.url);
   const gaps: string[] = [];
   await using events = bus.subscribe("n", { onGap: ({ message }) => gaps.push(message) });
-  await using jobs = bus.work("g", "n");
-  await Promise.all([events.ready, jobs.ready]);
+  await events.ready;
   const first = await publish(bus, 0, 200);
-  const done = async (count: number) => {
-    const texts = [];
-    for (let i = 0; i < count; i++) {
-      const { value: job } = await within(jobs.next(), "a job");
-      await job?.ack();
-      texts.push(job?.text());
-    }
-    return texts;
-  };
   const numbers = Array.from({ length: 400 }, (_, number) => `${number}`);
-  assert.deepEqual(await done(100), numbers.slice(0, 100));
   await redis.primary.replicatedTo(redis.replica);
   await redis.primary.kill();
   // These calls wait until the replica has taken over.
@@ -73,49 +62,30 @@ Deno.test("publishers, subscribers and workers continue when a replica that has 
   await redis.takeOver();
   const ids = [...first, ...await within(second, "the acknowledgements")].map(({ id }) => id);
   assert.deepEqual(await textsOf(events, 400), numbers);
-  assert.deepEqual((await done(300)).sort(), numbers.slice(100).sort());
   assert.deepEqual(gaps, []);
   const stored = [];
   for await (const { id } of bus.subscribe("n", { from: "start", until: "now" })) stored.push(id);
   assert.deepEqual(stored, ids);
-  assert.equal((await bus.groups?.list())?.[0].done, 400);
 });
 
-Deno.test("a subscriber gets a gap, and a group continues, when the replica has lost events", async () => {
+Deno.test("a subscriber gets a gap when the replica has lost events", async () => {
   await using redis = await ReplicatedRedis.start();
   await using bus = new RedisBus(redis.url);
-  await using other = new RedisBus(redis.url);
   let gaps = 0;
   await using events = bus.subscribe("n", { onGap: () => gaps++ });
-  await using jobs = bus.work("g", "n");
-  await using others = other.work("g", "n");
-  await Promise.all([events.ready, jobs.ready, others.ready]);
-  const done = new Set<string>();
-  const working = [jobs, others].map(async (jobs) => {
-    for await (const job of jobs) {
-      await job.ack();
-      done.add(job.text());
-    }
-  });
+  await events.ready;
   await publish(bus, 0, 10);
-  await until("the first jobs", () => done.size === 10);
   await redis.primary.replicatedTo(redis.replica);
   await redis.replica.run("REPLICAOF", "NO", "ONE");
   const lost = await publish(bus, 10, 20);
   assert.equal((await textsOf(events, 20)).length, 20);
-  await until("the lost jobs", () => done.size === 20);
   await redis.primary.kill();
   await redis.takeOver();
   const published = await publish(bus, 20, 30);
   assert(published[0].id > lost[9].id);
   assert.deepEqual(await textsOf(events, 10), Array.from({ length: 10 }, (_, at) => `${20 + at}`));
   assert.equal(gaps, 1);
-  await until("the next jobs", () => done.size === 30);
   assert.equal((await storedTexts(bus)).length, 20);
-  await using operator = new RedisBus(redis.url);
-  assert.deepEqual((await operator.groups?.list())?.map(({ done, workers }) => [done, workers]), [[20, 2]]);
-  await Promise.all([jobs.return(), others.return()]);
-  await Promise.all(working);
 });
 
 Deno.test("a publisher waits while its server is a replica, until the address leads to the primary server", async () => {

@@ -160,37 +160,24 @@ Deno.test("a server that cannot be reached, or is not Redis, is reported at once
 Deno.test("a bus closes while the server is down, and reports the unacknowledged event", async () => {
   await using server = await TestRedis.start();
   const bus = new RedisBus(server.url());
-  const jobs = bus.work("g", "n");
   const events = bus.subscribe("n");
-  await Promise.all([jobs.ready, events.ready]);
-  const next = jobs.next();
+  await events.ready;
   await bus.publish("n", "1");
-  const { value: job } = await within(next, "a job");
   await server.kill();
   const message = messageOf(bus.publish("n", "2"));
   await within(bus.close(), "the end of the bus", 30_000);
   assert.match(await message, /has not acknowledged the event: .*; the server may or may not have received it/);
-  assert(job?.signal.aborted);
   assert.equal((await events.next()).value?.text(), undefined);
 });
 
-Deno.test("requests fail while the server is away, and succeed when it is back", async () => {
+Deno.test("a request fails while the server is away, and succeeds when it is back", async () => {
   await using server = await TestRedis.start();
   await using bus = new RedisBus(server.url());
-  const { id } = await bus.publish("n", "1", { due: "2100-01-01T00:00:00Z" });
-  const requests = [
-    () => bus.identity(),
-    () => bus.later?.list(),
-    () => bus.later?.publishDue?.(),
-    () => bus.later?.cancel(id),
-    () => bus.groups?.list(),
-    () => bus.groups?.jobs("g"),
-  ];
+  const identity = await bus.identity();
   await server.kill();
-  const failures = requests.map((request) => messageOf(Promise.resolve(request())));
-  for (const message of await Promise.all(failures)) assert.match(message, /^cannot connect to /);
+  assert.match(await messageOf(bus.identity()), /^cannot connect to /);
   await server.restart();
-  assert.equal(await within(Promise.resolve(bus.later?.cancel(id)), "the answer"), true);
+  assert.equal(await within(bus.identity(), "the answer"), identity);
 });
 
 Deno.test("events arrive although the server closes connections with long answers", async () => {
@@ -201,9 +188,6 @@ Deno.test("events arrive although the server closes connections with long answer
   for (const from of ["start", "latest", { last: 40 }] as const) {
     assert.deepEqual(await textsOf(bus.subscribe(">", { from, until: "now" }), 40), texts);
   }
-  const jobs = bus.work("g", ">");
-  const taken = await within(Promise.all(texts.map(() => jobs.next())), "the jobs");
-  assert.deepEqual(taken.map(({ value }) => value?.text()).sort(), [...texts].sort());
 });
 
 Deno.test("an event is stored once if the network delivers it again later", async () => {

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { take, textsOf } from "../../support/reading.ts";
-import { until, within } from "../../support/deadline.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const DOCUMENT = Deno.readTextFileSync(new URL("../../../docs/reference/redis.md", import.meta.url));
@@ -18,14 +17,6 @@ Deno.test("a user with the documented rights can use one bus, and no other", asy
   for (const from of ["latest", { last: 1 }] as const) {
     assert.deepEqual(await textsOf(bus.subscribe("n", { from }), 1), ["3"]);
   }
-  const delayed = await bus.publish("m", "x", { due: "2999-12-24" });
-  assert.equal((await bus.later?.list())?.length, 1);
-  assert.equal(await bus.later?.cancel(delayed.id), true);
-  await bus.publish("m", "x", { due: new Date(Date.now() + 10).toISOString() });
-  await until("the event", async () => (await bus.later?.list())?.length === 0);
-  await using jobs = bus.work("g", "n");
-  await (await within(jobs.next(), "a job")).value?.fail("odd");
-  assert.equal(await bus.groups?.drop("g"), 1);
   await using channels = new RedisBus(server.url("", login));
   await using events = channels.subscribe("n");
   await events.ready;
@@ -44,15 +35,7 @@ Deno.test("an event whose channel the ACL refuses is stored once, and others are
   assert.deepEqual([first.status, third.status], ["fulfilled", "fulfilled"]);
   assert(second.status === "rejected");
   assert.match(second.reason.message, /has stored the event, but the ACL .* the channel "odd"; add the right "&odd"$/);
-  {
-    await using admin = new RedisBus(server.url("app"), { channels: true });
-    await admin.publish("odd", "", { due: new Date(Date.now() + 500).toISOString() });
-  }
-  await until("the delayed event", async () => {
-    await bus.later?.publishDue?.();
-    return (await bus.later?.list())?.length === 0;
-  });
-  assert.equal(await server.run("XLEN", "app"), "4");
+  assert.equal(await server.run("XLEN", "app"), "3");
 });
 
 Deno.test("a user with the documented rights to channels can use these, and no others", async () => {

@@ -4,7 +4,6 @@ import { openBus } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until, within } from "../../support/deadline.ts";
-import { OLLIE, Running } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
@@ -31,7 +30,7 @@ function addressAt({ port }: TestRedis, path = "main/app", login = ""): string {
   return `redis+sentinel://${login}127.0.0.1:${port}/${path}`;
 }
 
-Deno.test("a subscriber, a worker and a hub continue when the primary server and the named Sentinel are killed", async () => {
+Deno.test("a subscriber and a hub continue when the primary server and the named Sentinel are killed", async () => {
   await using stack = new AsyncDisposableStack();
   const { primary, replica, sentinels: [named, ...others] } = await startWatched(stack, 3);
   const address = `redis+sentinel://127.0.0.1:${await freePort()},127.0.0.1:${named.port}/main/app`;
@@ -40,23 +39,12 @@ Deno.test("a subscriber, a worker and a hub continue when the primary server and
   const client = stack.use(await openBus(hub.url));
   const subscriptions = [bus, client].map((bus) => stack.use(bus.subscribe("n", REJECT)));
   await Promise.all(subscriptions.map(({ ready }) => ready));
-  const worker = stack.use(new Running([...OLLIE, "work", "-g", "g", address, "--", "sh", "-c", "cat; echo"]));
-  assert.equal(await worker.stderr.next(), "ollie work: working on the group g");
   const texts = Array.from({ length: 20 }, (_, number) => `${number}`);
-  /** Expects the worker to handle the next ten jobs, and then the group to have recorded them. */
-  const done = async (count: number) => {
-    for (const text of texts.slice(count - 10, count)) {
-      assert.equal(await worker.stdout.next() ?? (await worker.stderr.rest()).join("\n"), text);
-    }
-    await until("the jobs", async () => (await bus.groups?.list())?.[0]?.done === count);
-  };
   await Promise.all(texts.slice(0, 10).map((text) => bus.publish("n", text)));
-  await done(10);
   await primary.replicatedTo(replica);
 
   await Promise.all([primary.kill(), named.kill()]);
   const waiting = Promise.all(texts.slice(10, 19).map((text) => bus.publish("n", text)));
-  assert.match(await worker.stderr.next() ?? "", / is away \(.+\); a worker of the group g waits for it$/);
   // From the start, so short a time could cause an early failover on a busy machine.
   for (const sentinel of others) await sentinel.run("SENTINEL", "SET", "main", "down-after-milliseconds", "1000");
   await within(waiting, "the acknowledgements");
@@ -65,10 +53,6 @@ Deno.test("a subscriber, a worker and a hub continue when the primary server and
   for (const events of subscriptions) assert.deepEqual(await textsOf(events, 20), texts);
   assert.deepEqual(await textsOf(bus.subscribe("n", { from: "start" }), 20), texts);
   assert.equal(await replica.run("XLEN", "app"), "20");
-  await done(20);
-  worker.signal("SIGTERM");
-  assert.deepEqual(await worker.stdout.rest(), []);
-  assert.deepEqual((await worker.stderr.rest()).filter((line) => line.includes("is away")), []);
 });
 
 Deno.test("subscribers of a stream and of channels leave a primary server that the Sentinel has replaced", async () => {

@@ -67,7 +67,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     if (isOnNetwork(bus, work)) {
       throw new Error(
         "it is on a network file system, where SQLite cannot share them; " +
-          "run ollie hub on the machine that has the disk and let the workers use its URL, or use NATS or Redis",
+          "run ollie hub on the machine that has the disk and let the workers use its URL, or use NATS",
       );
     }
     if (create && checkDatabaseFiles(path)[0] === undefined) {

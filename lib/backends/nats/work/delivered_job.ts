@@ -9,8 +9,8 @@
 import type { BusEvent } from "../../../bus/event/event.ts";
 import type { JobAnswer, JobOwner } from "../../../bus/job.ts";
 import { delayAfterFailure, type WorkOptions } from "../../../bus/work.ts";
-import { lostJob, NEVER_MS } from "../../../work/engines.ts";
-import type { GroupConsumer } from "./group_consumer.ts";
+import { lostJob } from "./errors.ts";
+import { type GroupConsumer, NEVER_MS } from "./group_consumer.ts";
 import type { JobRecord, JobRecords } from "./job_records.ts";
 
 /** Time after a reconnection until JetStream should answer, in milliseconds. */

@@ -8,7 +8,6 @@
 import { BusError, checkGroupFilters } from "../../../bus/errors.ts";
 import type { WorkOptions } from "../../../bus/work.ts";
 import { compileFilters } from "../../../filter/filter.ts";
-import { checkEngineOptions } from "../../../work/engines.ts";
 import { natsReason } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";
@@ -39,28 +38,8 @@ const DOWN = "the connection has ended";
 /** Describes the consumer to the user of other tools, and holds the filters: subjects cannot express all of them. */
 const DESCRIPTION = /^Ollie's work group on (\S+) for (\[.*\])$/;
 
-/**
- * Checks the options of a worker.
- *
- * @param group name of its group
- * @param options the options
- * @throws {BusError} If NATS cannot honour one of them.
- */
-export function checkNatsOptions(group: string, options: WorkOptions): void {
-  checkEngineOptions("NATS", group, options);
-  if (options.order === "topic") {
-    throw new BusError(
-      `cannot work on the group ${group} in the order of topics: JetStream hands the events of one topic to several workers ` +
-        "at a time; leave the order out, or use a directory",
-    );
-  }
-  if (options.limit) {
-    throw new BusError(
-      `cannot work on the group ${group} with the option limit: JetStream's max_ack_pending also counts retrying and ` +
-        "dead jobs, which would stop the group; leave it out, or use a directory or Redis",
-    );
-  }
-}
+/** The longest time until another attempt, in milliseconds. A hundred years fit in JetStream's nanoseconds. */
+export const NEVER_MS = 100 * 365 * 86_400_000;
 
 /** The consumer of one work group. */
 export class GroupConsumer {

@@ -8,7 +8,7 @@
  */
 import type { BusEvent } from "../../../bus/event/event.ts";
 import type { OpenJobState } from "../../../bus/work.ts";
-import { VANISHED } from "../../../work/engines.ts";
+import { VANISHED } from "../../../work/worker_jobs.ts";
 import { parseEventId } from "../event_id.ts";
 import { asHeaders } from "../headers.ts";
 import { storedEvent, type StreamMessage } from "../message.ts";

@@ -16,14 +16,15 @@ import {
   OPEN_JOB_STATES,
   type WorkGroups,
 } from "../../../bus/work.ts";
-import { checkOpenStates, finishedJob, NEVER_MS } from "../../../work/engines.ts";
+import { RECENT_STATES } from "../../../bus/work_words.ts";
 import { isEventId, parseEventId } from "../event_id.ts";
 import type { ConsumerInfo } from "../library.ts";
 import { storedEvent } from "../message.ts";
 import type { Stream } from "../stream/stream.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import { notNow, type Workplace } from "./delivered_job.ts";
-import { consumerInfo, GroupConsumer } from "./group_consumer.ts";
+import { noHistory } from "./errors.ts";
+import { consumerInfo, GroupConsumer, NEVER_MS } from "./group_consumer.ts";
 import type { JobRecord, JobRecords } from "./job_records.ts";
 import { askWorkers, type WorkerReport } from "./worker_reports.ts";
 
@@ -61,7 +62,11 @@ export class NatsGroups implements WorkGroups {
   }
 
   async jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
-    checkOpenStates("NATS", name, states);
+    // A list of all jobs, or of all recent ones, has those that NATS keeps.
+    const finished = states.find((state) => state === "done" || state === "cancelled");
+    if (finished !== undefined && !RECENT_STATES.every((state) => states.includes(state))) {
+      throw noHistory(`list the ${finished} jobs of the group ${name}`);
+    }
     const group = await this.#find(name);
     const jobs = await triedJobs(group, await askWorkers(group.group));
     if (states.includes("waiting")) jobs.push(...await waitingJobs(group));
@@ -86,7 +91,7 @@ export class NatsGroups implements WorkGroups {
       if (!running.has(id) && await unreadJob(group, id) === undefined) continue;
       throw new BusError(
         `cannot cancel the job ${JSON.stringify(id)} of the group ${name}: NATS cancels a job only between two ` +
-          "attempts; to cancel a waiting or running job, use a directory or Redis",
+          "attempts; to cancel a waiting or running job, use a directory",
       );
     }
     const chosen = (await idleJobs(group, reports, ids)).filter(([, { state }]) => state !== "dead");
@@ -175,7 +180,7 @@ async function findJob(group: Group, id: string): Promise<JobStatus | undefined>
   if ((sequenceOf(group, id) ?? Infinity) > group.info.delivered.stream_seq) return undefined;
   const event = await eventOf(group, id);
   if (event !== undefined && !group.group.matches(event.topic)) return undefined;
-  throw finishedJob("NATS", group.group.group, id);
+  throw noHistory(`look up the job ${JSON.stringify(id)} of the group ${group.group.group}`);
 }
 
 /** Returns a job if no worker has had it yet. */

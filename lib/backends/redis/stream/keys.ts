@@ -16,8 +16,6 @@ export class StreamKeys {
   readonly names: string;
   /** The identity of the bus. */
   readonly identity: string;
-  /** The ids of the delayed events, sorted by when they are due. Each event is a hash, whose key ends with its id. */
-  readonly later: string;
 
   /** @param stream the key of the stream */
   constructor(stream: string) {
@@ -25,17 +23,11 @@ export class StreamKeys {
     this.latest = `{${stream}}:latest`;
     this.retained = `{${stream}}:retained`;
     this.identity = `{${stream}}:identity`;
-    this.later = `{${stream}}:later`;
     this.names = `{${stream}}:name:`;
   }
 
   /** Returns the key for the last batch of a publisher. */
   publisher(name: string): string {
     return `{${this.stream}}:publisher:${name}`;
-  }
-
-  /** Returns the key for a part of a work group. */
-  group(name: string, part: string): string {
-    return `{${this.stream}}:group:${name}:${part}`;
   }
 }

@@ -5,7 +5,6 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
-import { newDelayedId } from "../../../bus/delayed.ts";
 import { BusError } from "../../../bus/errors.ts";
 import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
 import { Queue } from "../../../internal/async/queue.ts";
@@ -14,7 +13,6 @@ import { channelText } from "../channels/text.ts";
 import type { Argument, RedisServer } from "../redis_server.ts";
 import { textOf } from "../reply.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
-import { dueAt } from "./delayed_events.ts";
 import { extraFields } from "./entry.ts";
 import { BEFORE_FIRST, isAfterId, timeOfId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
@@ -40,14 +38,12 @@ const BATCH_SECONDS = 300;
 const NOT_ON_CHANNEL = "!";
 
 /**
- * Keys: the stream, the publisher's last batch, the last event of each topic, the delayed events, and the retained ones.
+ * Keys: the stream, the publisher's last batch, the last event of each topic, and the retained events.
  * In the third key, the field without a name counts the events.
  *
  * Arguments: number of the batch, prefix of the keys for deduplication ids, 1 if events go to channels, too. Then
  * for each event: topic, payload, deduplication id, number of further arguments for `XADD`, these arguments, and the
- * channel and its message. After an event with a deduplication id comes its window, in seconds. A delayed event has its
- * id in place of the deduplication id, and its further arguments begin with `due` and the time in milliseconds since
- * 1970.
+ * channel and its message. After an event with a deduplication id comes its window, in seconds.
  */
 const PUBLISH_SCRIPT = `${RETAIN_FUNCTION}
 local last = redis.call('GET', KEYS[2])
@@ -62,19 +58,13 @@ while at <= #ARGV do
   local topic, name, more = ARGV[at], ARGV[at + 2], tonumber(ARGV[at + 3])
   local after = at + 4 + more + 2 * ARGV[3]
   local id = name ~= '' and redis.call('GET', ARGV[2] .. name)
-  if more > 0 and ARGV[at + 4] == 'due' then
-    local key = KEYS[4] .. ':' .. name
-    redis.call('HSET', key, 'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 6, at + 3 + more))
-    if ARGV[3] == '1' then redis.call('HSET', key, 'channel', ARGV[at + 4 + more], 'message', ARGV[at + 5 + more]) end
-    redis.call('ZADD', KEYS[4], ARGV[at + 5], name)
-    id = name
-  elseif not id then
+  if not id then
     if more == 0 then
       id = redis.call('XADD', KEYS[1], '*', 'topic', topic, 'payload', ARGV[at + 1])
     else
       local fields = {'topic', topic, 'payload', ARGV[at + 1], unpack(ARGV, at + 4, at + 3 + more)}
       id = redis.call('XADD', KEYS[1], '*', unpack(fields))
-      retain(KEYS[5], id, fields)
+      retain(KEYS[4], id, fields)
     end
     latest[topic] = id
     added = added + 1
@@ -102,8 +92,6 @@ const BATCH_BYTES = 1024 * 1024;
 interface Waiting {
   readonly event: UnacknowledgedEvent;
   readonly command: readonly Argument[];
-  /** When a delayed event is due. */
-  readonly due: string | undefined;
 }
 
 /** Options of a {@linkcode RedisPublisher}. */
@@ -160,18 +148,16 @@ export class RedisPublisher {
    */
   publish(topic: string, payload: Uint8Array, options: PublishOptions = {}): Promise<Published> {
     const event = this.#events.add(payload);
-    const { due, deduplicationId = "", deduplicationWindow = "minutes" } = options;
+    const { deduplicationId = "", deduplicationWindow = "minutes" } = options;
     const fields = extraFields(options);
-    if (due !== undefined) fields.unshift("due", dueAt(due));
-    const name = due === undefined ? deduplicationId : newDelayedId(due);
-    const command = [topic, payload, name, fields.length, ...fields];
+    const command = [topic, payload, deduplicationId, fields.length, ...fields];
     if (this.#options.channels) {
       // The stream has the bytes themselves.
       command.push(channelOf(topic), channelText(payload) ?? JSON.stringify(payload.toBase64()));
     }
-    if (name !== "") command.push(WINDOW_SECONDS[deduplicationWindow]);
+    if (deduplicationId !== "") command.push(WINDOW_SECONDS[deduplicationWindow]);
     this.#dropLate();
-    this.#waiting.push({ event, command, due });
+    this.#waiting.push({ event, command });
     this.#running ??= this.#run();
     return event.result.promise;
   }
@@ -194,10 +180,10 @@ export class RedisPublisher {
     for (let batch; (batch = this.#takeBatch()).length > 0;) {
       try {
         const ids = await this.#send(batch);
-        for (const [at, { due, event, command: [topic] }] of batch.entries()) {
+        for (const [at, { event, command: [topic] }] of batch.entries()) {
           const id = ids[at];
           if (id.startsWith(NOT_ON_CHANNEL)) this.#events.reject(event, this.#notOnChannel(topic));
-          else this.#events.resolve(event, { id, time: due ?? timeOfId(id) });
+          else this.#events.resolve(event, { id, time: timeOfId(id) });
         }
       } catch (error) {
         for (const { event } of batch) this.#events.reject(event, error);
@@ -234,9 +220,9 @@ export class RedisPublisher {
 
   /** Sends a batch, again and again while the server is away. Returns the ids of its events. */
   async #send(batch: readonly Waiting[]): Promise<string[]> {
-    const { stream, latest, names, later, retained } = this.#keys;
+    const { stream, latest, names, retained } = this.#keys;
     const { channels, retention } = this.#options;
-    const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 5, stream, this.#batchKey, latest, later, retained];
+    const command: Argument[] = ["EVAL", PUBLISH_SCRIPT, 4, stream, this.#batchKey, latest, retained];
     command.push(++this.#batches, names, channels ? 1 : 0);
     for (const { command: event } of batch) for (const argument of event) command.push(argument);
     const ids = await this.#server.run(async (connection) => {
@@ -245,8 +231,8 @@ export class RedisPublisher {
       return textOf(await reply).split(" ");
       // The last event was published last, so it may wait longest.
     }, () => this.#events.has(batch[batch.length - 1].event));
-    const newest = ids[batch.findLastIndex(({ due }) => due === undefined)]?.replace(NOT_ON_CHANNEL, "");
-    if (newest !== undefined && isAfterId(newest, this.#last ?? BEFORE_FIRST)) this.#last = newest;
+    const newest = ids[batch.length - 1].replace(NOT_ON_CHANNEL, "");
+    if (isAfterId(newest, this.#last ?? BEFORE_FIRST)) this.#last = newest;
     return ids;
   }
 }

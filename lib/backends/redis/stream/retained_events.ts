@@ -13,7 +13,7 @@ import { entriesIn } from "./entry.ts";
 import type { StreamKeys } from "./keys.ts";
 
 /**
- * A function for the scripts that add entries. It copies an entry into the hash, if its headers mark it as retained.
+ * A function for the script that adds entries. It copies an entry into the hash, if its headers mark it as retained.
  * JSON escapes the quotes in the value of a header, so no value looks like the mark.
  */
 export const RETAIN_FUNCTION = `

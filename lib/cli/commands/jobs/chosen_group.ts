@@ -13,7 +13,7 @@ import { logLine } from "../../output/failure.ts";
 export const WHO = "ollie jobs";
 
 /** Why a group lacks a job that it has had. */
-const FORGOTTEN = "a group forgets finished jobs beyond its --history, and on NATS and Redis at once";
+const FORGOTTEN = "a group forgets finished jobs beyond its --history, and on NATS at once";
 
 /**
  * Finds the group for a command line without `-g`: the only one of the bus, or the only one that has the first job.
@@ -37,7 +37,7 @@ export async function chooseGroup(
   const owners = [];
   if (all.length > 1 && ids.length > 0) {
     for (const name of all) {
-      // NATS and Redis reject for a job that the group has finished. The user gets that error if the group is chosen.
+      // NATS rejects for a job that the group has finished. The user gets that error if the group is chosen.
       if (await groups.job(name, ids[0]).then((job) => job !== undefined, () => true)) owners.push(name);
     }
     if (owners.length === 0) {

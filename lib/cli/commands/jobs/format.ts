@@ -88,9 +88,7 @@ export function jobAsJson({ group, job, payload }: FoundJob): Uint8Array {
 /** Formats a job for people: a paragraph for the job, and one for each attempt. */
 export function describeJob({ group, job, payload }: FoundJob): string {
   const { id, time, topic, state, failures, worker, since, due, reason } = job;
-  const attempts = lacksAttempts(job)
-    ? "(not kept: NATS and Redis keep none, a directory only recent ones)"
-    : undefined;
+  const attempts = lacksAttempts(job) ? "(not kept: NATS keeps none, a directory only recent ones)" : undefined;
   const facts = { id, group, time, topic, state, failures, worker, since, due, reason };
   const head = fields({ ...facts, payload: payloadText(payload), attempts });
   return [head, ...job.attempts.map(describeAttempt)].join("\n");

@@ -41,7 +41,8 @@ async function printLog(group: ChosenGroup, id: string, follow: boolean): Promis
     if (lacksAttempts(job)) {
       logLine(
         WHO,
-        `cannot print the output of ${name}: NATS and Redis keep none, and a directory only that of recent jobs; read the output of its worker`,
+        `cannot print the output of ${name}: NATS keeps none, and a directory only that of recent jobs; ` +
+          "read the output of its worker",
       );
       return false;
     }

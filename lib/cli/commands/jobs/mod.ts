@@ -5,7 +5,7 @@
  */
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
+import { BusError, NO_WORK_GROUPS } from "../../../bus/errors.ts";
 import { safeJson } from "../../../bus/event/json.ts";
 import { JOB_STATES, type JobState, type WorkGroups } from "../../../bus/work.ts";
 import { UsageError } from "../../errors.ts";
@@ -80,14 +80,14 @@ export const command: Command = {
   name: "jobs",
   operands: [
     { value: "ACTION", words: ACTIONS, skippable: true },
-    { value: "BUS", optional: true },
+    { value: "BUS", backends: ["directory", "9p", "hub", "iroh", "nats"], optional: true },
     { value: "ID...", optional: true },
   ],
   description: `Look up and change the jobs that the IDs name. Without an ACTION, list the work groups of a bus, or
 with -g the jobs of one that are neither done nor cancelled.
 
 A group remembers its last 1000 done jobs (ollie work --history), 25 attempts of a job, and the last 65,536 characters
-of an attempt's output. NATS and Redis keep no attempts and no output.`,
+of an attempt's output. NATS keeps no attempts and no output.`,
   options,
   examples: [
     ["ollie jobs /tmp/a", "list the groups, with the number of their jobs"],
@@ -120,9 +120,7 @@ export async function run(args: readonly string[]): Promise<number> {
   await using bus = open(found);
   const { groups } = bus;
   if (groups === undefined) {
-    throw new BusError(
-      `cannot list the work groups of ${address}: this bus has none; use a directory or a stream`,
-    );
+    throw new BusError(`cannot list the work groups of ${address}: ${NO_WORK_GROUPS}`);
   }
   const states = JOB_STATES.filter((state) => values.state.includes(state));
   if (action === undefined && values.group === undefined && states.length === 0) {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Bus } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
+import { BusError, NO_WORK_GROUPS } from "../../../bus/errors.ts";
 import type { WorkGroups } from "../../../bus/work.ts";
 
 /** A run that ends when its group has no work left. */
@@ -27,9 +27,7 @@ export class Drain {
    */
   static async begin({ groups }: Bus, group: string): Promise<Drain> {
     if (groups === undefined) {
-      throw new BusError(
-        "cannot use --drain: this bus has no work groups; use a directory or a stream",
-      );
+      throw new BusError(`cannot use --drain: ${NO_WORK_GROUPS}`);
     }
     const drain = new Drain(groups, group);
     drain.#earlier = new Set(await drain.#deaths(await drain.#counts()));
