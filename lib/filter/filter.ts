@@ -1,7 +1,6 @@
 /**
  * Filters select topics. {@linkcode compileFilter} tests one filter. {@linkcode FilterTree} finds the filters that
- * match a topic among any number of them. Its cost grows with the length of the topic and the number of matches. With
- * any 10,000 filters, a search takes less than 1 ms.
+ * match a topic among any number of them. Its cost grows with the length of the topic and the number of matches.
  *
  * | filter | matches |
  * | --- | --- |
@@ -13,7 +12,6 @@
  *
  * @module
  */
-import { FilterBlocks, FilterShapes } from "./blocks.ts";
 import { FilterError } from "./filter_error.ts";
 
 export { FilterError };
@@ -31,7 +29,20 @@ const MAX_FILTER_CHARACTERS = 1000;
 const ORDINARY = /^[^.>]+(?:\.[^.>]+)*(?:\.>)?$/;
 
 /**
- * Checks a filter. It must not have an empty segment, or `>` as a segment that is not the last one.
+ * Maximum number of parts of a filter with several wildcards. Dots and colons separate the parts.
+ *
+ * A search in a tree follows each branch that accepts the topic, and each part can double their number. With this
+ * limit, a search visits some thousand nodes at most, for any number of filters. A limit on the tree itself would let
+ * one client use up the room of all others.
+ */
+const MAX_WILDCARD_PARTS = 12;
+
+/** The `*` of a segment `*` or `name:*`. */
+const WILDCARD = /(?<=^|\.|[^.]:)\*(?=\.|$)/g;
+
+/**
+ * Checks a filter, as a bus does. It must not have an empty segment, or `>` as a segment that is not the last one. If
+ * it has several wildcards `*`, it may have 12 parts, which dots and colons separate.
  *
  * @param filter such as `session.*.agent.>`
  * @throws {FilterError} If the filter is invalid. The message names the mistake.
@@ -46,6 +57,18 @@ const ORDINARY = /^[^.>]+(?:\.[^.>]+)*(?:\.>)?$/;
  * ```
  */
 export function checkFilter(filter: string): void {
+  checkSyntax(filter);
+  if (!filter.includes("*") || (filter.match(WILDCARD) ?? []).length < 2) return;
+  const parts = filter.split(/[.:]/).length;
+  if (parts <= MAX_WILDCARD_PARTS) return;
+  throw new FilterError(
+    `the filter ${JSON.stringify(filter)} has ${parts} parts between dots and colons, and with several * only ` +
+      `${MAX_WILDCARD_PARTS} are allowed: use one *, or end it earlier with >`,
+  );
+}
+
+/** Checks the grammar only, since a backend may put a prefix before a filter that has passed `checkFilter`. */
+function checkSyntax(filter: string): void {
   // The length comes first: on a text of 6 MB, the expression exceeds the stack.
   if (filter.length > MAX_FILTER_CHARACTERS || !ORDINARY.test(filter)) segmentsOf(filter);
 }
@@ -145,7 +168,8 @@ export function compileFilters(filters: readonly string[]): (topic: string) => b
     const tests = filters.map(compileFilter);
     return (topic) => tests.some((test) => test(topic));
   }
-  const list = filterList(filters);
+  const list = [...filters];
+  list.forEach(checkSyntax);
   let tree: FilterTree<true> | undefined;
   return (topic) => {
     // Create the tree on the first call. For 10,000 filters, that takes some milliseconds.
@@ -179,7 +203,7 @@ function treeOf(filters: readonly string[]): FilterTree<true> {
  */
 export function filterCovers(wide: string, narrow: string): boolean {
   const patterns = segmentsOf(wide);
-  checkFilter(narrow);
+  checkSyntax(narrow);
   if (patterns[0] === ">") return true;
   // `*` alone means `>`. Of a filter with hundreds of segments, only the first ones matter.
   const segments = narrow === "*" ? [">"] : narrow.split(".", patterns.length + 1);
@@ -205,9 +229,6 @@ function segmentTest(pattern: string): (segment: string) => boolean {
 function hasPrefix(segment: string, prefix: string): boolean {
   return segment.length > prefix.length && segment.startsWith(prefix);
 }
-
-/** Maximum nodes of a tree that a search may visit. Filters beyond that are matched in blocks, 30 filters at a time. */
-const MAX_SHAPES = 1000;
 
 /**
  * A node of the tree: the filters that share the segments up to here. Most nodes have one branch, so all members are
@@ -237,7 +258,8 @@ const NOTHING: readonly string[] = [];
 
 /**
  * Values by their filters. {@linkcode FilterTree.match} returns the values whose filters match a topic. The tree is a
- * trie of segments.
+ * trie of segments. It takes any number of filters. Pass those of untrusted clients to {@linkcode checkFilter} first,
+ * which refuses the ones that could make a search slow.
  *
  * @typeParam Value the type of the values, such as a connection; they are compared as in a `Set`
  *
@@ -257,9 +279,6 @@ export class FilterTree<Value> {
   readonly #root = new Node<Value>(NOTHING);
   /** The values of the filter `*`. It matches the same topics as `>`, but a value can have both, and then lose one. */
   readonly #every = new Set<Value>();
-  readonly #shapes = new FilterShapes(MAX_SHAPES);
-  /** The filters for which the tree has no room; `undefined` if there are none. */
-  #blocks: FilterBlocks<Value> | undefined;
   #size = 0;
 
   /** Number of pairs of a filter and a value. */
@@ -281,20 +300,10 @@ export class FilterTree<Value> {
     const segments = segmentsOf(filter);
     const open = segments.at(-1) === ">";
     const path = open ? segments.slice(0, -1) : segments;
-    // Each filter is either in the tree or in a block, with all its values.
-    if (this.#blocks?.has(filter) || !this.#shapes.add(path)) {
-      this.#blocks ??= new FilterBlocks();
-      if (this.#blocks.add(filter, segments, value)) this.#size++;
-      return;
-    }
     const node = nodeAt(this.#root, path);
     const held = open ? node.beyond ??= new Set() : node.here ??= new Set();
-    if (held.has(value)) {
-      this.#shapes.delete(path);
-    } else {
-      held.add(value);
-      this.#size++;
-    }
+    if (!held.has(value)) this.#size++;
+    held.add(value);
   }
 
   /**
@@ -304,18 +313,8 @@ export class FilterTree<Value> {
    * @throws {FilterError} If the filter is invalid.
    */
   delete(filter: string, value: Value): boolean {
-    if (filter === "*") {
-      const had = this.#every.delete(value);
-      if (had) this.#size--;
-      return had;
-    }
-    const segments = segmentsOf(filter);
-    const inBlocks = this.#blocks?.has(filter) ?? false;
-    const held = inBlocks
-      ? this.#blocks?.delete(filter, segments, value) ?? false
-      : remove(this.#root, segments, 0, value);
+    const held = filter === "*" ? this.#every.delete(value) : remove(this.#root, segmentsOf(filter), 0, value);
     if (held) this.#size--;
-    if (held && !inBlocks) this.#shapes.delete(segments.at(-1) === ">" ? segments.slice(0, -1) : segments);
     return held;
   }
 
@@ -327,9 +326,7 @@ export class FilterTree<Value> {
    */
   match(topic: string): Set<Value> {
     const found = new Set(this.#every);
-    const segments = topic.split(".");
-    collect(this.#root, segments, 0, found);
-    this.#blocks?.match(segments, found);
+    collect(this.#root, topic.split("."), 0, found);
     return found;
   }
 }

@@ -78,6 +78,11 @@ Deno.test("an invalid file of tokens is refused, with the line and the reason", 
         "a alice sub=a.>.b",
         'line 1: the filter "a.>.b" has > before its end: > stands last; to match any one segment, use *',
       ],
+      [
+        "a alice sub=a.b.c.d.e.f.g.h.i.j.k.*.*",
+        'line 1: the filter "a.b.c.d.e.f.g.h.i.j.k.*.*" has 13 parts between dots and colons, and with several * ' +
+        "only 12 are allowed: use one *, or end it earlier with >",
+      ],
       ["a alice pub=a..b", 'line 1: the filter "a..b" has an empty segment: to match any one segment there, use *'],
     ]
   ) {

@@ -144,43 +144,37 @@ function manyShapes(bits: number, rest: (index: number) => string): string[] {
   });
 }
 
-/** More shapes than a tree follows. It matches later filters of a new shape in another way: `lib/filter/blocks.ts`. */
-const MANY_SHAPES = manyShapes(10, (index) => `${index}`);
-
-Deno.test("property: a tree with filters of too many shapes agrees with a naive matcher while filters come and go", () => {
-  fc.assert(
-    fc.property(
-      fc.array(fc.tuple(filters, fc.nat(2), fc.boolean()), { maxLength: 60 }),
-      fc.array(topics, { minLength: 1, maxLength: 10 }),
-      fc.boolean(),
-      (steps, topics, comesFirst) => {
-        const tree = new FilterTree<number>();
-        const addMany = () => MANY_SHAPES.forEach((filter) => tree.add(filter, -1));
-        if (comesFirst) addMany();
-        const held = new Map<string, [filter: string, value: number]>();
-        for (const [at, [filter, value, isAdded]] of steps.entries()) {
-          if (!comesFirst && at === 20) addMany();
-          const key = JSON.stringify([filter, value]);
-          if (isAdded) {
-            tree.add(filter, value);
-            held.set(key, [filter, value]);
-          } else {
-            assert.equal(tree.delete(filter, value), held.delete(key), filter);
-          }
-        }
-        const expected = (topic: string) =>
-          [...new Set([...held.values()].flatMap(([filter, value]) => naiveMatch(filter, topic) ? [value] : []))]
-            .sort();
-        for (const topic of topics) assert.deepEqual([...tree.match(topic)].sort(), expected(topic), topic);
-        MANY_SHAPES.forEach((filter) => tree.delete(filter, -1));
-        for (const topic of topics) assert.deepEqual([...tree.match(topic)].sort(), expected(topic), topic);
-        for (const [filter, value] of held.values()) assert(tree.delete(filter, value));
-        assert.deepEqual([tree.size, ...topics.flatMap((topic) => [...tree.match(topic)])], [0]);
-      },
-    ),
-    { numRuns: 300 },
-  );
+Deno.test("a filter is refused when it has several wildcards and more than 12 parts", () => {
+  const ten = "a.".repeat(10);
+  for (const filter of [`${ten}*.*`, `${ten.repeat(9)}*.>`, "a:b:c:d:e:f:g:h:i:*.n:*", `*.${ten}a*.:*`]) {
+    checkFilter(filter);
+  }
+  for (const filter of [`${ten}*.a.*`, `*.*.${ten}>`, `*.${ten}n:*`, "a:b:c:d:e:f:g:h:i:j:k:*.*"]) {
+    const message = /has 13 parts between dots and colons, and with several \* only 12 are allowed: use one \*, or end/;
+    assert.throws(() => checkFilter(filter), { name: "FilterError", message }, filter);
+  }
 });
+
+Deno.test("fewer than 8,192 starts of valid filters with several wildcards accept one topic", () => {
+  for (const ways of [["a", "*"], ["a:a", "a:*", "*"], ["a:a:a:a", "a:a:a:*", "a:a:*", "a:*", "*"]]) {
+    let count = 0;
+    let starts = ways;
+    for (let depth = 1; depth < 20; depth++) {
+      starts = starts.flatMap((start) => ways.map((way) => `${start}.${way}`)).filter(isValid);
+      count += starts.filter((start) => start.split("*").length > 2).length;
+    }
+    assert(count > 1000 && count < 8192, `${count} for ${ways[0]}`);
+  }
+});
+
+function isValid(filter: string): boolean {
+  try {
+    checkFilter(filter);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 Deno.test("a tree finds each value once among filters of many shapes", () => {
   const filters = manyShapes(12, (index) => `${index % 7}`);

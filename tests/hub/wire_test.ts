@@ -355,6 +355,11 @@ const BAD: readonly (readonly [sent: string, reason: RegExp, topic?: unknown, re
   ['{"type":"__subscribe","payload":{"topic":""}}', /the filter "" is empty/, ""],
   ['{"type":"__subscribe","payload":{"topic":"a.>.b"},"ref":1}', /has > before its end/, "a.>.b", 1],
   ['{"type":"__subscribe","payload":{"topic":["a","b..c"]}}', /has an empty segment/, "b..c"],
+  [
+    '{"type":"__subscribe","payload":{"topic":"a.b.c.d.e.f.g.h.i.j.k.*.*"}}',
+    /only 12 are allowed/,
+    "a.b.c.d.e.f.g.h.i.j.k.*.*",
+  ],
   ['{"type":"__unsubscribe","payload":{"topic":"a.>.b"}}', /has > before its end/, "a.>.b"],
   ['{"type":"__subscribe","payload":{"topic":"a","replay":-1}}', NOT_A_REPLAY, "a"],
   ['{"type":"__subscribe","payload":{"topic":"a","replay":1.5}}', NOT_A_REPLAY, "a"],

@@ -51,7 +51,7 @@ class Client {
 /** Filters that fill a message. */
 const MANY = Array.from({ length: 150_000 }, (_, index) => index.toString(36));
 /** The most filters that a client may have, all long and different. */
-const MOST = Array.from({ length: 10_000 }, (_, index) => `s${index}.*.${"a.".repeat(40)}*`);
+const MOST = Array.from({ length: 10_000 }, (_, index) => `s${index}.*.${"a.".repeat(40)}>`);
 
 for (
   const [what, type, topic] of [

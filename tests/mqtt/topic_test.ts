@@ -88,3 +88,8 @@ Deno.test("invalid topic names and filters are refused", () => {
     assert.throws(() => busFiltersOf(filter), MqttError);
   }
 });
+
+Deno.test("a topic filter is refused when it has several wildcards and more than 12 levels", () => {
+  assert.equal(busFiltersOf(`${"+/".repeat(11)}#`).filters.length, 2);
+  assert.throws(() => busFiltersOf(`${"+/".repeat(12)}#`), /only 12 are allowed/);
+});

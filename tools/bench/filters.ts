@@ -22,16 +22,16 @@ async function cost(filters: number): Promise<number> {
 }
 
 /**
- * Returns the time in milliseconds for an event that shares each segment but the last with 8,192 filters of different
- * shapes.
+ * Returns the time in milliseconds for an event that shares each segment but the last with 2,048 filters: all
+ * combinations of wildcards that a bus accepts.
  */
 async function costOfManyShapes(): Promise<number> {
   const tree = new FilterTree<number>();
-  for (let i = 0; i < 8192; i++) {
-    const first = Array.from({ length: 13 }, (_, bit) => (i >> bit) & 1 ? "*" : "a");
-    tree.add([...first, ...Array(81).fill("*"), `x${i}`].join("."), i);
+  for (let i = 0; i < 2048; i++) {
+    const first = Array.from({ length: 11 }, (_, bit) => (i >> bit) & 1 ? "*" : "a");
+    tree.add([...first, `x${i}`].join("."), i);
   }
-  const topic = Array(95).fill("a").join(".");
+  const topic = Array(12).fill("a").join(".");
   const rounds = [];
   for (let round = 0; round < 9; round++) {
     rounds.push(
@@ -48,6 +48,6 @@ export async function filters(): Promise<Row[]> {
   const [few, many] = [await cost(100), await cost(100_000)];
   return [
     { what: "one event, 100,000 filters, 10 of which match", unit: "µs", value: many, against: ["100 filters", few] },
-    { what: "one event, 8,192 filters that are chosen to be slow", unit: "ms", value: await costOfManyShapes() },
+    { what: "one event, 2,048 filters that are chosen to be slow", unit: "ms", value: await costOfManyShapes() },
   ];
 }

@@ -359,6 +359,10 @@ Deno.test("ollie work refuses a wrong command line and creates nothing", async (
     [[bus, "--", "true"], "name the work group: -g GROUP"],
     [["-g", "g", bus, "true"], "write -- before the command: -- true"],
     [["-g", "a.b", bus, "--", "true"], '"a.b" is not the name of a work group'],
+    [
+      ["-g", "g", "-e", "a.b.c.d.e.f.g.h.i.j.k.*.*", bus, "--", "true"],
+      'the filter "a.b.c.d.e.f.g.h.i.j.k.*.*" has 13 parts',
+    ],
     [["-g", "g", "-e", "a..b", bus, "--", "true"], 'the filter "a..b" has an empty segment'],
     [["-g", "g", "--dead-on", "256", bus, "--", "true"], "--dead-on takes an exit status up to 255, not 256"],
     [["-g", "g", "--backoff", "5m..1s", bus, "--", "true"], "--backoff takes the shorter time first"],

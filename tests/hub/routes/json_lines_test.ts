@@ -306,6 +306,7 @@ Deno.test("invalid and contradictory parameters are refused with the reason", as
     const [path, line] of [
       ["/sub", /^the filter is missing; write \/sub\/FILTER or \/sub\?topic=FILTER$/],
       ["/sub/a?topic=b..c", /^the filter "b\.\.c" has an empty segment/],
+      ["/sub/a.b.c.d.e.f.g.h.i.j.k.*.*", /only 12 are allowed/],
       ["/sub/a?limit=0", /^limit= takes a number of events, at least 1, not "0"$/],
       ["/sub/a?limit=1.5", /^limit= takes a number of events/],
       ["/sub/a?limit=", /^limit= takes a number of events/],
