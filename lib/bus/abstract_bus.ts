@@ -87,10 +87,7 @@ export abstract class AbstractBus implements Bus {
   subscribe(filter: string | readonly string[], options: SubscribeOptions = {}): Subscription {
     const filters = filterList(filter);
     const dated = withCanonicalTimes(options);
-    const { cursor, from, until } = dated;
-    if (from === "retained" && until !== "now") {
-      throw new BusError("cannot follow the retained events: live events do not continue them; add until=now");
-    }
+    const { cursor } = dated;
     if (cursor === undefined) return this.subscribeTo(filters, dated);
     const durable = new DurableSubscription({ ...dated, cursor }, (from) => this.subscribeTo(filters, from, cursor));
     this.#durable.add(durable);

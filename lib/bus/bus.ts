@@ -217,7 +217,7 @@ export interface SubscribeOptions {
    * - `{ after }`: events that arrived after the one with this id, or after this {@linkcode Position}, then live ones.
    * - `"latest"`: the last event of each matching topic, then live ones.
    * - `"retained"`: the last event of each matching topic that has the header `retain: true`, unless its payload is
-   *   empty. A bus keeps these events whatever else it removes. They come in any order. It needs `until: "now"`.
+   *   empty, then live ones. A bus keeps these events whatever else it removes. They come in any order.
    * - `{ last }`: the last so many matching events, then live ones.
    * - `{ since }`: events dated from this time on, then live ones. ISO 8601; without a zone, it is the local time.
    *
@@ -291,7 +291,7 @@ export interface Subscription extends AsyncIterableIterator<BusEvent, undefined>
    *
    * A {@linkcode SubscribeOptions.resumable} subscription has one as soon as it is ready. It is `undefined` on a bus
    * that keeps no events. On NATS and Redis, `from: "latest"` has none until its first event.
-   * `from: "retained"` has none.
+   * `from: "retained"` has none until the retained events have been returned.
    */
   readonly position: Position | undefined;
 

@@ -2,7 +2,7 @@
  * Retained events: those that a publisher marks as the state of their topic, as MQTT does. A bus keeps the last one of
  * each topic, whatever else it removes. One with an empty payload clears the topic.
  *
- * `bus.subscribe(filter, { from: "retained", until: "now" })` returns them, and ends.
+ * `bus.subscribe(filter, { from: "retained" })` returns them, then live events.
  *
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html#_Toc3901104
  * @module

@@ -1,7 +1,7 @@
 /** Retained events: which ones a bus returns, and that they outlast the removal of old events. */
 import assert from "node:assert/strict";
-import { type Bus, BusError } from "../../mod.ts";
-import { REJECT, take } from "../support/reading.ts";
+import type { Bus } from "../../mod.ts";
+import { REJECT, take, textsOf } from "../support/reading.ts";
 import { type Backend, type StoringBackend, testOn } from "./backend.ts";
 
 const RETAIN = { headers: { retain: "true" } };
@@ -10,6 +10,14 @@ const RETAIN = { headers: { retain: "true" } };
 async function retainedOn(bus: Bus, filter: string | string[] = ">"): Promise<string[]> {
   await using retained = bus.subscribe(filter, { from: "retained", until: "now", ...REJECT });
   return (await Array.fromAsync(retained, (event) => `${event.topic} ${event.text()}`)).sort();
+}
+
+/** Returns the retained count and the later ones, up to a number. */
+async function readCounts(bus: Bus, last: number): Promise<number[]> {
+  await using events = bus.subscribe("count", { ...REJECT, from: "retained" });
+  const counts: number[] = [];
+  while (counts.at(-1) !== last) counts.push(...(await textsOf(events, 1)).map(Number));
+  return counts;
 }
 
 /** Tests a bus that has retained events, or a server of one. */
@@ -46,7 +54,35 @@ export function testRetained(backend: Backend): void {
     await using retained = bus.subscribe("photo", { from: "retained", until: "now", resumable: true });
     const [event] = await take(retained, 1);
     assert.deepEqual([[...event.payload], event.headers, retained.position], [[...payload], headers, undefined]);
-    assert.throws(() => bus.subscribe("photo", { from: "retained" }), BusError);
+  });
+
+  testOn(backend, "live events follow the retained ones", async (bus) => {
+    await bus.publish("home.lamp", "on", RETAIN);
+    await bus.publish("home.door", "toggle");
+    await using events = bus.subscribe("home.*", { ...REJECT, from: "retained" });
+    await events.ready;
+    await bus.publish("home.door", "open");
+    await bus.publish("home.lamp", "off", RETAIN);
+    await bus.publish("home.lamp", "", RETAIN);
+    const texts = await textsOf(events, 3);
+    // The retained event may have been replaced before it was read.
+    if (texts[0] === "on") texts.push(...await textsOf(events, 1));
+    assert.deepEqual(texts.slice(-3), ["open", "off", ""]);
+    await bus.publish("home.lamp", "dim", RETAIN);
+    assert.deepEqual(await textsOf(bus.subscribe("home.*", { from: "retained" }), 1), ["dim"]);
+  });
+
+  testOn(backend, "no change is lost or repeated between the retained and the live events", async (bus) => {
+    await bus.publish("count", "0", RETAIN);
+    const reading: Promise<number[]>[] = [];
+    for (let count = 1; count <= 20; count++) {
+      const publishing = bus.publish("count", `${count}`, RETAIN);
+      reading.push(readCounts(bus, 20));
+      await publishing;
+    }
+    for (const counts of await Promise.all(reading)) {
+      assert.deepEqual(counts, Array.from(counts, (_, at) => 21 - counts.length + at));
+    }
   });
 }
 

@@ -29,9 +29,9 @@ import { BusEvent, type EventParts } from "../../bus/event/event.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import type { Clock } from "../../bus/event/time.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
+import type { LogQuery } from "../../bus/subscription/log.ts";
+import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { RETRY_MS } from "../../internal/async/timers.ts";
 import { followOwnLink } from "../../internal/files/own_link.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import { StoredGroups } from "../../work/groups.ts";
@@ -42,11 +42,12 @@ import { EventFiles, SharedEvents } from "./event_files.ts";
 import { directoryIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import { indexInMemory, openPrivateIndex, openSharedIndex, trySharedIndex } from "./index/open.ts";
+import { type Offset, parsePosition } from "./index/position.ts";
 import { recordCursor } from "./known_cursors.ts";
-import { timeOf } from "./name.ts";
+import { DirectoryLog } from "./log.ts";
+import { isEventName, timeOf } from "./name.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
-import { DirectorySubscription } from "./subscription.ts";
 import { DirectoryHost } from "./work/directory_host.ts";
 
 /** Options of a {@linkcode DirectoryBus}. */
@@ -71,6 +72,12 @@ export interface DirectorySummary {
   readonly topics: readonly TopicCount[];
   /** The time of the last removed event: ISO 8601, UTC. */
   readonly pruned: string | undefined;
+}
+
+/** A subscription that is not ready yet. */
+interface Beginning {
+  /** The first event that the bus has published meanwhile. The subscriber expects that one, too. */
+  firstPublished: string | undefined;
 }
 
 /**
@@ -106,14 +113,14 @@ export class DirectoryBus extends AbstractBus {
   readonly #path: string;
   readonly #sync: boolean | undefined;
   readonly #onProgress: DirectoryBusOptions["onProgress"];
-  readonly #subscriptions = new Set<DirectorySubscription>();
-  readonly #beginning = new Set<DirectorySubscription>();
+  readonly #subscriptions = new Set<LogSubscription<Offset>>();
+  readonly #beginnings = new Set<Beginning>();
   /** Reads through the shared index, or through one in memory if this process cannot use that. */
   readonly #reader: DirectoryReader;
   /** Reads through an index in memory while the shared one has stalled. */
   readonly #fallback: DirectoryReader;
-  /** The readers with private indexes, until they are closed. */
-  readonly #privateReaders = new Set<DirectoryReader>();
+  /** The readers with private indexes, by the queries of their subscriptions. */
+  readonly #privateReaders = new Map<LogQuery, DirectoryReader>();
   #identity: string | undefined;
   /** Aborted when the bus closes. */
   #closing = new AbortController();
@@ -184,7 +191,7 @@ export class DirectoryBus extends AbstractBus {
 
   #reportOwnEvent(event: EventParts): void {
     this.#reader.follower.published(new BusEvent(event));
-    for (const subscription of this.#beginning) subscription.firstPublished ??= event.id;
+    for (const beginning of this.#beginnings) beginning.firstPublished ??= event.id;
   }
 
   /**
@@ -229,63 +236,51 @@ export class DirectoryBus extends AbstractBus {
   }
 
   #subscribe(filters: readonly string[], options: SubscribeOptions, read: EventFiles["read"]): Subscription {
-    const readers: DirectoryReader[] = [];
-    const subscription = new DirectorySubscription({
-      bus: this.#path,
-      read,
+    const { from, signal } = options;
+    if (typeof from === "object" && "after" in from && !isEventName(from.after)) parsePosition(from.after);
+    const beginning: Beginning = { firstPublished: undefined };
+    this.#beginnings.add(beginning);
+    this.#dueSchedule ??= new DueSchedule(this.#path);
+    const subscription: LogSubscription<Offset> = new LogSubscription({
       filters,
       options,
-      release: () => this.#detach(subscription, readers),
+      open: async (query) => {
+        const reader = await this.#chooseReader(query, options);
+        const firstPublished = () => beginning.firstPublished;
+        return new DirectoryLog(query, { reader, read, isResumable: options.resumable === true, firstPublished });
+      },
+      onEnd: (query) => this.#detach(subscription, query),
     });
     this.#subscriptions.add(subscription);
-    this.#dueSchedule ??= new DueSchedule(this.#path);
-    if (options.signal?.aborted) {
-      subscription.end();
-    } else {
-      this.#beginning.add(subscription);
-      this.#begin(subscription, options, readers).catch((error) => subscription.fail(error))
-        .finally(() => this.#beginning.delete(subscription));
-    }
+    subscription.ready.catch(() => {}).then(() => this.#beginnings.delete(beginning));
+    if (signal?.aborted) subscription.end();
     return subscription;
   }
 
-  /** Chooses the index of a subscription, and begins it. Adds the readers that it tries to a list. */
-  async #begin(subscription: DirectorySubscription, options: SubscribeOptions, readers: DirectoryReader[]) {
-    const join = async (reader: DirectoryReader) => {
-      readers.push(reader);
-      await reader.add(subscription);
-      return reader;
-    };
-    const { cursor, resumable, from } = options;
-    let reader = await join(typeof cursor === "string" ? this.#cursorReader(cursor) : this.#reader);
-    const hasPosition = cursor !== undefined || (typeof from === "object" && "after" in from) ||
-      (resumable && subscription.needsWatch);
-    // The others do not need the shared numbers, so they need not wait for them.
-    if (reader.follower.stall !== undefined && !hasPosition && this.#subscriptions.has(subscription)) {
-      await reader.delete(subscription);
-      if (this.#subscriptions.has(subscription)) reader = await join(this.#fallback);
-    }
-    const { follower } = reader;
-    while (subscription.needsIndex && !follower.index && follower.stall && this.#subscriptions.has(subscription)) {
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-    }
-    if (isTurnOver()) await yieldToEventLoop();
-    if (this.#subscriptions.has(subscription)) await reader.retried(() => subscription.begin(reader.follower));
+  /** Chooses the index of a subscription, and brings it up to date. */
+  async #chooseReader(query: LogQuery, { cursor, resumable }: SubscribeOptions): Promise<DirectoryReader> {
+    const { from, isLive, signal } = query;
+    const resumes = typeof from === "object" && "after" in from;
+    const needsUpdate = !isLive || (resumes ? isEventName(from.after) : from !== "now");
+    const reader = typeof cursor === "string" ? this.#cursorReader(cursor, query) : this.#reader;
+    await reader.add(query, needsUpdate);
+    // A subscription without a position does not need the shared numbers, so it need not wait for them.
+    const hasPosition = cursor !== undefined || resumes || (resumable && isLive);
+    if (reader.follower.stall === undefined || hasPosition || signal.aborted) return reader;
+    reader.delete(query);
+    await this.#fallback.add(query, needsUpdate);
+    return this.#fallback;
   }
 
   /** Returns a reader whose positions outlast this process. Without the shared index, it has one beside the cursor. */
-  #cursorReader(cursor: string): DirectoryReader {
+  #cursorReader(cursor: string, query: LogQuery): DirectoryReader {
     const directory = `${followOwnLink(cursor)}.index`;
     const isPrivate = unlessMissing(() => Deno.lstatSync(directory)) !== undefined;
     if (!isPrivate && this.#reader.follower.index?.database.directory !== undefined) return this.#reader;
-    return this.#privateReader(async () =>
+    const reader = this.#newReader(async () =>
       (isPrivate ? undefined : await openSharedIndex(this.#path)) ?? await openPrivateIndex(this.#path, directory)
     );
-  }
-
-  #privateReader(open: () => Promise<EventIndex>): DirectoryReader {
-    const reader = this.#newReader(open);
-    this.#privateReaders.add(reader);
+    this.#privateReaders.set(query, reader);
     return reader;
   }
 
@@ -333,13 +328,12 @@ export class DirectoryBus extends AbstractBus {
     await Promise.all([this.#stopped, this.#reader.follower.close(), this.#fallback.follower.close()]);
   }
 
-  #detach(subscription: DirectorySubscription, readers: readonly DirectoryReader[]): void {
+  #detach(subscription: LogSubscription<Offset>, query: LogQuery): void {
     this.#subscriptions.delete(subscription);
-    const closing: unknown[] = [this.#stopped];
-    for (const reader of readers) {
-      reader.delete(subscription);
-      if (this.#privateReaders.delete(reader)) closing.push(reader.follower.close());
-    }
+    const own = this.#privateReaders.get(query);
+    this.#privateReaders.delete(query);
+    for (const reader of [this.#reader, this.#fallback, own]) reader?.delete(query);
+    const closing: unknown[] = own === undefined ? [this.#stopped] : [this.#stopped, own.follower.close()];
     if (this.#subscriptions.size === 0) {
       closing.push(this.#dueSchedule?.close());
       this.#dueSchedule = undefined;

@@ -27,9 +27,9 @@ import { isOnNetwork } from "./index/open.ts";
 import { checkPart } from "./layout.ts";
 import { DirectoryWatcher } from "./watcher.ts";
 
-/** Time between two looks at the directory in milliseconds: with a watch, and without one. */
-const LOOK_MS = 250;
-const LOOK_WITHOUT_WATCH_MS = 50;
+/** Time between two polls of the directory in milliseconds: with a watch, and without one. */
+const POLL_MS = 250;
+const POLL_WITHOUT_WATCH_MS = 50;
 
 /** Time between two barriers while the directory changes, in milliseconds. Other readers wait for the next one. */
 const BARRIER_PERIOD_MS = 20;
@@ -40,7 +40,7 @@ const REWATCH_MS = 20;
 /** Time without an event after which the next one is numbered at once, in milliseconds. */
 const QUIET_MS = 4;
 
-/** Time without a look after which the process counts as stopped, so that the kernel's queue may have overflowed. */
+/** Time without a poll after which the process counts as stopped, so that the kernel's queue may have overflowed. */
 const STOPPED_MS = 1000;
 
 /** Time between two listings as a multiple of the time that one takes, with a watch and without one, and at most. */
@@ -65,14 +65,16 @@ export const PAGE = 256;
 export interface FollowerOptions extends Pick<ListingOptions, "onProgress"> {
   /** Opens the index. The directory has `events/`. */
   open(): Promise<EventIndex>;
-  /** Whether a subscription waits for new rows. Otherwise they are not read. */
-  isHeard(): boolean;
-  /** Receives each new row, in order. */
-  arrived(row: Row): void;
-  /** Is called when another index has been opened. */
-  replaced(): void;
   /** The directory cannot be read any more. */
-  failed(error: BusError): void;
+  failed(error: unknown): void;
+}
+
+/** Receives what a {@linkcode Follower} finds. */
+export interface FollowerListener {
+  /** Another index has been opened. */
+  opened(): void;
+  /** Receives the new rows up to a number, in order. */
+  arrived(rows: readonly Row[], reached: Head): void;
 }
 
 /** Follows one directory. */
@@ -83,6 +85,8 @@ export class Follower {
   head: Head = { epoch: "0", seq: 0 };
   /** Why new events get no number, if that is so. */
   stall: string | undefined;
+  /** Without a listener, new rows are not read. */
+  listener: FollowerListener | undefined;
   readonly #bus: string;
   readonly #options: FollowerOptions;
   #stop = new AbortController();
@@ -92,7 +96,7 @@ export class Follower {
   #watched: Deno.FileInfo | undefined;
   #unwatchedAt = -Infinity;
   /** Whether the index may lack events that the watch does not report. */
-  #isInDoubt = true;
+  #needsListing = true;
   /** Names from watch events that may be new, and others that may be gone. */
   #appeared: string[] = [];
   #vanished: string[] = [];
@@ -107,7 +111,7 @@ export class Follower {
   #nextUpdate: Promise<void> | undefined;
   /** The stamp of the directory at the last listing, and when the next one is due. */
   #listed = { stamp: "", due: 0 };
-  #checking: Promise<void> | undefined;
+  #listing: Promise<void> | undefined;
   #timer: Timer | undefined;
   #timerAt = Infinity;
 
@@ -119,7 +123,7 @@ export class Follower {
   /** Whether each event is reported when it arrives, and none waits for that. */
   get isFollowing(): boolean {
     if (!this.#isLive || this.index === undefined) return false;
-    return this.stall !== undefined || (!this.#isInDoubt && this.#appeared.length === 0);
+    return this.stall !== undefined || (!this.#needsListing && this.#appeared.length === 0);
   }
 
   /** Reports new events from the next {@linkcode update} on, until {@linkcode rest}. */
@@ -141,7 +145,7 @@ export class Follower {
   /** Stops, and closes the index. */
   async close(): Promise<void> {
     this.rest();
-    await Promise.allSettled([this.#updating, this.#flushing, this.#checking]);
+    await Promise.allSettled([this.#updating, this.#flushing, this.#listing]);
     if (this.#isLive) return;
     this.index?.database.close();
     this.index = undefined;
@@ -173,7 +177,7 @@ export class Follower {
     } else {
       this.#own.set(event.id, event);
     }
-    this.#named(event.id);
+    this.#queueName(event.id);
   }
 
   /** Returns an event that this process has published a moment ago, so that its files need not be read back. */
@@ -181,14 +185,27 @@ export class Follower {
     return this.#own.get(name);
   }
 
-  /** Handles an error of an index. If a new one does not mend it, the listener learns of it. */
-  broke(index: EventIndex | undefined, error: unknown): void {
+  /**
+   * Handles an error of an index, so that another attempt may succeed.
+   *
+   * @throws {BusError} If neither time nor a new index mends it.
+   */
+  recover(index: EventIndex | undefined, error: unknown): void {
     if (index !== this.index) return;
     try {
-      this.#recover(error);
-      this.#lookIn(LOOK_MS);
+      this.#prepareRetry(error);
+      this.#pollIn(POLL_MS);
     } catch (failure) {
-      this.#options.failed(this.#failure(failure));
+      throw this.#failure(failure);
+    }
+  }
+
+  /** Does what {@linkcode recover} does, but a failure goes to the option `failed`. */
+  broke(index: EventIndex | undefined, error: unknown): void {
+    try {
+      this.recover(index, error);
+    } catch (failure) {
+      this.#options.failed(failure);
     }
   }
 
@@ -202,7 +219,7 @@ export class Follower {
         if (signal.aborted) return;
         if (failures === MAX_FAILURES) throw this.#failure(error);
         try {
-          this.#recover(error);
+          this.#prepareRetry(error);
           if (this.stall === undefined) continue;
           await this.#report();
           break;
@@ -211,30 +228,30 @@ export class Follower {
         }
       }
     }
-    this.#lookIn(this.#watcher === undefined ? LOOK_WITHOUT_WATCH_MS : LOOK_MS);
+    this.#pollIn(this.#watcher === undefined ? POLL_WITHOUT_WATCH_MS : POLL_MS);
   }
 
   async #catchUp(signal: AbortSignal): Promise<void> {
     const events = unlessMissing(() => checkPart(this.#bus, "events"));
     if (events === undefined) return this.#unwatch();
-    const index = await this.#opened();
+    const index = await this.#openIndex();
     if (this.#isLive) await this.#watch(events, index);
     const options = { signal, onProgress: this.#options.onProgress };
-    while (this.#isInDoubt || !isFresh(index)) {
+    while (this.#needsListing || !isFresh(index)) {
       const watcher = this.#watcher;
-      if (watcher === undefined || this.#isInDoubt) {
+      if (watcher === undefined || this.#needsListing) {
         // A drop from here on needs another listing.
         watcher?.forgetDrops();
-        await this.#timed(() => refresh(index, options));
-        this.#isInDoubt = watcher?.hasDropped === true;
-        if (this.#isInDoubt) this.#appeared = [];
+        await this.#timeListing(() => refresh(index, options));
+        this.#needsListing = watcher?.hasDropped === true;
+        if (this.#needsListing) this.#appeared = [];
         else await this.#flush();
         break;
       }
       const now = freshnessNow(this.#bus);
       await watcher.barrier();
       signal.throwIfAborted();
-      if (this.#isInDoubt) continue;
+      if (this.#needsListing) continue;
       await this.#flush();
       const vanished = this.#vanished.splice(0);
       for (let at = 0; at < vanished.length; at += PAGE) {
@@ -245,10 +262,10 @@ export class Follower {
       break;
     }
     await this.#report();
-    if (this.#isInDoubt) this.#lookIn(0);
+    if (this.#needsListing) this.#pollIn(0);
   }
 
-  async #opened(): Promise<EventIndex> {
+  async #openIndex(): Promise<EventIndex> {
     if (this.index !== undefined) return this.index;
     const index = await this.#options.open();
     try {
@@ -259,12 +276,12 @@ export class Follower {
       throw error;
     }
     this.index = index;
-    this.#options.replaced();
+    this.listener?.opened();
     return index;
   }
 
   /** Prepares the next attempt after an error. Throws the error if there is no remedy. */
-  #recover(error: unknown): void {
+  #prepareRetry(error: unknown): void {
     if (isDamaged(error)) {
       this.#unwatch();
       this.index?.database.discard();
@@ -278,7 +295,7 @@ export class Follower {
       this.#setStall("this process has too many open files");
     } else if (!(error instanceof Deno.errors.NotFound)) throw error;
     this.#listed.due = Math.min(this.#listed.due, performance.now() + MAX_STALL_REST_MS);
-    this.#isInDoubt = true;
+    this.#needsListing = true;
     this.#appeared = [];
     this.#vanished = [];
   }
@@ -307,17 +324,17 @@ export class Follower {
     if (isOnNetwork(this.#bus, events)) return void (this.#watched = events);
     try {
       this.#watcher = new DirectoryWatcher(`${this.#bus}/events`, index.database.directory, {
-        appeared: (name) => this.#own.delete(name) || this.#named(name),
+        appeared: (name) => this.#own.delete(name) || this.#queueName(name),
         vanished: (name) => this.#vanished.push(name),
-        changed: () => this.#lookIn(BARRIER_PERIOD_MS),
-        dropped: () => this.#doubt(),
+        changed: () => this.#pollIn(BARRIER_PERIOD_MS),
+        dropped: () => this.#requireListing(),
         ended: () => {
           this.#unwatch();
-          this.#lookIn(LOOK_WITHOUT_WATCH_MS);
+          this.#pollIn(POLL_WITHOUT_WATCH_MS);
         },
       });
     } catch (error) {
-      // The system provides no watch, and frequent looks replace it. After some errors, the next look tries again.
+      // The system provides no watch, and frequent polls replace it. After some errors, the next poll retries.
       if (isOutOfFiles(error) || error instanceof Deno.errors.NotFound) return;
     }
     this.#watched = events;
@@ -331,18 +348,18 @@ export class Follower {
     this.#own.clear();
     this.#appeared = [];
     this.#vanished = [];
-    this.#isInDoubt = true;
+    this.#needsListing = true;
   }
 
-  #doubt(): void {
+  #requireListing(): void {
     this.#own.clear();
-    this.#isInDoubt = true;
+    this.#needsListing = true;
     this.#appeared = [];
     this.#vanished = [];
-    this.#lookIn(0);
+    this.#pollIn(0);
   }
 
-  #named(name: string): void {
+  #queueName(name: string): void {
     this.#appeared.push(name);
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
@@ -351,9 +368,9 @@ export class Follower {
     queue(() => {
       this.#isFlushDue = false;
       this.#flushedAt = performance.now();
-      this.#noticeStop();
+      this.#detectStoppedProcess();
       const [{ signal }, { index }] = [this.#stop, this];
-      if (!this.#isInDoubt) this.#flush().catch((error) => signal.aborted || this.broke(index, error));
+      if (!this.#needsListing) this.#flush().catch((error) => signal.aborted || this.broke(index, error));
     });
   }
 
@@ -361,12 +378,12 @@ export class Follower {
   async #flush(): Promise<void> {
     while (this.#flushing !== undefined) await this.#flushing;
     const { index } = this;
-    if (index === undefined || this.#isInDoubt || this.#appeared.length === 0) return;
+    if (index === undefined || this.#needsListing || this.#appeared.length === 0) return;
     await (this.#flushing = this.#number(index, this.#stop.signal).finally(() => this.#flushing = undefined));
   }
 
   async #number(index: EventIndex, signal: AbortSignal): Promise<void> {
-    while (this.#appeared.length > 0 && !this.#isInDoubt) {
+    while (this.#appeared.length > 0 && !this.#needsListing) {
       index.database.verify();
       const names: string[] = [];
       // A known name was numbered by another process, or has been renamed away.
@@ -384,61 +401,61 @@ export class Follower {
     for (let index; (index = this.index) !== undefined; await yieldToEventLoop()) {
       const { epoch, seq } = index.head();
       const query = { filters: [">"], upTo: seq, removedAfter: 0, limit: PAGE };
-      const rows = seq > this.head.seq && this.#options.isHeard() ? index.afterSeq(this.head.seq, query) : [];
-      for (const row of rows) {
-        this.head = { epoch, seq: row.seq };
-        this.#options.arrived(row);
-      }
-      if (rows.length < PAGE) return void (this.head = { epoch, seq });
+      if (seq === this.head.seq) return;
+      const rows = this.listener === undefined ? [] : index.afterSeq(this.head.seq, query);
+      this.head = { epoch, seq: rows[PAGE - 1]?.seq ?? seq };
+      this.listener?.arrived(rows, this.head);
+      if (rows.length < PAGE) return;
     }
   }
 
-  // Looks and listings.
+  // Polls and listings.
 
-  #lookIn(milliseconds: number): void {
+  #pollIn(milliseconds: number): void {
     const at = performance.now() + milliseconds;
     if (!this.#isLive || at >= this.#timerAt) return;
     clearTimeout(this.#timer);
     this.#timerAt = at;
     this.#timer = setTimeout(() => {
-      this.#noticeStop();
+      this.#detectStoppedProcess();
       this.#timerAt = Infinity;
-      this.#look();
+      this.#poll();
     }, milliseconds);
   }
 
-  #noticeStop(): void {
+  #detectStoppedProcess(): void {
     if (performance.now() - this.#timerAt > STOPPED_MS) this.#watcher?.drop();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { signal } = this.#stop;
     const isDue = performance.now() >= this.#listed.due;
-    if ((this.#watcher === undefined || this.stall !== undefined) && !isDue) return this.#lookIn(LOOK_WITHOUT_WATCH_MS);
+    if ((this.#watcher === undefined || this.stall !== undefined) && !isDue) return this.#pollIn(POLL_WITHOUT_WATCH_MS);
     try {
       await this.update();
     } catch (error) {
-      // `update` throws nothing else.
-      if (!signal.aborted) this.#options.failed(error as BusError);
+      if (!signal.aborted) this.#options.failed(error);
       return;
     }
-    if (isDue && !signal.aborted) this.#checking ??= this.#check(signal).finally(() => this.#checking = undefined);
+    if (isDue && !signal.aborted) {
+      this.#listing ??= this.#listIfChanged(signal).finally(() => this.#listing = undefined);
+    }
   }
 
   /** Lists the directory if it has changed, in case a watch event was dropped without notice. */
-  async #check(signal: AbortSignal): Promise<void> {
+  async #listIfChanged(signal: AbortSignal): Promise<void> {
     const { index } = this;
-    if (index === undefined || this.#watcher === undefined || this.#isInDoubt) return;
+    if (index === undefined || this.#watcher === undefined || this.#needsListing) return;
     try {
       if (this.#listed.stamp !== "" && this.#listed.stamp === freshnessNow(this.#bus).stamp) return;
-      await this.#timed(() => list(index, { signal }));
+      await this.#timeListing(() => list(index, { signal }));
       await this.#report();
     } catch (error) {
       if (!signal.aborted) this.broke(index, error);
     }
   }
 
-  async #timed(listing: () => Promise<void>): Promise<void> {
+  async #timeListing(listing: () => Promise<void>): Promise<void> {
     const { stamp } = freshnessNow(this.#bus);
     const began = performance.now();
     let factor = REST_WITHOUT_WATCH_FACTOR;

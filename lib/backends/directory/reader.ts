@@ -1,93 +1,115 @@
 /**
- * The subscriptions and the questions that share one index of a directory.
+ * One index of a directory, which subscriptions and questions share. It watches the directory while a subscription
+ * needs that.
  *
  * @module
  */
-import { FilterTree } from "../../filter/filter.ts";
 import { BusError } from "../../bus/errors.ts";
-import { isTurnOver, notifyInTurns, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import type { Entry, EventReference, LogQuery } from "../../bus/subscription/log.ts";
+import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { RETRY_MS, sleep } from "../../internal/async/timers.ts";
 import { reasonOf } from "../../internal/errors.ts";
 import { Follower, type FollowerOptions } from "./follower.ts";
 import { isDamaged } from "./index/database.ts";
-import type { EventIndex } from "./index/event_index.ts";
-import type { DirectorySubscription } from "./subscription.ts";
+import type { EventIndex, Row } from "./index/event_index.ts";
+import type { Offset } from "./index/position.ts";
+import { timeOf } from "./name.ts";
 
-/** Reads a directory through one index. It watches the directory while a subscription needs that. */
+/** The event of a row. Few subscriptions need its time, which takes long to parse. */
+class RowReference implements EventReference {
+  readonly id: string;
+  readonly topic: string | undefined;
+  readonly isRemoved: boolean;
+
+  constructor({ name, topic, removed }: Row) {
+    this.id = name;
+    this.topic = topic;
+    this.isRemoved = removed > 0;
+  }
+
+  get time(): string {
+    return timeOf(this.id);
+  }
+}
+
+/** Converts a row to an entry of the log. */
+export function toEntry<After>(row: Row, offset: After): Entry<After> {
+  return { offset, content: new RowReference(row) };
+}
+
+/** Reads a directory through one index. */
 export class DirectoryReader {
+  /** The directory. */
+  readonly bus: string;
   readonly follower: Follower;
-  readonly #bus: string;
-  readonly #subscriptions = new Set<DirectorySubscription>();
-  readonly #matching = new FilterTree<DirectorySubscription>();
+  readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
+  readonly #queries = new Set<LogQuery>();
   #questions = 0;
+  #failTail: ((error: unknown) => void) | undefined;
 
   /**
    * @param bus the directory
    * @param options how to open the index, and who learns of the progress of a listing
    */
-  constructor(bus: string, options: Pick<FollowerOptions, "open" | "onProgress">) {
-    this.#bus = bus;
-    this.follower = new Follower(bus, {
-      ...options,
-      isHeard: () => {
-        if (this.#subscriptions.values().some(({ isLive }) => isLive)) return true;
-        // The others read the index by themselves.
-        for (const subscription of this.#subscriptions) subscription.readOn();
-        return false;
-      },
-      arrived: (row) => {
-        const matching = row.topic === undefined ? this.#subscriptions : this.#matching.match(row.topic);
-        notifyInTurns(matching, (subscription, turn) => subscription.arrived(row, turn));
-      },
-      replaced: () => this.#subscriptions.forEach((subscription) => subscription.readOn()),
-      failed: (error) => this.#subscriptions.forEach((subscription) => subscription.fail(error)),
-    });
+  constructor(bus: string, options: Omit<FollowerOptions, "failed">) {
+    this.bus = bus;
+    this.follower = new Follower(bus, { ...options, failed: (error) => this.#failTail?.(error) });
   }
 
   /**
    * Adds a subscription, and brings the index up to date as far as the subscription needs that.
    *
+   * @param needsUpdate whether its start depends on events that have arrived a moment ago
    * @throws {BusError} If the directory cannot be read.
    */
-  async add(subscription: DirectorySubscription): Promise<void> {
-    this.#subscriptions.add(subscription);
-    for (const filter of subscription.filters) this.#matching.add(filter, subscription);
-    if (subscription.needsWatch) this.follower.follow();
-    if (subscription.needsUpdate || !this.follower.isFollowing) await this.follower.update();
+  async add(query: LogQuery, needsUpdate: boolean): Promise<void> {
+    this.#queries.add(query);
+    if (query.isLive) this.follower.follow();
+    if (needsUpdate || !this.follower.isFollowing) await this.follower.update();
   }
 
-  /** Removes a subscription. It may have 10,000 filters, so the event loop has its turns. */
-  async delete(subscription: DirectorySubscription): Promise<void> {
-    if (!this.#subscriptions.delete(subscription)) return;
-    this.#restIfUnused();
-    for (const filter of subscription.filters) {
-      this.#matching.delete(filter, subscription);
-      if (isTurnOver()) await yieldToEventLoop();
-    }
+  /** Removes a subscription. */
+  delete(query: LogQuery): void {
+    if (this.#queries.delete(query)) this.#restIfUnused();
   }
 
   /**
-   * Uses the index as it is. If it turns out to be damaged, uses a new one.
+   * Reads from the index for a subscription. Tries again while the index is locked, or after it was replaced.
    *
+   * @returns `undefined` if the directory is missing
    * @throws {BusError} If the index cannot be read.
    */
-  async retried<Result>(use: () => Result | Promise<Result>): Promise<Result> {
-    for (let damages = 0;; damages++) {
-      const { index } = this.follower;
+  async read<Result>(
+    { isLive, signal }: LogQuery,
+    read: (index: EventIndex) => Result | Promise<Result>,
+  ): Promise<Result | undefined> {
+    const { follower } = this;
+    if (isTurnOver()) await yieldToEventLoop();
+    for (;; await sleep(RETRY_MS, signal)) {
+      signal.throwIfAborted();
+      if (follower.index === undefined) await follower.update();
+      const { index, stall } = follower;
+      if (!isLive) this.checkIndex();
+      if (index === undefined && stall === undefined) return undefined;
       try {
-        return await use();
+        if (index !== undefined) return await read(index);
       } catch (error) {
-        if (error instanceof BusError) throw error;
-        if (!isDamaged(error) || damages === 2) {
-          throw new BusError(`cannot read the index of ${this.#bus}: ${reasonOf(error, this.#bus)}`, { cause: error });
-        }
-        this.follower.broke(index, error);
-        await this.follower.update();
+        follower.recover(index, error);
       }
     }
   }
 
+  /** @throws {BusError} If the directory exists, but its index cannot be opened at the moment. */
+  checkIndex(): void {
+    const { index, stall } = this.follower;
+    if (index === undefined && stall !== undefined) {
+      throw new BusError(`cannot read the events in ${this.bus}: ${stall}`);
+    }
+  }
+
   /**
-   * Asks an index that is up to date, unless it has stalled.
+   * Asks an index that is up to date, unless it has stalled. If it turns out to be damaged, asks a new one.
    *
    * @param question receives `undefined` if the directory is missing
    * @throws {BusError} If the directory cannot be read.
@@ -95,15 +117,41 @@ export class DirectoryReader {
   async ask<Result>(question: (index: EventIndex | undefined) => Result): Promise<Result> {
     this.#questions++;
     try {
-      await this.follower.update();
-      return await this.retried(() => question(this.follower.index));
+      for (let damages = 0;; damages++) {
+        await this.follower.update();
+        const { index } = this.follower;
+        try {
+          return question(index);
+        } catch (error) {
+          if (error instanceof BusError) throw error;
+          if (!isDamaged(error) || damages === 2) {
+            throw new BusError(`cannot read the index of ${this.bus}: ${reasonOf(error, this.bus)}`, { cause: error });
+          }
+          this.follower.recover(index, error);
+        }
+      }
     } finally {
       this.#questions--;
       this.#restIfUnused();
     }
   }
 
+  #follow(listener: TailListener<Offset>, signal: AbortSignal): Promise<void> {
+    const { follower } = this;
+    listener.start(follower.head);
+    return new Promise((resolve, reject) => {
+      follower.listener = {
+        opened: () => listener.start(follower.head),
+        arrived: (rows, reached) => {
+          listener.append({ entries: rows.map((row) => toEntry(row, { ...reached, seq: row.seq })), reached });
+        },
+      };
+      this.#failTail = reject;
+      signal.addEventListener("abort", () => resolve(follower.listener = undefined));
+    });
+  }
+
   #restIfUnused(): void {
-    if (this.#subscriptions.size === 0 && this.#questions === 0) this.follower.rest();
+    if (this.#queries.size === 0 && this.#questions === 0) this.follower.rest();
   }
 }

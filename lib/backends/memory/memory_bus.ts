@@ -27,7 +27,6 @@ import { newIdentity } from "../../bus/identity.ts";
 import { cannotRepeat, recurrenceOf, recurringIdOf, scheduleOf } from "../../bus/recurrence.ts";
 import { isRetained } from "../../bus/retained.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
-import { RetainedSubscription } from "../../bus/subscription/retained.ts";
 import { EVENT_BYTES, queuedBytes } from "../../bus/subscription/subscription.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { compileFilters, FilterTree } from "../../filter/filter.ts";
@@ -71,7 +70,7 @@ export interface MemoryBusOptions {
  */
 export class MemoryBus extends AbstractBus {
   readonly #matching = new FilterTree<QueuedSubscription>();
-  readonly #open = new Set<QueuedSubscription | RetainedSubscription>();
+  readonly #open = new Set<QueuedSubscription>();
   /** The retained events by topic. */
   readonly #retained = new Map<string, BusEvent>();
   #retainedBytes = 0;
@@ -164,14 +163,14 @@ export class MemoryBus extends AbstractBus {
   }
 
   /**
-   * Subscribes to events published from now on, or reads the retained ones. If a subscriber's queue overflows, `next()`
+   * Subscribes to live events, and to the retained ones before them. If a subscriber's queue overflows, `next()`
    * rejects with a {@linkcode SlowConsumerError} after the last queued event.
    *
    * @throws {BusError} If `from` asks for stored events, which this bus does not keep.
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    if (options.from === "retained") return this.#readRetained(filters, options);
-    if (options.from !== undefined && options.from !== "now") {
+    const { from = "now" } = options;
+    if (from !== "now" && from !== "retained") {
       throw new BusError(
         "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory",
       );
@@ -182,18 +181,14 @@ export class MemoryBus extends AbstractBus {
     });
     for (const filter of filters) this.#matching.add(filter, subscription);
     this.#open.add(subscription);
-    subscription.begin();
+    subscription.begin(from === "retained" ? this.#findRetained(filters) : undefined);
     if (options.signal?.aborted) subscription.end();
     return subscription;
   }
 
-  #readRetained(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const subscription = new RetainedSubscription(options, () => this.#open.delete(subscription));
-    this.#open.add(subscription);
-    if (options.signal?.aborted) subscription.end();
+  #findRetained(filters: readonly string[]): BusEvent[] {
     const matches = compileFilters(filters);
-    subscription.deliver([...this.#retained.values()].filter(({ topic }) => matches(topic)));
-    return subscription;
+    return this.#retained.values().filter(({ topic }) => matches(topic)).toArray();
   }
 
   /** Adds a worker to a work group. */

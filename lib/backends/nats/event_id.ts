@@ -23,8 +23,8 @@ export interface EventIdParts {
   readonly streamId: string;
 }
 
-/** The parts of a position. */
-export interface PositionParts extends EventIdParts {
+/** A point in a stream: after an event, and after further ones that the subscriber does not want. */
+export interface Offset extends EventIdParts {
   /** The time of the event, if the subscriber has received it. */
   readonly time: string | undefined;
   /** The sequence up to which the subscriber wants no further events. */
@@ -65,13 +65,22 @@ export function streamIdOf(created: string): string {
   return nanosecondsOf(created).toString(36);
 }
 
-/**
- * Returns the position after a received event.
- *
- * @param passed the sequence up to which the subscriber wants none of the next events, if that is known
- */
-export function positionOfEvent({ id, time }: EventKey, passed?: number): Position {
-  return passed === undefined ? `${id}@${time}` : `${id}@${time}~${passed}`;
+/** Returns the offset at a sequence whose event the subscriber has not received. */
+export function offsetAt(streamId: string, sequence: number): Offset {
+  return { sequence, streamId, time: undefined, passed: sequence };
+}
+
+/** Returns the offset after a received event. */
+export function offsetAfterEvent({ id, time }: EventKey): Offset {
+  const hyphen = id.indexOf("-");
+  const sequence = Number(id.slice(0, hyphen));
+  return { sequence, streamId: id.slice(hyphen + 1), time, passed: sequence };
+}
+
+/** Formats a position. */
+export function formatPosition({ sequence, streamId, time, passed }: Offset): Position {
+  if (time === undefined) return `${passed}-${streamId}`;
+  return passed === sequence ? `${sequence}-${streamId}@${time}` : `${sequence}-${streamId}@${time}~${passed}`;
 }
 
 /**
@@ -79,7 +88,7 @@ export function positionOfEvent({ id, time }: EventKey, passed?: number): Positi
  *
  * @throws {BusError} If the text is neither.
  */
-export function parsePosition(position: Position): PositionParts {
+export function parsePosition(position: Position): Offset {
   const [, id = position, time, passed] = /^(.*)@(\d{4}-[\d:.T-]+Z)(?:~(\d{1,16}))?$/.exec(position) ?? [];
   const parts = parseEventId(id);
   return { ...parts, time, passed: Number(passed ?? parts.sequence) };

@@ -7,10 +7,13 @@
 import { BusEvent, unmarkedId } from "../../bus/event/event.ts";
 import { type Clock, formatTime } from "../../bus/event/time.ts";
 import { formatEventId, normalTime } from "./event_id.ts";
-import { type HeaderLine, headersOf, headersOfStored, readHeaders } from "./headers.ts";
+import { type HeaderLine, headersOf, headersOfStored, ORIGINAL, readHeaders, valueOf } from "./headers.ts";
 import type { Msg } from "./library.ts";
 import type { Stream } from "./stream/stream.ts";
 import { topicOfSubject } from "./subject.ts";
+
+/** The subjects of the copies of retained events begin with this. A copy has the id of its event. */
+const RETAINED_PREFIX = "_ollie.retained.";
 
 /** An event of a stream, with its position. */
 export interface StreamMessage {
@@ -83,7 +86,8 @@ function eventOf(
 ): BusEvent {
   const { time = stored(), originalTime, via, headers } = readHeaders(lines);
   return new BusEvent({
-    id: formatEventId({ sequence, streamId: stream.id }),
+    id: (stream.prefix.startsWith(RETAINED_PREFIX) ? valueOf(lines, ORIGINAL) : undefined) ??
+      formatEventId({ sequence, streamId: stream.id }),
     time,
     topic: topicOfSubject(stream.prefix, message.subject),
     payload: message.data,

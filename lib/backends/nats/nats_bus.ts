@@ -17,25 +17,25 @@ import { refuseRecurrence } from "../../bus/recurrence.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
 import { LiveSelection } from "../../bus/subscription/live_source.ts";
+import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
-import { RetainedSubscription } from "../../bus/subscription/retained.ts";
-import { MAX_COMPARED_FILTERS } from "../../bus/subscription/shared_readers.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
+import { Tails } from "../../bus/subscription/tail.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
-import { parsePosition } from "./event_id.ts";
+import { type Offset, parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
 import type { NatsOptions } from "./options.ts";
 import { NatsPublisher } from "./publisher.ts";
 import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
+import { NatsLog } from "./stream/log.ts";
 import { type NoStream, searchStream } from "./stream/search.ts";
-import { SharedConsumer, type SharedConsumerReader } from "./stream/shared_consumer.ts";
 import { Stream } from "./stream/stream.ts";
-import { StreamSubscription } from "./stream/subscription.ts";
+import { followStream } from "./stream/tail.ts";
 import { subjectOf } from "./subject.ts";
 import { checkNatsOptions } from "./work/errors.ts";
 import { GroupConsumer } from "./work/group_consumer.ts";
@@ -43,8 +43,6 @@ import { JobRecords } from "./work/job_records.ts";
 import { type GroupSource, NatsGroups } from "./work/nats_groups.ts";
 import { NatsWorker } from "./work/nats_worker.ts";
 
-/** Maximum number of shared consumers for different filters. Further subscriptions share one for all events. */
-const MAX_CONSUMERS = 16;
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
 const CLOSE_MS = 5000;
 
@@ -61,6 +59,7 @@ interface WithStream extends GroupSource {
   readonly publisher: NatsPublisher;
   readonly retained: NatsRetainedEvents;
   readonly delayed: NatsDelayedEvents;
+  readonly tails: Tails<Offset>;
 }
 
 interface WithoutStream {
@@ -99,7 +98,6 @@ export class NatsBus extends AbstractBus {
   readonly #options: NatsOptions;
   readonly #backlog: Backlog;
   readonly #subscriptions = new Set<PulledSubscription>();
-  readonly #consumers = new Set<SharedConsumer>();
   /** Receives live events for all subscriptions without a stream; `undefined` if there are none. */
   #live: SharedSubscription | undefined;
   readonly #workers = new Set<NatsWorker>();
@@ -286,7 +284,7 @@ export class NatsBus extends AbstractBus {
       this.#subscriptions.delete(subscription);
       shared?.leave(subscription, filters);
     });
-    this.#begin(subscription, this.#connected ?? this.#connect(), async ({ connection }) => {
+    this.#begin(subscription, async ({ connection }) => {
       shared = this.#live ??= new SharedSubscription(connection, this.#address.prefix, () => this.#live = undefined);
       await shared.join(subscription, filters);
       subscription.begin();
@@ -299,7 +297,7 @@ export class NatsBus extends AbstractBus {
       this.#subscriptions.delete(selection);
       selection.leave();
     });
-    this.#begin(selection, this.#connected ?? this.#connect(), async ({ connection }) => {
+    this.#begin(selection, async ({ connection }) => {
       await this.#watchCluster(connection);
       // The hub that reads this selection may have closed it meanwhile. Then nothing would end the shared subscription.
       if (!this.#subscriptions.has(selection)) return;
@@ -324,58 +322,32 @@ export class NatsBus extends AbstractBus {
   }
 
   #subscribeToStream(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const { from = "now" } = options;
-    if (from === "retained") return this.#readRetained(filters, options);
+    const { from } = options;
     if (typeof from === "object" && "after" in from) parsePosition(from.after);
-    const subscription = new StreamSubscription(filters, options, () => {
-      this.#subscriptions.delete(subscription);
+    const subscription: LogSubscription<Offset> = new LogSubscription({
+      filters,
+      options,
+      open: (query) => {
+        const open = (parts: WithStream) => new NatsLog(query, { ...parts, published: parts.publisher.last });
+        const action = from === "retained" ? "read the retained events" : "replay events";
+        return this.#connected?.stream === undefined ? this.#connectToStream(action).then(open) : open(this.#connected);
+      },
+      onEnd: () => this.#subscriptions.delete(subscription),
     });
-    const connected = this.#connected?.stream === undefined ? this.#connectToStream("replay events") : this.#connected;
-    this.#begin(subscription, connected, async ({ stream, publisher }) => {
-      const join = (reader: SharedConsumerReader) => {
-        const shared = this.#consumerFor(stream, filters);
-        shared.readers.add(reader, filters);
-        return shared;
-      };
-      await subscription.begin({ stream, join, published: publisher.last }, from);
-    });
+    this.#subscriptions.add(subscription);
     return subscription;
   }
 
-  #readRetained(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const subscription = new RetainedSubscription(options, () => this.#subscriptions.delete(subscription));
-    this.#begin(subscription, this.#connectToStream("read the retained events"), ({ retained }) => {
-      return subscription.deliver(retained.read(filters, subscription.isWanted));
-    });
-    return subscription;
-  }
-
-  /** Begins a subscription when the bus is connected, unless it has ended by then. */
-  async #begin<Parts>(
-    subscription: PulledSubscription,
-    connecting: Parts | Promise<Parts>,
-    begin: (connected: Parts) => Promise<void>,
-  ): Promise<void> {
+  /** Begins a live subscription when the bus is connected, unless it has ended by then. */
+  async #begin(subscription: PulledSubscription, begin: (connected: Connected) => Promise<void>): Promise<void> {
     this.#subscriptions.add(subscription);
     try {
       // A connected bus subscribes at once, before it publishes the caller's next event.
-      const connected = connecting instanceof Promise ? await connecting : connecting;
+      const connected = this.#connected ?? await this.#connect();
       if (this.#subscriptions.has(subscription)) await begin(connected);
     } catch (error) {
       subscription.fail(error);
     }
-  }
-
-  /** Returns a shared consumer that has all events for some filters, or creates one. */
-  #consumerFor(stream: Stream, filters: readonly string[]): SharedConsumer {
-    const all = this.#consumers;
-    for (const shared of all) {
-      if (shared.readers.covers(filters)) return shared;
-    }
-    const everything = filters.includes("*") || filters.length > MAX_COMPARED_FILTERS || all.size >= MAX_CONSUMERS;
-    const shared: SharedConsumer = new SharedConsumer(stream, everything ? [">"] : filters, () => all.delete(shared));
-    all.add(shared);
-    return shared;
   }
 
   /** Connects for an action that needs a stream. */
@@ -434,7 +406,8 @@ export class NatsBus extends AbstractBus {
     const publisher = new NatsPublisher(connection, stream, this.#backlog.maxQueueBytes);
     const retained = new NatsRetainedEvents(stream, publisher);
     const delayed = new NatsDelayedEvents(stream, retained);
-    return { connection, stream, publisher, retained, delayed, records: new JobRecords(stream) };
+    const tails = new Tails<Offset>((...follower) => followStream(stream, ...follower), { filtersAtServer: true });
+    return { connection, stream, publisher, retained, delayed, tails, records: new JobRecords(stream) };
   }
 
   #withoutStream(connection: ServerConnection, noStream: NoStream): WithoutStream {

@@ -10,20 +10,22 @@
 import type { Published, PublishOptions } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { BusEvent } from "../../bus/event/event.ts";
+import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
 import { isRetained } from "../../bus/retained.ts";
-import { compileFilters } from "../../filter/filter.ts";
+import type { LogQuery, Page } from "../../bus/subscription/log.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { messageOf } from "../../internal/errors.ts";
-import { isEventId, parseEventId } from "./event_id.ts";
-import { EXPECTED, headersOfStored, valueOf } from "./headers.ts";
+import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
+import { EXPECTED, headersOfStored, ORIGINAL, valueOf } from "./headers.ts";
 import { type NatsPublisher, PATIENCE_MS } from "./publisher.ts";
+import { findLatest } from "./stream/latest.ts";
+import { StreamReplay } from "./stream/replay.ts";
 import { type OpenSideStream, SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
-import { latestEvents } from "./stream/subscription.ts";
 import { subjectOf, topicOfSubject } from "./subject.ts";
 
-/** The header of a copy: the id of its event. */
-const ORIGINAL = "Ollie-Original";
+/** Assumed maximum time from a retained event to its copy, in milliseconds. */
+const COPY_MS = 5000;
 
 /** A retained event that the stream of the bus has stored. */
 interface Original {
@@ -108,29 +110,40 @@ export class NatsRetainedEvents {
   }
 
   /**
-   * Reads the retained events. They have the ids and times of the copies.
+   * Reads the retained events. They have the times of their copies.
    *
-   * @param filters the topics
-   * @param isWanted whether the events are still wanted
+   * @param upTo the sequence after which a live subscription continues in the stream of the bus
    */
-  async *read(filters: readonly string[], isWanted: () => boolean): AsyncGenerator<BusEvent> {
+  async *read(query: LogQuery, upTo: number): AsyncGenerator<Page<undefined>> {
+    const recent = query.isLive ? await this.#findRecent(query, upTo) : new Map<string, BusEvent>();
+    const last = formatEventId({ sequence: upTo, streamId: this.#bus.id });
+    const comesLive = ({ id }: BusEvent) => query.isLive && id.endsWith(`-${this.#bus.id}`) && replaces(id, last);
+    for await (const copies of this.#readCopies(query)) {
+      yield toPage(copies.filter((copy) => !recent.has(copy.topic) && !comesLive(copy)));
+    }
+    yield toPage([...recent.values()]);
+  }
+
+  /** Returns the retained events whose copies may be on their way, by topic. A live subscriber would never get them. */
+  async #findRecent({ filters, signal }: LogQuery, upTo: number): Promise<Map<string, BusEvent>> {
+    const bus = this.#bus;
+    const { lastTime } = await bus.insist(() => bus.info(), () => !signal.aborted);
+    const since = timeAt(Math.max(0, millisecondsOf(lastTime) - COPY_MS));
+    const recent = new Map<string, BusEvent>();
+    for await (const events of new StreamReplay(bus, bus.subjectsOf(filters), { since }, { signal }).events(upTo)) {
+      for (const event of events) if (isRetained(event.headers)) recent.set(event.topic, event);
+    }
+    return recent;
+  }
+
+  async *#readCopies({ filters, signal }: LogQuery): AsyncGenerator<BusEvent[]> {
     const stream = (await this.#side.open(false))?.stream;
     if (stream === undefined) return;
     const prefix = `${this.#bus.prefix}.`;
     const prefixed = filters.map((filter) => prefix + (filter === "*" ? ">" : filter));
-    const matches = compileFilters(prefixed);
-    const reader = await latestEvents({ stream, filters: prefixed, matches, isWanted }, true);
-    try {
-      for (let isLast = false; !isLast;) {
-        const batch = await reader.read();
-        isLast = batch.isLast;
-        for (const copy of batch.arrivals) {
-          if (copy instanceof Error || copy.payload.length === 0 || !matches(copy.topic)) continue;
-          yield new BusEvent({ ...copy, topic: copy.topic.slice(prefix.length) });
-        }
-      }
-    } finally {
-      reader.close();
+    for await (const copies of (await findLatest(stream, { filters: prefixed, isLive: false, signal })).batches) {
+      yield copies.filter(({ topic }) => topic.startsWith(prefix))
+        .map((copy) => new BusEvent({ ...copy, topic: copy.topic.slice(prefix.length) }));
     }
   }
 
@@ -143,6 +156,12 @@ export class NatsRetainedEvents {
   close(): void {
     this.#side.close();
   }
+}
+
+/** Makes a page of retained events. An empty one has cleared its topic. */
+function toPage(events: readonly BusEvent[]): Page<undefined> {
+  const entries = events.filter(({ payload }) => payload.length > 0).map((content) => ({ offset: undefined, content }));
+  return { entries, reached: undefined };
 }
 
 /** Whether an event is later than another. The events of a replaced stream are all earlier. */

@@ -12,9 +12,10 @@ import { refuseRecurrence } from "../../bus/recurrence.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf, newIdentity } from "../../bus/identity.ts";
 import { LiveSelection } from "../../bus/subscription/live_source.ts";
+import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
-import { RetainedSubscription } from "../../bus/subscription/retained.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
+import { Tails } from "../../bus/subscription/tail.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { formOf, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
@@ -22,13 +23,11 @@ import { ChannelReader } from "./channels/reader.ts";
 import type { RedisOptions } from "./options.ts";
 import { RedisServer } from "./redis_server.ts";
 import { textOf } from "./reply.ts";
-import { StreamFollower } from "./stream/follower.ts";
 import { BEFORE_FIRST, checkEventId } from "./stream/id.ts";
 import { StreamKeys } from "./stream/keys.ts";
+import { followStream, RedisLog } from "./stream/log.ts";
 import { RedisPublisher } from "./stream/publisher.ts";
-import { retainedEvents } from "./stream/retained_events.ts";
 import { Retention } from "./stream/retention.ts";
-import { StreamSubscription } from "./stream/subscription.ts";
 import { Topology } from "./topology.ts";
 
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
@@ -38,6 +37,7 @@ const CLOSE_MS = 5000;
 interface StreamParts {
   readonly keys: StreamKeys;
   readonly publisher: RedisPublisher;
+  readonly tails: Tails<string>;
 }
 
 /**
@@ -75,7 +75,6 @@ export class RedisBus extends AbstractBus {
   readonly #publisher: RedisPublisher | ChannelPublisher;
   readonly #backlog: Backlog;
   readonly #subscriptions = new Set<PulledSubscription>();
-  #follower: StreamFollower | undefined;
   #channels: ChannelReader | undefined;
   #connected: Promise<void> | undefined;
   #isClosed = false;
@@ -112,7 +111,8 @@ export class RedisBus extends AbstractBus {
       channels,
       retention,
     });
-    this.#stream = { keys, publisher };
+    const tails = new Tails<string>((listener, signal) => followStream(this.#server.another(), keys, listener, signal));
+    this.#stream = { keys, publisher, tails };
   }
 
   /**
@@ -193,30 +193,22 @@ export class RedisBus extends AbstractBus {
   }
 
   #subscribeToStream(
-    { keys, publisher }: StreamParts,
+    { keys, publisher, tails }: StreamParts,
     filters: readonly string[],
     options: SubscribeOptions,
   ): PulledSubscription {
-    const { from = "now" } = options;
-    if (from === "retained") {
-      const retained = new RetainedSubscription(options, () => this.#subscriptions.delete(retained));
-      this.#begin(retained, () => retained.deliver(retainedEvents(this.#server, keys, filters, retained.isWanted)));
-      return retained;
-    }
+    const { from } = options;
     if (typeof from === "object" && "after" in from) checkEventId(from.after);
-    const subscription = new StreamSubscription(filters, options, () => this.#subscriptions.delete(subscription));
-    this.#begin(subscription, () => {
-      return subscription.begin({
-        server: this.#server,
-        keys,
-        published: publisher.last ?? BEFORE_FIRST,
-        follow: (listener, filters) => {
-          this.#follower ??= new StreamFollower(this.#server.another(), keys, () => this.#follower = undefined);
-          this.#follower.add(listener, filters);
-          return this.#follower;
-        },
-      }, from);
+    const subscription: LogSubscription<string> = new LogSubscription({
+      filters,
+      options,
+      open: async (query) => {
+        await (this.#connected ?? this.#connect());
+        return new RedisLog(query, { server: this.#server, keys, tails, published: publisher.last ?? BEFORE_FIRST });
+      },
+      onEnd: () => this.#subscriptions.delete(subscription),
     });
+    this.#subscriptions.add(subscription);
     return subscription;
   }
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { Queue } from "../../internal/async/queue.ts";
-import { type BudgetedQueue, QueueBudget } from "../../internal/memory.ts";
+import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../internal/memory.ts";
 import { SlowConsumerError } from "../errors.ts";
 import { BusEvent } from "../event/event.ts";
 import { type Arrival, EVENT_BYTES, PulledSubscription, queuedBytes, type ReaderOptions } from "./subscription.ts";
@@ -40,8 +40,8 @@ export class QueuedEvent<Content extends Arrival = Arrival> {
 }
 
 /**
- * The events that a bus without storage keeps in memory until its subscribers and work groups have handled them. They
- * share one limit, since a server can have thousands of clients that read too slowly.
+ * The live events that a bus keeps in memory until its subscribers and work groups have handled them. They share one
+ * limit, since a server can have thousands of clients that read too slowly.
  */
 export class Backlog extends QueueBudget {
   /** Maximum bytes queued for one subscriber. */
@@ -70,7 +70,7 @@ export class Backlog extends QueueBudget {
   }
 
   /** Counts an event that a queue has from now on. */
-  override add(event: QueuedEvent): void {
+  override add(event: SharedItem): void {
     const before = this.bytes;
     super.add(event);
     const max = QUEUES * this.maxQueueBytes;
@@ -92,6 +92,7 @@ export class QueuedSubscription extends PulledSubscription implements BudgetedQu
   readonly #detach: () => void;
   #bytes = 0;
   #lastId = "";
+  #snapshot: Iterator<BusEvent, undefined> | undefined;
 
   /**
    * @param backlog the queued events of the bus, with their limits
@@ -109,8 +110,13 @@ export class QueuedSubscription extends PulledSubscription implements BudgetedQu
     return this.#bytes;
   }
 
-  /** Records that the subscription has begun: no event can be missed from here on. */
-  begin(): void {
+  /**
+   * Records that the subscription has begun: no event can be missed from here on.
+   *
+   * @param snapshot stored events, which come before the live ones
+   */
+  begin(snapshot?: readonly BusEvent[]): void {
+    this.#snapshot = snapshot?.values();
     this.begun();
   }
 
@@ -162,7 +168,8 @@ export class QueuedSubscription extends PulledSubscription implements BudgetedQu
   }
 
   protected take(): BusEvent | undefined {
-    if (this.isStoredOnly) return undefined;
+    const stored = this.#snapshot?.next().value;
+    if (stored !== undefined || this.isStoredOnly) return stored;
     const next = this.#queue.shift();
     if (next === undefined) return undefined;
     this.#bytes -= next.bytes;

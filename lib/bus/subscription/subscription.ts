@@ -230,7 +230,7 @@ export abstract class PulledSubscription implements Subscription {
    *
    * @param turn resolves when the turn begins; `undefined` means at once
    */
-  protected wakeIn(turn: Promise<void> | undefined): void {
+  wakeIn(turn: Promise<void> | undefined): void {
     if (turn === undefined) return this.wake();
     if (this.#isWaking || this.#waiting.length === 0) return;
     this.#isWaking = true;

@@ -22,6 +22,20 @@ export async function waitAtMost(milliseconds: number, promise: Promise<unknown>
   }
 }
 
+/** Waits for some milliseconds, or until the signal is aborted. */
+export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {
+  if (signal?.aborted) return Promise.resolve();
+  return new Promise((resolve) => {
+    const finish = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", finish);
+      resolve();
+    };
+    const timer = setTimeout(finish, milliseconds);
+    signal?.addEventListener("abort", finish);
+  });
+}
+
 /** Default first and longest wait in milliseconds. */
 export const RETRY_MS = 100;
 export const MAX_RETRY_MS = 5000;

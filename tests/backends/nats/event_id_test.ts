@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { BusError } from "../../../lib/bus/errors.ts";
 import {
   formatEventId,
+  formatPosition,
   parseEventId,
   parsePosition,
-  positionOfEvent,
   streamIdOf,
 } from "../../../lib/backends/nats/event_id.ts";
 
@@ -32,13 +32,14 @@ Deno.test("text that is not an event id is refused", () => {
 
 Deno.test("a position holds the id of an event, and its time if the event was received", () => {
   const time = "2026-05-08T12:34:56.123456789Z";
-  assert.deepEqual(parsePosition(positionOfEvent({ id: "42-a", time })), {
+  const offset = { sequence: 42, streamId: "a", time, passed: 42 };
+  assert.deepEqual(parsePosition(formatPosition(offset)), {
     sequence: 42,
     streamId: "a",
     time,
     passed: 42,
   });
-  assert.equal(parsePosition(positionOfEvent({ id: "42-a", time }, 45)).passed, 45);
+  assert.equal(parsePosition(formatPosition({ ...offset, passed: 45 })).passed, 45);
   assert.deepEqual(parsePosition("0-a"), { sequence: 0, streamId: "a", time: undefined, passed: 0 });
   assert.throws(() => parsePosition("42-a@noon"), /"42-a@noon" is not the id of an event/);
 });

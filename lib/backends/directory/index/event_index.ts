@@ -509,6 +509,12 @@ export class EventIndex {
       (row.bytes > 0 || this.database.get(other, row.seq, row.seq) !== undefined);
   }
 
+  /** Returns the tombstones of the events that were stored at a number, and have been removed since. */
+  findRemovedSince(seq: number): Row[] {
+    const sql = "SELECT * FROM events INDEXED BY tombstones WHERE removed > 0 AND removed > ? AND +seq <= ?";
+    return this.database.all<StoredRow>(sql, seq, seq).map(rowOf);
+  }
+
   /** Returns the name of the last event to have arrived among the removed ones. */
   lastRemoved(): string | undefined {
     const sql = "SELECT key FROM events INDEXED BY tombstones WHERE removed > 0 ORDER BY seq DESC LIMIT 1";

@@ -18,14 +18,14 @@ export interface Selection {
 }
 
 /** A parsed position. */
-export interface Place extends Head {
+export interface Offset extends Head {
   readonly selection?: Selection;
 }
 
 const POSITION = /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{29}))?)?$/;
 
 /** Formats a position. */
-export function formatPosition({ epoch, seq, selection }: Place): Position {
+export function formatPosition({ epoch, seq, selection }: Offset): Position {
   if (selection === undefined || seq >= selection.upTo) return `${epoch}.${seq}`;
   const { upTo, isLatest, floor } = selection;
   return `${epoch}.${seq}.${upTo}${isLatest ? ".latest" : floor === undefined ? "" : `.${floor.seq}.${floor.time}`}`;
@@ -36,7 +36,7 @@ export function formatPosition({ epoch, seq, selection }: Place): Position {
  *
  * @throws {BusError} If the text is not a position in a directory.
  */
-export function parsePosition(text: string): Place {
+export function parsePosition(text: string): Offset {
   const [, epoch, seq, upTo, latest, floorSeq, time] = POSITION.exec(text) ?? [];
   if (epoch === undefined) {
     throw new BusError(
@@ -55,11 +55,11 @@ export function parsePosition(text: string): Place {
  * @returns the same object if the index has all of them; an earlier position if it has lost some; `undefined` if it
  * does not know the epoch
  */
-export function locatePosition(index: EventIndex, place: Place): Place | undefined {
-  const { epoch, seq, selection } = place;
+export function locatePosition(index: EventIndex, offset: Offset): Offset | undefined {
+  const { epoch, seq, selection } = offset;
   const end = index.findEpochEnd(epoch);
   if (end === undefined) return undefined;
-  if (Math.max(seq, selection?.upTo ?? 0) <= end) return place;
+  if (Math.max(seq, selection?.upTo ?? 0) <= end) return offset;
   return {
     epoch,
     seq: Math.min(seq, end),

@@ -219,9 +219,6 @@ class DirectoryRetention implements Retention {
     if (sharedIndexPath(this.#bus) === undefined) return;
     this.#follower ??= new Follower(this.#bus, {
       open: async () => await trySharedIndex(this.#bus) ?? indexInMemory(this.#bus),
-      isHeard: () => false,
-      arrived: () => {},
-      replaced: () => {},
       // The next run follows again, and reports the error.
       failed: () => this.#follower?.rest(),
     });

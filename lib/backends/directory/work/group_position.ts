@@ -10,7 +10,7 @@
 import { timeAt } from "../../../bus/event/time.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import type { EventIndex } from "../index/event_index.ts";
-import { formatPosition, isBelowFloor, locatePosition, parsePosition, type Place } from "../index/position.ts";
+import { formatPosition, isBelowFloor, locatePosition, type Offset, parsePosition } from "../index/position.ts";
 import { keyBefore, keyOf } from "../name.ts";
 
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
@@ -19,7 +19,7 @@ const MAX_PLACES = 100;
 /** A position, as one index sees it. Its text is the group's earliest date, or `-`, and the places. */
 export class GroupPosition {
   /** The place in this index. */
-  readonly place: Place;
+  readonly place: Offset;
   readonly #index: EventIndex;
   readonly #since: string;
   readonly #others: readonly string[];
@@ -47,7 +47,7 @@ export class GroupPosition {
     this.place = own === undefined ? this.#beginning() : parsePosition(own);
   }
 
-  #beginning(): Place {
+  #beginning(): Offset {
     const { epoch, seq: upTo } = this.#index.head();
     return {
       epoch,
@@ -70,7 +70,7 @@ export class GroupPosition {
   }
 
   /** Returns the text of the position with another place in this index. */
-  movedTo(place: Place): string {
+  movedTo(place: Offset): string {
     return [this.#since, formatPosition(place), ...this.#others.slice(0, MAX_PLACES - 1)].join(" ");
   }
 }

@@ -1,10 +1,12 @@
 /**
- * The gap errors of a NATS stream that has removed events or was replaced.
+ * The gaps among the events of a NATS stream that has removed some, or was replaced.
  *
  * @module
  */
 import { GapError } from "../../../bus/errors.ts";
-import { formatEventId } from "../event_id.ts";
+import type { BusEvent } from "../../../bus/event/event.ts";
+import type { Entry, Page } from "../../../bus/subscription/log.ts";
+import { formatEventId, type Offset, offsetAfterEvent, offsetAt, parseEventId } from "../event_id.ts";
 import { storedEvent } from "../message.ts";
 import type { Stream, StreamState } from "./stream.ts";
 
@@ -20,21 +22,52 @@ export interface Removed {
 
 /** A jump in the sequence of the received events: the stream may have removed those between two others. */
 export interface Jump {
+  /** The index of the event after it. */
+  readonly at: number;
   readonly after: number;
   readonly before: number;
 }
 
 /**
- * Finds out which events a stream has removed in some jumps. It removes its oldest events. So if there is a gap in any
- * jump, there is one in the first.
+ * Inserts one gap for the events that a stream has removed in some jumps. It removes its oldest events. So if there is a
+ * gap in any jump, there is one in the first.
  *
  * @param jumps in order
- * @param state the events that the stream holds
- * @returns one gap for all jumps; `undefined` if all of their events are there, or had other topics
+ * @param state the events that the stream holds, as it reported after the jumps
  */
-export function removedIn(jumps: readonly Jump[], { first, firstTime }: StreamState): Removed | undefined {
+export function insertGap(
+  stream: Stream,
+  arrivals: readonly (BusEvent | GapError)[],
+  jumps: readonly Jump[],
+  { first, firstTime: time }: StreamState,
+): readonly (BusEvent | GapError)[] {
   const last = jumps.findLast(({ after }) => after < first - 1);
-  return last && { after: jumps[0].after, until: Math.min(first, last.before) - 1, time: firstTime };
+  if (last === undefined) return arrivals;
+  const [{ at, after }] = jumps;
+  return arrivals.toSpliced(at, 0, removedGap(stream, { after, until: Math.min(first, last.before) - 1, time }));
+}
+
+/**
+ * Gives offsets to the events and gaps that follow an offset.
+ *
+ * @param searched the sequence up to which the stream has no other events for the reader
+ */
+export function toPage(offset: Offset, arrivals: readonly (BusEvent | GapError)[], searched: number): Page<Offset> {
+  const entries: Entry<Offset>[] = [];
+  for (const content of arrivals) {
+    if (content instanceof GapError) {
+      const { sequence, streamId } = parseEventId(content.until.id);
+      if (sequence > offset.passed) offset = offsetAt(streamId, sequence);
+    } else {
+      const next = offsetAfterEvent(content);
+      const passed = next.sequence - 1;
+      // A subscriber that stops before this event gets no gap when the stream removes the unwanted ones.
+      if (passed > offset.passed) entries.push({ offset: { ...offset, passed }, content: undefined });
+      offset = next;
+    }
+    entries.push({ offset, content });
+  }
+  return { entries, reached: searched > offset.passed ? { ...offset, passed: searched } : offset };
 }
 
 /**

@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { BusError, type GapError } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
-import { removedGap, removedIn } from "./gap.ts";
+import { BusError, GapError } from "../../../bus/errors.ts";
+import { BusEvent } from "../../../bus/event/event.ts";
+import { parseEventId } from "../event_id.ts";
 import type { Msg } from "../library.ts";
 import { natsReason } from "../error_reason.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
+import { insertGap } from "./gap.ts";
 import type { ConsumerStart, Stream } from "./stream.ts";
 
 /** Maximum number of events in a batch, and their maximum bytes unless a single event is longer. */
@@ -46,13 +47,14 @@ interface PullConsumer {
 }
 
 /** Reads the stored events of a stream. */
-export class StreamReplay {
+export class StreamReplay implements Disposable {
   readonly #stream: Stream;
   readonly #subjects: readonly string[];
   readonly #from: ConsumerStart;
   /** Whether it reads all events after a sequence, so that a missing one has been removed. */
   readonly #isWhole: boolean;
   readonly #headersOnly: boolean;
+  readonly #signal: AbortSignal | undefined;
   /** The sequence up to which events have been read; 0 if that is not known yet. */
   #last: number;
   /** Whether the stream had further events after that one. If none comes, the stream has removed them. */
@@ -72,9 +74,17 @@ export class StreamReplay {
    * @param stream the stream
    * @param subjects the subjects of the events
    * @param from the first event to read
-   * @param headersOnly whether to leave out payloads
+   * @param options `headersOnly` leaves out payloads, and `signal` closes the replay
    */
-  constructor(stream: Stream, subjects: readonly string[], from: ConsumerStart, headersOnly = false) {
+  constructor(
+    stream: Stream,
+    subjects: readonly string[],
+    from: ConsumerStart,
+    { headersOnly = false, signal }: { readonly headersOnly?: boolean; readonly signal?: AbortSignal } = {},
+  ) {
+    signal?.throwIfAborted();
+    signal?.addEventListener("abort", this.close);
+    this.#signal = signal;
     this.#stream = stream;
     this.#subjects = subjects;
     this.#from = from;
@@ -82,6 +92,21 @@ export class StreamReplay {
     this.#isWhole = from !== "latest" && "after" in from;
     this.#last = from !== "latest" && "after" in from ? from.after : 0;
     this.#hasMore = from !== "latest" && "after" in from && from.hasMore === true;
+  }
+
+  /** Reads all batches up to a sequence, and closes the replay. */
+  async *batches(until = Infinity): AsyncGenerator<Batch> {
+    using _ = this;
+    for (let isLast = false; !isLast;) {
+      const batch = await this.read(until);
+      isLast = batch.isLast;
+      yield batch;
+    }
+  }
+
+  /** Does what {@linkcode batches} does, for a reader that ignores gaps. */
+  async *events(until = Infinity): AsyncGenerator<BusEvent[]> {
+    for await (const { arrivals } of this.batches(until)) yield arrivals.filter((event) => event instanceof BusEvent);
   }
 
   /**
@@ -112,11 +137,16 @@ export class StreamReplay {
   }
 
   /** Cancels the current request and removes the consumer. */
-  close(): void {
+  readonly close = (): void => {
     this.#closed = true;
+    this.#signal?.removeEventListener("abort", this.close);
     this.#abort?.();
     if (this.#consumer !== undefined && this.#stream.connection.isUp) this.#stream.removeConsumer(this.#consumer.name);
     this.#consumer = undefined;
+  };
+
+  [Symbol.dispose](): void {
+    this.close();
   }
 
   #insist<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
@@ -141,10 +171,15 @@ export class StreamReplay {
       messages.push(message);
       last = message.sequence;
     }
-    const arrivals: (BusEvent | GapError)[] = messages.map(({ event }) => event);
     const sequences = messages.map(({ sequence }) => sequence);
     if (pulled.length === 0 && this.#hasMore) sequences.push(until + 1);
-    const removed = this.#isWhole ? await this.#markRemoved(after, sequences, arrivals) : 0;
+    // A batch can have several jumps, if the stream removes events while the server sends them.
+    const jumps = sequences.map((before, at) => ({ at, after: sequences[at - 1] ?? after, before }))
+      .filter(({ after, before }) => this.#isWhole && before > after + 1);
+    const events = messages.map(({ event }) => event);
+    const arrivals = jumps.length === 0 ? events : insertGap(this.#stream, events, jumps, await this.#stream.info());
+    const gap = arrivals.find((arrival) => arrival instanceof GapError);
+    const removed = gap === undefined ? 0 : parseEventId(gap.until.id).sequence;
     this.#last = Math.max(after, removed, Math.min(sequence, until));
     this.#hasMore = pending > 0;
     if (messages.length > 0) this.#recounts = 0;
@@ -178,25 +213,6 @@ export class StreamReplay {
       ...this.#headersOnly ? { headers_only: true } : {},
     });
     return { name, pending: num_pending, start: delivered?.stream_seq ?? 0, isNew: true, delivered: 0 };
-  }
-
-  /**
-   * Inserts a gap error if the sequence has jumps and the stream has removed events there. A batch can have several
-   * such jumps, if the stream removes events while the server sends them. Returns the last removed event; 0 if there is
-   * none.
-   */
-  async #markRemoved(
-    after: number,
-    sequences: readonly number[],
-    arrivals: (BusEvent | GapError)[],
-  ): Promise<number> {
-    const jumps = sequences.map((before, at) => ({ at, after: sequences[at - 1] ?? after, before }))
-      .filter(({ after, before }) => before > after + 1);
-    if (jumps.length === 0) return 0;
-    const removed = removedIn(jumps, await this.#stream.info());
-    if (removed === undefined) return 0;
-    arrivals.splice(jumps[0].at, 0, removedGap(this.#stream, removed));
-    return removed.until;
   }
 
   /** Requests the available events, up to a batch. */

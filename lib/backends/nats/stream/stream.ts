@@ -41,18 +41,8 @@ export interface StreamState {
   readonly firstTime: string;
   /** The sequence of its last event; 0 if there never was one. */
   readonly last: number;
-}
-
-/** A stream, and the events that a reader wants of it. */
-export interface StreamReader {
-  /** The stream. */
-  readonly stream: Stream;
-  /** The filters. */
-  readonly filters: readonly string[];
-  /** Whether a topic matches one of them. */
-  readonly matches: (topic: string) => boolean;
-  /** Whether the reader still waits, so that a request is retried while the server is away. */
-  readonly isWanted: () => boolean;
+  /** When the last event was stored. */
+  readonly lastTime: string;
 }
 
 /**
@@ -291,6 +281,7 @@ export class Stream {
       first: Math.max(first_seq, 1),
       firstTime: normalTime(`${messages === 0 ? last_ts : first_ts}`),
       last: last_seq,
+      lastTime: normalTime(`${last_ts}`),
     };
   }
 }

@@ -134,16 +134,8 @@ export class JobRecords {
   async *#events(group: string, headersOnly: boolean): AsyncGenerator<BusEvent> {
     const records = await this.#side.open(false);
     if (records === undefined) return;
-    const replay = new StreamReplay(records.stream, [this.#subject(group, "*")], "latest", headersOnly);
-    try {
-      for (let isLast = false; !isLast;) {
-        const batch = await replay.read();
-        isLast = batch.isLast;
-        for (const event of batch.arrivals) if (!(event instanceof Error)) yield event;
-      }
-    } finally {
-      replay.close();
-    }
+    const replay = new StreamReplay(records.stream, [this.#subject(group, "*")], "latest", { headersOnly });
+    for await (const events of replay.events()) yield* events;
   }
 
   /**

@@ -253,20 +253,12 @@ function statusIn({ deliveries: _, state, since, due, ...job }: JobRecord): JobS
 async function waitingJobs({ group: { stream, filters, matches }, info }: Group): Promise<JobStatus[]> {
   const jobs: JobStatus[] = [];
   if (info.num_pending === 0) return jobs;
-  const replay = new StreamReplay(stream, stream.subjectsOf(filters), { after: info.delivered.stream_seq }, true);
-  try {
-    for (let isLast = false; !isLast;) {
-      const batch = await replay.read();
-      isLast = batch.isLast;
-      for (const event of batch.arrivals) {
-        if (event instanceof Error || !matches(event.topic)) continue;
-        jobs.push(waitingJob(event));
-      }
-    }
-    return jobs;
-  } finally {
-    replay.close();
+  const after = info.delivered.stream_seq;
+  const replay = new StreamReplay(stream, stream.subjectsOf(filters), { after }, { headersOnly: true });
+  for await (const events of replay.events()) {
+    jobs.push(...events.filter(({ topic }) => matches(topic)).map(waitingJob));
   }
+  return jobs;
 }
 
 async function statusOf(group: Group): Promise<GroupStatus> {

@@ -13,7 +13,6 @@ import { BusEvent, type EventHeaders, type EventKey } from "../../../bus/event/e
 import { isHeaders } from "../../../bus/event/headers.ts";
 import { canonicalTime } from "../../../bus/event/parse_time.ts";
 import { parseVia } from "../../../bus/identity.ts";
-import { countInAttempt, type RedisServer } from "../redis_server.ts";
 import { itemsOf, plainBytes, type Reply, textOf } from "../reply.ts";
 import { readId, timeOfId } from "./id.ts";
 
@@ -27,11 +26,11 @@ export function extraFields({ headers, via, time }: PublishOptions): string[] {
 }
 
 /** An entry of a stream. */
-export interface Entry {
+export interface StreamEntry {
   /** Its id. */
-  readonly id: string;
+  readonly offset: string;
   /** The event; `undefined` if the entry has no topic, so that it is not an event. */
-  readonly event: BusEvent | undefined;
+  readonly content: BusEvent | undefined;
   /** Size of its fields in bytes, without their names. */
   readonly bytes: number;
 }
@@ -45,21 +44,21 @@ const NO_BYTES: Uint8Array = new Uint8Array(0);
 const MAX_FIELD_BYTES = 64 * 1024;
 
 /** Reads the entries in a reply of `XRANGE`, or in that of one stream from `XREAD`. */
-export function entriesIn(reply: Reply | undefined): Entry[] {
+export function parseEntries(reply: Reply | undefined): StreamEntry[] {
   return itemsOf(reply).map((entry) => {
     const [id, fields] = itemsOf(entry);
-    return entryOf(keyIn(id), itemsOf(fields));
+    return parseEntry(parseKey(id), itemsOf(fields));
   });
 }
 
-function keyIn(reply: Reply): EventKey {
+function parseKey(reply: Reply): EventKey {
   const key = reply instanceof Uint8Array ? readId(reply) : undefined;
   if (key !== undefined) return key;
   const id = textOf(reply);
   return { id, time: timeOfId(id) };
 }
 
-function entryOf({ id, time }: EventKey, fields: readonly Reply[]): Entry {
+function parseEntry({ id, time }: EventKey, fields: readonly Reply[]): StreamEntry {
   let topic = "";
   let payload = NO_BYTES;
   let headers, via, originalTime;
@@ -67,15 +66,15 @@ function entryOf({ id, time }: EventKey, fields: readonly Reply[]): Entry {
   for (let at = 0; at < fields.length; at += 2) {
     const value = fields[at + 1];
     if (value instanceof Uint8Array) bytes += value.length;
-    switch (nameOf(fields[at])) {
+    switch (parseFieldName(fields[at])) {
       case "topic":
-        topic = topicIn(value);
+        topic = parseTopic(value);
         break;
       case "payload":
         if (value instanceof Uint8Array) payload = plainBytes(value);
         break;
       case "headers":
-        headers = headersIn(shortText(value));
+        headers = parseHeaders(shortText(value));
         break;
       case "via":
         via = parseVia(shortText(value));
@@ -85,7 +84,7 @@ function entryOf({ id, time }: EventKey, fields: readonly Reply[]): Entry {
     }
   }
   const event = topic === "" ? undefined : new BusEvent({ id, time, topic, payload, originalTime, via, headers });
-  return { id, event, bytes };
+  return { offset: id, content: event, bytes };
 }
 
 /** Returns the text of a field; an empty text if it is too long for any event. */
@@ -101,14 +100,14 @@ const NAMES = ["topic", "payload", "headers", "via", "original_time"].map((name)
   bytes: utf8.encode(name),
 }));
 
-function nameOf(reply: Reply): string | undefined {
+function parseFieldName(reply: Reply): string | undefined {
   return NAMES.find(({ bytes }) => isSame(bytes, reply))?.name;
 }
 
 /** The last topic. The next event often has the same one. */
 let last = { topic: "", bytes: NO_BYTES };
 
-function topicIn(reply: Reply): string {
+function parseTopic(reply: Reply): string {
   if (!isSame(last.bytes, reply)) last = { topic: shortText(reply), bytes: utf8.encode(shortText(reply)) };
   return last.topic;
 }
@@ -120,39 +119,11 @@ function isSame(bytes: Uint8Array, reply: Reply): boolean {
 }
 
 /** Other programs may write anything. */
-function headersIn(text: string): EventHeaders | undefined {
+function parseHeaders(text: string): EventHeaders | undefined {
   try {
     const headers: unknown = JSON.parse(text);
     return isHeaders(headers) ? headers : undefined;
   } catch {
     return undefined;
-  }
-}
-
-/** Number of events that are read at once. */
-const EVENTS = 64;
-
-/**
- * Reads events.
- *
- * @param server the server
- * @param stream the key of the stream
- * @param ids of the events
- * @param isWanted whether the events are still wanted
- * @returns the event of each id, in the same order; `undefined` for an event that was removed
- */
-export async function* eventsById(
-  server: RedisServer,
-  stream: string,
-  ids: readonly string[],
-  isWanted?: () => boolean,
-): AsyncGenerator<BusEvent | undefined> {
-  for (let at = 0; at < ids.length && isWanted?.() !== false;) {
-    const replies = await server.run((connection, attempts) => {
-      const some = ids.slice(at, at + countInAttempt(EVENTS, attempts));
-      return Promise.all(some.map((id) => connection.send(["XRANGE", stream, id, id])));
-    }, isWanted);
-    at += replies.length;
-    for (const reply of replies) yield entriesIn(reply)[0]?.event;
   }
 }

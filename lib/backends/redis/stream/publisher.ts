@@ -16,7 +16,7 @@ import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledge
 import { extraFields } from "./entry.ts";
 import { BEFORE_FIRST, isAfterId, timeOfId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
-import { RETAIN_FUNCTION } from "./retained_events.ts";
+import { RETAIN_FUNCTION } from "./snapshots.ts";
 import type { Retention } from "./retention.ts";
 
 // The script that adds events to a stream. The server runs it as a whole or not at all.

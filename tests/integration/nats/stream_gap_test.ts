@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { GapError } from "../../../mod.ts";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
-import { parseEventId } from "../../../lib/backends/nats/event_id.ts";
+import { type Offset, parseEventId } from "../../../lib/backends/nats/event_id.ts";
 import { ServerConnection } from "../../../lib/backends/nats/server_connection.ts";
-import { SharedConsumer } from "../../../lib/backends/nats/stream/shared_consumer.ts";
 import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
 import { Stream } from "../../../lib/backends/nats/stream/stream.ts";
+import { followStream } from "../../../lib/backends/nats/stream/tail.ts";
+import type { TailListener } from "../../../lib/bus/subscription/tail.ts";
 import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 
@@ -21,39 +22,34 @@ for (const filter of ["n", ">"]) {
     }
     await streams.deleteMessage("EVENTS", 4);
 
-    const all = Promise.withResolvers<void>();
-    const arrived: (number | GapError)[] = [];
     const info = stream.info.bind(stream);
     let asked = 0;
     stream.info = async () => {
-      const state = await info();
-      asked++;
-      // The consumer begins before the first event.
-      if (asked === 1) return { ...state, last: 0 };
-      if (asked > 2) return state;
-      // The answer after the first jump comes late. By then, all events have arrived, and the stream removes the first ones.
-      await until("the last event", () => consumer.reached === 9);
+      // The consumer begins before the first event, and the stream removes the first ones after it has sent them.
+      if (++asked === 1) return { ...await info(), last: 0 };
+      await until("the last event", async () => {
+        const [consumer] = await stream.manager.consumers.list("EVENTS").next();
+        return consumer.delivered.stream_seq === 9;
+      });
       await streams.purge("EVENTS", { seq: 5 });
-      // With the filter `n`, the sequence first jumps over an event of another topic. The stream still had that
-      // event.
-      return filter === "n" ? state : await info();
+      return await info();
     };
-    const consumer: SharedConsumer = new SharedConsumer(stream, [filter], () => {});
-    const reader = {
-      arrived(position: number) {
-        const { sequence, what } = consumer.recent.at(position);
-        arrived.push(what instanceof GapError ? what : sequence);
-        if (arrived.includes(9) && arrived.some((arrival) => arrival instanceof GapError)) all.resolve();
+    const arrived: (number | string)[] = [];
+    const stop = new AbortController();
+    const listener: TailListener<Offset> = {
+      start() {},
+      append({ entries }) {
+        for (const { offset, content } of entries) {
+          if (content instanceof GapError) arrived.push(`gap up to ${parseEventId(content.until.id).sequence}`);
+          else if (content !== undefined) arrived.push(offset.sequence);
+        }
+        if (arrived.includes(9)) stop.abort();
       },
-      fail: all.reject,
     };
-    consumer.readers.add(reader, [filter]);
-    await within(all.promise, "the last event and the gap");
-    const [gap] = arrived.filter((arrival) => arrival instanceof GapError);
-    assert.equal(parseEventId(gap.until.id).sequence, 4);
-    // A reader of all events gets the gap in its place. Otherwise it could stop reading before it learns of the gap.
-    assert.deepEqual(arrived, filter === "n" ? [1, 3, 5, 9, gap] : [1, 2, 3, gap, 5, 6, 7, 8, 9]);
-    consumer.leave(reader, [filter]);
+    await within(followStream(stream, listener, stop.signal, [filter]), "the last event");
+    // A reader could stop before it learns of the gap, if that came later.
+    const gap = "gap up to 4";
+    assert.deepEqual(arrived, filter === "n" ? [1, gap, 3, 5, 9] : [1, 2, 3, gap, 5, 6, 7, 8, 9]);
     await connection.close();
   });
 }

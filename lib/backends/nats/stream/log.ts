@@ -1,0 +1,230 @@
+/**
+ * A JetStream stream as a log.
+ *
+ * A stream has its events in the order in which NATS stored them, and NATS can search it for the time when it stored an
+ * event. The event has the time of its publisher, which may differ: the publisher's clock may be ahead, or the event may
+ * have been queued while NATS was away.
+ *
+ * @module
+ */
+import type { GapError } from "../../../bus/errors.ts";
+import type { BusEvent } from "../../../bus/event/event.ts";
+import { millisecondsOf, timeAt } from "../../../bus/event/time.ts";
+import type { Position } from "../../../bus/position/position.ts";
+import type { Log, LogQuery, Page, Start } from "../../../bus/subscription/log.ts";
+import type { Tails } from "../../../bus/subscription/tail.ts";
+import {
+  formatEventId,
+  formatPosition,
+  type Offset,
+  offsetAfterEvent,
+  offsetAt,
+  parseEventId,
+  parsePosition,
+} from "../event_id.ts";
+import { PATIENCE_MS, type PublishedPosition } from "../publisher.ts";
+import type { NatsRetainedEvents } from "../retained_events.ts";
+import { hasOtherEvent, removedGap, replacedGap, toPage } from "./gap.ts";
+import { findLatest } from "./latest.ts";
+import { StreamReplay } from "./replay.ts";
+import type { ConsumerStart, Stream, StreamState } from "./stream.ts";
+
+/** Number of events that a search for the last few reads at first, and its growth from one attempt to the next. */
+const FIRST_WINDOW = 256;
+const WINDOW_GROWTH = 4;
+
+/**
+ * A search for a time begins this many events before the place that NATS finds for it: a publisher may have dated its
+ * events later than NATS stored them. NATS sends the headers of these events in some 10 ms.
+ */
+const NEAR_EVENTS = 1000;
+
+/** Assumed maximum difference between the clocks of a publisher and the server, in milliseconds. */
+const CLOCK_TOLERANCE_MS = 2000;
+
+/** The parts of the bus that a log uses. */
+export interface NatsLogOptions {
+  readonly stream: Stream;
+  readonly tails: Tails<Offset>;
+  readonly retained: NatsRetainedEvents;
+  /** The newest event that this bus has published. A subscription with `from: "now"` begins after it. */
+  readonly published: PublishedPosition | undefined;
+}
+
+/** The log of a stream, for one subscription. */
+export class NatsLog implements Log<Offset> {
+  readonly name: string;
+  readonly tails: Tails<Offset>;
+  readonly #query: LogQuery;
+  readonly #options: NatsLogOptions;
+  readonly #stream: Stream;
+  /** The last event that was stored when the subscription began. */
+  #lastStored = 0;
+  #scans = 0;
+
+  constructor(query: LogQuery, options: NatsLogOptions) {
+    this.#query = query;
+    this.#options = options;
+    this.#stream = options.stream;
+    this.name = options.stream.connection.address;
+    this.tails = options.tails;
+  }
+
+  compare(a: Offset, b: Offset): number {
+    return a.passed - b.passed;
+  }
+
+  format(offset: Offset): Position {
+    return formatPosition(offset);
+  }
+
+  async head(): Promise<Offset> {
+    const { last } = await this.#readState();
+    return offsetAt(this.#stream.id, last);
+  }
+
+  async *scan(after: Offset, end: Offset): AsyncGenerator<Page<Offset>> {
+    const { filters, from, signal } = this.#query;
+    // A later scan follows an overflow of the tail's queue. So there were events, and it is a gap if none is left.
+    const hasMore = this.#scans++ > 0;
+    if (after.passed >= end.passed) return;
+    const last = await this.#findEnd(end.passed);
+    if (after.passed >= last) return;
+    const since = typeof from === "object" && "since" in from ? from.since : "";
+    const isWanted = (arrival: BusEvent | GapError) =>
+      arrival instanceof Error || arrival.time >= since || parseSequence(arrival) > this.#lastStored;
+    const subjects = this.#stream.subjectsOf(filters);
+    const replay = new StreamReplay(this.#stream, subjects, { after: after.passed, hasMore }, { signal });
+    for await (const batch of replay.batches(last)) {
+      const page = toPage(after, batch.arrivals.filter(isWanted), batch.isLast ? last : batch.last);
+      yield page;
+      after = page.reached;
+    }
+  }
+
+  // Where a subscription begins.
+
+  async locate(head: Offset): Promise<Start<Offset>> {
+    const { from, isLive } = this.#query;
+    const { published, retained } = this.#options;
+    const { id } = this.#stream;
+    const last = this.#lastStored = Math.max(
+      head.passed,
+      isLive && published?.streamId === id ? published.sequence : 0,
+    );
+    const now = last === head.passed ? head : offsetAt(id, last);
+    if (from === "now") return { after: now };
+    if (from === "retained") return { after: now, snapshot: { pages: retained.read(this.#query, last) } };
+    if (from === "latest") {
+      const { upTo, batches } = await findLatest(this.#stream, this.#query);
+      return { after: upTo > last ? offsetAt(id, upTo) : now, snapshot: { pages: toPages(batches) } };
+    }
+    // Events that were removed before the first stored one are no gap for this subscription.
+    if (from === "start") return { after: offsetAt(id, (await this.#readState()).first - 1) };
+    if ("after" in from) return await this.#resumeAt(parsePosition(from.after));
+    if ("since" in from) return { after: offsetAt(id, await this.#findSequenceBeforeTime(from.since, last)) };
+    return { after: from.last === 0 ? now : offsetAt(id, await this.#findSequenceBeforeLast(from.last)) };
+  }
+
+  async #resumeAt(position: Offset): Promise<Start<Offset>> {
+    const stream = this.#stream;
+    const { sequence, streamId, time, passed } = position;
+    const resume = (after: Offset, gap?: GapError) => {
+      const pages = gap === undefined ? [] : [{ entries: [{ offset: after, content: gap }], reached: after }];
+      return { after, snapshot: { before: position, pages } };
+    };
+    const state = await this.#readState();
+    const removed = state.first - 1;
+    const isOurs = streamId === stream.id;
+    if (!isOurs || sequence > state.last || (time !== undefined && await hasOtherEvent(stream, { sequence, time }))) {
+      const after = offsetAt(stream.id, isOurs ? Math.min(sequence, state.last) : removed);
+      return resume(after, replacedGap(stream, state, formatEventId(position)));
+    }
+    // Read passed events again while they are there. After a power cut, others may have their numbers.
+    if (sequence >= removed) return resume({ ...position, passed: sequence });
+    if (passed >= removed && passed <= state.last) return resume(position);
+    const gap = removedGap(stream, { after: sequence, until: removed, time: state.firstTime });
+    return resume(offsetAt(stream.id, removed), gap);
+  }
+
+  /**
+   * Returns the sequence before the last few events that match. JetStream cannot be asked for them. So this reads a
+   * growing window at the end of the stream, without payloads.
+   */
+  async #findSequenceBeforeLast(count: number): Promise<number> {
+    const { filters, matches, before } = this.#query;
+    const state = await this.#readState();
+    const last = await this.#findEnd(state.last);
+    const isCounted = ({ topic, time }: BusEvent) => matches(topic) && (before === undefined || time < before);
+    for (let window = Math.max(FIRST_WINDOW, count);; window *= WINDOW_GROWTH) {
+      const after = Math.max(state.first - 1, last - window);
+      const isAll = after === state.first - 1;
+      using replay = this.#replayHeaders({ after }, filters);
+      // The subjects may match more events than the filters do, but not fewer.
+      if (!isAll && await replay.pending() < count) continue;
+      let found: number[] = [];
+      for await (const events of replay.events(last)) {
+        for (const event of events) if (isCounted(event)) found.push(parseSequence(event));
+        if (found.length > 2 * count) found = found.slice(-count);
+      }
+      if (found.length >= count) return found[found.length - count] - 1;
+      if (isAll) return after;
+    }
+  }
+
+  /**
+   * Returns the sequence before the first event that is dated at a time or later; `last` if there is none. If the clock
+   * of a publisher is ahead, this may miss those of its events that NATS stored {@linkcode NEAR_EVENTS} events earlier.
+   */
+  async #findSequenceBeforeTime(since: string, last: number): Promise<number> {
+    using replay = this.#replayHeaders({ since });
+    const start = await replay.start();
+    for (let near = NEAR_EVENTS;; near *= 8) {
+      const after = Math.max(0, start - near);
+      const found = await this.#findSequenceBefore({ after }, last, ({ time }) => time >= since);
+      // If even the first event searched matches, earlier ones may match, too: the clock of the server is behind.
+      if (found > after || after === 0) return found;
+    }
+  }
+
+  /** Returns a sequence up to `last` after which the subscriber wants no event, because of its `until`. */
+  async #findEnd(last: number): Promise<number> {
+    const { before } = this.#query;
+    const stored = before === undefined ? Infinity : millisecondsOf(before) + PATIENCE_MS + CLOCK_TOLERANCE_MS;
+    if (stored >= Date.now()) return last;
+    return await this.#findSequenceBefore({ since: timeAt(Math.max(0, stored)) }, last, () => true);
+  }
+
+  /** Returns the sequence before the first event that passes a test; `last` if none up to there does. */
+  async #findSequenceBefore(from: ConsumerStart, last: number, test: (event: BusEvent) => boolean): Promise<number> {
+    for await (const events of this.#replayHeaders(from).events(last)) {
+      const first = events.find(test);
+      if (first !== undefined) return parseSequence(first) - 1;
+    }
+    return last;
+  }
+
+  /** A search by time reads all subjects, since NATS takes long to count the events of some. */
+  #replayHeaders(from: ConsumerStart, filters: readonly string[] = [">"]): StreamReplay {
+    const { signal } = this.#query;
+    return new StreamReplay(this.#stream, this.#stream.subjectsOf(filters), from, { headersOnly: true, signal });
+  }
+
+  #readState(): Promise<StreamState> {
+    return this.#stream.insist(() => this.#stream.info(), () => !this.#query.signal.aborted);
+  }
+}
+
+function parseSequence({ id }: BusEvent): number {
+  return parseEventId(id).sequence;
+}
+
+/** Converts selected events to pages. A subscriber that resumes after one of them gets all later events. */
+async function* toPages(
+  batches: Iterable<readonly BusEvent[]> | AsyncIterable<readonly BusEvent[]>,
+): AsyncGenerator<Page<Offset>> {
+  for await (const events of batches) {
+    const entries = events.map((content) => ({ offset: offsetAfterEvent(content), content }));
+    if (entries.length > 0) yield { entries, reached: entries[entries.length - 1].offset };
+  }
+}

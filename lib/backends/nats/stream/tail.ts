@@ -1,0 +1,227 @@
+/**
+ * Follows a stream with a push consumer. Its heartbeats say how far the server has searched for a filter. Without them,
+ * removed events of other topics would count as a gap.
+ *
+ * @see https://docs.nats.io/nats-concepts/jetstream/consumers
+ * @module
+ */
+import { BusError, type GapError } from "../../../bus/errors.ts";
+import type { BusEvent } from "../../../bus/event/event.ts";
+import type { TailListener } from "../../../bus/subscription/tail.ts";
+import { natsReason } from "../error_reason.ts";
+import { formatEventId, type Offset, offsetAt } from "../event_id.ts";
+import type { Msg, Subscription } from "../library.ts";
+import { readMessage } from "../message.ts";
+import type { ConnectionListener } from "../server_connection.ts";
+import { hasOtherEvent, insertGap, type Jump, replacedGap, toPage } from "./gap.ts";
+import type { Stream } from "./stream.ts";
+
+/** Maximum time between two messages from the server, in milliseconds. Without events it sends heartbeats. */
+const HEARTBEAT_MS = 2000;
+
+/**
+ * Follows a stream until the signal is aborted. After a reconnect or a lost message, a new consumer continues.
+ *
+ * @throws {BusError} If the stream is removed or replaced, or the server refuses a request.
+ */
+export async function followStream(
+  stream: Stream,
+  listener: TailListener<Offset>,
+  signal: AbortSignal,
+  filters: readonly string[],
+): Promise<void> {
+  const subjects = stream.subjectsOf(filters);
+  let offset: Offset | undefined;
+  while (!signal.aborted) {
+    using consumer = new PushConsumer(stream, subjects, signal);
+    try {
+      const { after, gaps } = await consumer.ask(async () => {
+        const start = await findStart(stream, offset);
+        await consumer.create(start.after.sequence);
+        return start;
+      });
+      if (offset === undefined) listener.start(after);
+      let page = toPage(after, gaps, after.passed);
+      for (;;) {
+        listener.append(page);
+        offset = page.reached;
+        const { events, jumps, searched } = await consumer.receive(offset.passed);
+        const arrivals = jumps.length === 0
+          ? events
+          : insertGap(stream, events, jumps, await consumer.ask(() => stream.info()));
+        page = toPage(offset, arrivals, searched);
+      }
+    } catch (error) {
+      if (!(error instanceof ConsumerLostError)) throw error;
+    }
+  }
+}
+
+/** Returns where the next consumer begins, and the gaps that have opened since the last one ended at an offset. */
+async function findStart(stream: Stream, offset: Offset | undefined) {
+  const state = await stream.info();
+  if (offset === undefined) return { after: offsetAt(stream.id, state.last), gaps: [] };
+  const { sequence, streamId, time } = offset;
+  if (streamId !== stream.id || state.last < sequence) {
+    throw new BusError(
+      `the stream ${JSON.stringify(stream.name)} at ${stream.connection.address} was created again, ` +
+        "and events may have been missed",
+    );
+  }
+  const isReplaced = time !== undefined && await hasOtherEvent(stream, { sequence, time });
+  const lost: GapError[] = isReplaced ? [replacedGap(stream, state, formatEventId(offset))] : [];
+  // If the server has lost its last events, it has yet to search those that replace them.
+  const after = { ...offset, time: isReplaced ? undefined : time, passed: Math.min(offset.passed, state.last) };
+  return { after, gaps: insertGap(stream, lost, [{ at: lost.length, after: after.passed, before: Infinity }], state) };
+}
+
+/** A consumer has ended, and another one can continue. */
+class ConsumerLostError extends Error {}
+
+/** The messages that a consumer has received. */
+interface Received {
+  readonly events: BusEvent[];
+  /** The places among them where the stream may have removed events. */
+  readonly jumps: Jump[];
+  /** The sequence up to which the server has searched. */
+  searched: number;
+}
+
+/** One JetStream consumer whose events the server pushes. */
+class PushConsumer implements ConnectionListener, Disposable {
+  readonly #stream: Stream;
+  readonly #subjects: readonly string[];
+  readonly #signal: AbortSignal;
+  readonly #name = `ollie-${crypto.randomUUID()}`;
+  readonly #inbox: Subscription;
+  /** The server's flow control bounds them, since it is answered only when they are read. */
+  #messages: Msg[] = [];
+  #waiter: { receive?(): void; reject(error: Error): void } | undefined;
+  #failure: Error | undefined;
+  /** Number of events that it has delivered. */
+  #delivered = 0;
+  /** Whether the server had further events for it after the last one. */
+  #hasPending = false;
+  #wasHeard = true;
+  #silenceTimer: ReturnType<typeof setInterval> | undefined;
+
+  constructor(stream: Stream, subjects: readonly string[], signal: AbortSignal) {
+    this.#stream = stream;
+    this.#subjects = subjects;
+    this.#signal = signal;
+    this.#inbox = stream.connection.nats.subscribe(`_INBOX.${this.#name}`, {
+      callback: (error, message) => {
+        if (error !== null) {
+          return this.lost(new BusError(`${stream.connection.address} does not send events: ${natsReason(error)}`));
+        }
+        this.#wasHeard = true;
+        this.#messages.push(message);
+        this.#waiter?.receive?.();
+      },
+    });
+    stream.connection.add(this);
+    signal.addEventListener("abort", this.#end);
+  }
+
+  /** Creates it on the server. */
+  async create(after: number): Promise<void> {
+    const stream = this.#stream;
+    const { num_pending } = await stream.manager.consumers.add(stream.name, {
+      ...stream.consumer({ after }, this.#subjects),
+      name: this.#name,
+      deliver_subject: `_INBOX.${this.#name}`,
+      flow_control: true,
+      idle_heartbeat: HEARTBEAT_MS * 1e6,
+    });
+    if (this.#failure !== undefined) return;
+    this.#hasPending = num_pending > 0;
+    this.#silenceTimer = setInterval(() => {
+      if (!this.#wasHeard && stream.connection.isUp) this.#end();
+      this.#wasHeard = false;
+    }, 2 * HEARTBEAT_MS);
+  }
+
+  /** Sends a request until it succeeds. Rejects at once when the consumer ends. */
+  ask<Answer>(request: () => Promise<Answer>): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      if (this.#failure !== undefined) return reject(this.#failure);
+      this.#waiter = { reject };
+      this.#stream.insist(request, () => this.#failure === undefined).then(resolve, reject);
+    });
+  }
+
+  /**
+   * Waits for messages, and reads all that have come.
+   *
+   * @param searched the sequence up to which the server has searched so far
+   */
+  async receive(searched: number): Promise<Received> {
+    if (this.#failure === undefined && this.#messages.length === 0) {
+      await new Promise<void>((receive, reject) => this.#waiter = { receive, reject });
+    }
+    if (this.#failure !== undefined) throw this.#failure;
+    const received: Received = { events: [], jumps: [], searched };
+    const messages = this.#messages;
+    this.#messages = [];
+    for (const message of messages) {
+      const read = readMessage(this.#stream, message);
+      if (read === undefined) {
+        this.#readStatus(message, received);
+        continue;
+      }
+      if (read.delivered !== ++this.#delivered) throw new ConsumerLostError();
+      this.#noteJump(received, read.sequence);
+      received.events.push(read.event);
+      received.searched = read.sequence;
+      this.#hasPending = read.pending > 0;
+    }
+    return received;
+  }
+
+  /** Handles a heartbeat, or a request for flow control. */
+  #readStatus(message: Msg, received: Received): void {
+    const { headers } = message;
+    if (headers?.code !== 100) return;
+    if (message.reply) message.respond();
+    const stalled = headers.get("Nats-Consumer-Stalled");
+    if (stalled !== "") this.#stream.connection.nats.publish(stalled);
+    const delivered = headers.get("Nats-Last-Consumer");
+    if (delivered === "") return;
+    if (Number(delivered) !== this.#delivered) throw new ConsumerLostError();
+    const searched = Number(headers.get("Nats-Last-Stream"));
+    this.#noteJump(received, searched + 1);
+    received.searched = Math.max(received.searched, searched);
+    // A server that waits for this client may have more events.
+    this.#hasPending = stalled !== "";
+  }
+
+  /** Records a jump in the sequence. If the consumer was up to date, a filter explains it: these were other topics. */
+  #noteJump({ events, jumps, searched }: Received, before: number): void {
+    const isUnexplained = this.#hasPending || this.#stream.briefSubjects(this.#subjects).length === 0;
+    if (before > searched + 1 && isUnexplained) jumps.push({ at: events.length, after: searched, before });
+  }
+
+  down(): void {}
+
+  /** The server may have restarted, and messages may be lost. */
+  up(): void {
+    this.#end();
+  }
+
+  lost(error: Error): void {
+    this.#failure ??= error;
+    this.#waiter?.reject(this.#failure);
+  }
+
+  readonly #end = () => this.lost(new ConsumerLostError());
+
+  [Symbol.dispose](): void {
+    const { connection } = this.#stream;
+    this.#end();
+    clearInterval(this.#silenceTimer);
+    this.#signal.removeEventListener("abort", this.#end);
+    connection.delete(this);
+    this.#inbox.unsubscribe();
+    if (connection.isUp) this.#stream.removeConsumer(this.#name);
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * A Redis stream as a log. An offset is the id of an entry that the stream has or once had. Any other id would count as
+ * a lost entry.
+ *
+ * @module
+ */
+import type { Position } from "../../../bus/position/position.ts";
+import type { Entry, Log, LogQuery, Page, Start } from "../../../bus/subscription/log.ts";
+import type { TailListener, Tails } from "../../../bus/subscription/tail.ts";
+import type { RedisServer } from "../redis_server.ts";
+import { BEFORE_FIRST, idAtTime, isAfterId, LAST_ID } from "./id.ts";
+import type { StreamKeys } from "./keys.ts";
+import { StreamReader } from "./reader.ts";
+import { readLatest, readRetained } from "./snapshots.ts";
+
+/** The parts of the bus that a log uses. */
+export interface RedisLogOptions {
+  readonly server: RedisServer;
+  readonly keys: StreamKeys;
+  readonly tails: Tails<string>;
+  /** The newest event that this bus has published. A subscription with `from: "now"` begins after it. */
+  readonly published: string;
+}
+
+/** The log of a stream, for one subscription. */
+export class RedisLog implements Log<string> {
+  readonly name: string;
+  readonly tails: Tails<string>;
+  readonly #query: LogQuery;
+  readonly #options: RedisLogOptions;
+  readonly #reader: StreamReader;
+  /** The id from which on the subscriber wants no events. Ids are in the order of their times. */
+  readonly #endId: string | undefined;
+  /** Whether the next scan begins with whatever is stored, so that the entries removed before it are not a gap. */
+  #beginsAnew = false;
+
+  constructor(query: LogQuery, options: RedisLogOptions) {
+    this.#query = query;
+    this.#options = options;
+    this.name = options.server.address.shown;
+    this.tails = options.tails;
+    this.#reader = new StreamReader(options.server, options.keys, query.signal);
+    this.#endId = query.before === undefined ? undefined : idAtTime(query.before);
+  }
+
+  compare(a: string, b: string): number {
+    return a === b ? 0 : isAfterId(a, b) ? 1 : -1;
+  }
+
+  format(id: string): Position {
+    return id;
+  }
+
+  async head(): Promise<string> {
+    return (await this.#reader.state()).last;
+  }
+
+  async locate(head: string): Promise<Start<string>> {
+    const { from, isLive } = this.#query;
+    if (from === "latest" || from === "retained") {
+      // A topic may get a newer event meanwhile. A live subscription delivers it later, and any other one here.
+      const read = from === "latest" ? readLatest : readRetained;
+      return { after: head, snapshot: { pages: read(this.#options, this.#query, isLive ? head : LAST_ID) } };
+    }
+    if (from === "now") {
+      const { published } = this.#options;
+      // A replica that has replaced the server may lack the event that this bus published last.
+      const isStored = isAfterId(published, head) && !isAfterId(published, await this.head());
+      return { after: isStored ? published : head };
+    }
+    if (typeof from === "object" && "after" in from) return { after: from.after };
+    this.#beginsAnew = true;
+    const { last, removed, first } = await this.#reader.state();
+    if (from !== "start") {
+      if ("last" in from && from.last === 0) return { after: last };
+      const wanted = "since" in from ? idAtTime(from.since) : await this.#findFirstOfLast(from.last);
+      const [before] = wanted === undefined ? [] : await this.#reader.readBack(wanted, 1);
+      if (before !== undefined) return { after: before.offset };
+    }
+    // Another program may have removed an entry from the middle of the stream.
+    return { after: first !== "" && isAfterId(removed, first) ? BEFORE_FIRST : removed };
+  }
+
+  /** Returns the first of the last few entries that match; `undefined` if there are fewer. */
+  async #findFirstOfLast(count: number): Promise<string | undefined> {
+    for (let found = 0, before = this.#endId;;) {
+      const entries = await this.#reader.readBack(before, Infinity);
+      if (entries.length === 0) return undefined;
+      for (const { offset, content } of entries) {
+        if (content !== undefined && this.#query.matches(content.topic) && ++found === count) return offset;
+        before = offset;
+      }
+    }
+  }
+
+  async *scan(after: string, end: string): AsyncGenerator<Page<string>> {
+    let isNew = this.#beginsAnew;
+    this.#beginsAnew = false;
+    const isBeyond = ({ offset }: Entry<string>) =>
+      isAfterId(offset, end) || (this.#endId !== undefined && !isAfterId(this.#endId, offset));
+    // An offset after the end is read, too: the server may have lost it.
+    while (after !== end) {
+      const { gap, entries, reached, isLast } = await this.#reader.read(after, { isNew });
+      if (gap !== undefined) yield { entries: [gap], reached: gap.offset };
+      if (entries.length > 0 && isBeyond(entries[entries.length - 1])) {
+        const wanted = entries.slice(0, entries.findIndex(isBeyond));
+        return yield { entries: wanted, reached: wanted.at(-1)?.offset ?? gap?.offset ?? after };
+      }
+      yield { entries, reached };
+      if (isLast) return;
+      [after, isNew] = [reached, false];
+    }
+  }
+}
+
+/**
+ * Follows a stream. Redis has no filters for streams.
+ *
+ * @param server a connection of its own, which this closes. The server answers nothing else while it waits for an entry
+ */
+export async function followStream(
+  server: RedisServer,
+  keys: StreamKeys,
+  listener: TailListener<string>,
+  signal: AbortSignal,
+): Promise<void> {
+  signal.addEventListener("abort", () => server.close());
+  const reader = new StreamReader(server, keys, signal);
+  let after = (await reader.state()).last;
+  listener.start(after);
+  while (!signal.aborted) {
+    const { gap, entries, reached } = await reader.read(after, { waits: true });
+    listener.append({ entries: gap === undefined ? entries : [gap, ...entries], reached });
+    after = reached;
+  }
+}

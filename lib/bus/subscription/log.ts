@@ -1,0 +1,106 @@
+/**
+ * What a backend that stores events supplies, so that it needs no subscription of its own: an ordered log.
+ * {@linkcode LogSubscription} does all else.
+ *
+ * @module
+ */
+import type { GapError } from "../errors.ts";
+import type { BusEvent, EventKey } from "../event/event.ts";
+import type { Position, StartPosition } from "../position/position.ts";
+import type { Tails } from "./tail.ts";
+
+/** The events that one subscription wants. */
+export interface LogQuery {
+  readonly filters: readonly string[];
+  /** Whether a topic matches one of the filters. */
+  readonly matches: (topic: string) => boolean;
+  readonly from: StartPosition;
+  /** The time from which on it wants no events, in the form of `formatTime`. */
+  readonly before: string | undefined;
+  /** Whether it continues with live events. */
+  readonly isLive: boolean;
+  /** Aborted when the subscription ends. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * A backend's events in their order of arrival, opened for one {@linkcode LogQuery}. Its methods retry while the store
+ * is away, and throw a `BusError` if that is in vain.
+ *
+ * @typeParam Offset a point between two events
+ */
+export interface Log<Offset> {
+  /** The address of the bus, for errors. */
+  readonly name: string;
+  /** The source of live events, which all subscriptions of the bus share. */
+  readonly tails: Tails<Offset>;
+
+  /** Returns a negative number if `a` is before `b`, 0 if they are the same point, and a positive number otherwise. */
+  compare(a: Offset, b: Offset): number;
+
+  /** Returns the position at which a subscriber can resume; `undefined` if this subscriber cannot. */
+  format(offset: Offset): Position | undefined;
+
+  /** Returns the offset after all events that are stored now. */
+  head(): Promise<Offset>;
+
+  /**
+   * Finds where the query's `from` begins.
+   *
+   * @param head the offset after the stored events
+   */
+  locate(head: Offset): Promise<Start<Offset>>;
+
+  /**
+   * Reads the entries between two offsets. It may return entries that the query does not want. It reports a gap for
+   * removed events, and also if the store has lost `after`. In that case it may continue at an earlier offset.
+   */
+  scan(after: Offset, end: Offset): AsyncIterable<Page<Offset>>;
+
+  /**
+   * Reads the event of an {@linkcode EventReference}, when the subscriber asks for it.
+   *
+   * @returns `"gone"` if it was removed; `"none"` if it is not an event; `"later"` if another call may succeed
+   * @throws {UnreadableEventError} If it cannot be read.
+   */
+  load?(id: string): BusEvent | "gone" | "none" | "later";
+}
+
+/** Where a subscription begins. */
+export interface Start<Offset> {
+  /** The offset after which it reads the log. */
+  readonly after: Offset;
+  /** The id of the event before that offset, if the subscriber has named one. A gap names it, too. */
+  readonly afterEventId?: string;
+  /** The events that come first, if they are not a range of the log, such as the latest event of each topic. */
+  readonly snapshot?: Snapshot<Offset>;
+}
+
+/** Selected events. An offset is `undefined` where a subscriber cannot resume. */
+export interface Snapshot<Offset> {
+  /** The offset before the first of them. */
+  readonly before?: Offset;
+  readonly pages: Iterable<Page<Offset | undefined>> | AsyncIterable<Page<Offset | undefined>>;
+}
+
+/** Consecutive entries of a log. */
+export interface Page<Offset> {
+  readonly entries: readonly Entry<Offset>[];
+  /** The offset up to which the log has been searched. */
+  readonly reached: Offset;
+}
+
+/** One item of a log. */
+export interface Entry<Offset> {
+  /** The offset after it. */
+  readonly offset: Offset;
+  /** `undefined` for something that another program has stored, and that is not an event. */
+  readonly content: BusEvent | EventReference | GapError | undefined;
+}
+
+/** An event that {@linkcode Log.load} reads, or its tombstone. Consecutive removed events are reported as one gap. */
+export interface EventReference extends EventKey {
+  /** `undefined` for a tombstone that stands for all topics. */
+  readonly topic: string | undefined;
+  readonly isRemoved: boolean;
+}

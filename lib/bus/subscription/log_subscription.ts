@@ -1,0 +1,274 @@
+/**
+ * The subscription of each backend that stores events: an offset in its {@linkcode Log}. It reads the stored events a
+ * page ahead of the subscriber, then takes the live ones from the shared tail.
+ *
+ * @module
+ */
+import { compileFilters } from "../../filter/filter.ts";
+import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { Queue } from "../../internal/async/queue.ts";
+import { RETRY_MS, sleep } from "../../internal/async/timers.ts";
+import type { SubscribeOptions } from "../bus.ts";
+import { GapError, UnreadableEventError } from "../errors.ts";
+import { BusEvent } from "../event/event.ts";
+import { withinLimit } from "../event/payload.ts";
+import type { Position } from "../position/position.ts";
+import type { EventReference, Log, LogQuery, Page, Snapshot } from "./log.ts";
+import { type Arrival, PulledSubscription } from "./subscription.ts";
+import type { QueuedEntry, TailReader } from "./tail.ts";
+
+/** Options of a {@linkcode LogSubscription}. */
+export interface LogSubscriptionOptions<Offset> {
+  /** The filters, which have been checked. */
+  readonly filters: readonly string[];
+  readonly options: SubscribeOptions;
+  /** Opens the log. If it returns no promise, the subscription begins before the caller can publish an event. */
+  open(query: LogQuery): Log<Offset> | Promise<Log<Offset>>;
+  /** Is called once when the subscription ends. */
+  onEnd(query: LogQuery): void;
+}
+
+/** The entries that have been read from the log, and that the subscriber has yet to take. */
+class StoredEntries<Offset> {
+  readonly queue = new Queue<QueuedEntry<Offset | undefined>>();
+  /** The offset after the last of them. */
+  reached: Offset | undefined;
+
+  get first(): QueuedEntry<Offset | undefined> | undefined {
+    return this.queue.first;
+  }
+
+  /** The offset after the entries that have been taken. */
+  get offset(): Offset | undefined {
+    return this.queue.first === undefined ? this.reached : this.queue.first.before;
+  }
+
+  add({ entries, reached }: Page<Offset | undefined>, matches: LogQuery["matches"]): void {
+    for (const { offset, content } of entries) {
+      const topic = content instanceof GapError ? undefined : content?.topic;
+      const isWanted = content !== undefined && (topic === undefined || matches(topic));
+      if (isWanted) this.queue.push({ before: this.reached, content });
+      this.reached = offset;
+    }
+    this.reached = reached;
+  }
+
+  shift(): void {
+    this.queue.shift();
+  }
+}
+
+/** Consecutive removed events, which are reported as one gap. */
+interface PendingGap<Offset> {
+  readonly before: Offset | undefined;
+  readonly topics: Set<string | undefined>;
+  last: EventReference;
+}
+
+/** Reads the events of a log. */
+export class LogSubscription<Offset> extends PulledSubscription {
+  readonly #query: LogQuery;
+  readonly #onEnd: (query: LogQuery) => void;
+  readonly #stop = new AbortController();
+  readonly #stored = new StoredEntries<Offset>();
+  #log: Log<Offset> | undefined;
+  #tail: TailReader<Offset> | undefined;
+  /** Where the subscriber's next entry comes from. */
+  #source: StoredEntries<Offset> | TailReader<Offset> = this.#stored;
+  /** What the read loop waits for. It is checked whenever the subscriber asks for an event. */
+  #awaited: { isMet(): boolean; resolve(): void } | undefined;
+  /** Resolves when the subscriber may take entries again: other work has its turn, or a load is retried. */
+  #pause: Promise<void> | undefined;
+  #gap: PendingGap<Offset> | undefined;
+  #lastEventId: string | undefined;
+  #isComplete = false;
+
+  constructor({ filters, options, open, onEnd }: LogSubscriptionOptions<Offset>) {
+    super(options);
+    const { from = "now", until } = options;
+    this.#onEnd = onEnd;
+    this.#query = {
+      filters,
+      matches: compileFilters(filters),
+      from,
+      before: typeof until === "object" ? until.before : undefined,
+      isLive: !this.isPast,
+      signal: this.#stop.signal,
+    };
+    if (options.signal?.aborted) return;
+    this.#read(open).catch((error) => this.#stop.signal.aborted || this.fail(error));
+  }
+
+  // The read loop.
+
+  async #read(open: LogSubscriptionOptions<Offset>["open"]): Promise<void> {
+    const { filters, isLive, signal } = this.#query;
+    const opening = open(this.#query);
+    const log = this.#log = opening instanceof Promise ? await opening : opening;
+    signal.throwIfAborted();
+    const tail = this.#tail = isLive ? log.tails.join(this, filters, log) : undefined;
+    let head = await (tail ?? log).head();
+    signal.throwIfAborted();
+    let { after, afterEventId, snapshot } = await log.locate(head);
+    signal.throwIfAborted();
+    this.#stored.reached = snapshot === undefined ? after : snapshot.before;
+    this.#lastEventId = afterEventId;
+    this.begun();
+    if (snapshot !== undefined) await this.#deliverPages(snapshot.pages);
+
+    if (tail !== undefined) {
+      do {
+        after = await this.#deliverPages(log.scan(after, tail.attach())) ?? after;
+        after = await this.#followTail(tail, after);
+      } while (!this.isPast);
+      // The tail may lack events that were published a moment before the end.
+      tail.close();
+      head = await log.head();
+    }
+    await this.#deliverPages(log.scan(after, head));
+    this.#isComplete = true;
+    this.wake();
+  }
+
+  /** Queues pages as fast as the subscriber takes them. Returns the offset after the last one. */
+  async #deliverPages(pages: Snapshot<Offset>["pages"]): Promise<Offset | undefined> {
+    const { queue } = this.#stored;
+    let reached;
+    for await (const page of pages) {
+      this.#stop.signal.throwIfAborted();
+      this.#stored.add(page, this.#query.matches);
+      reached = page.reached;
+      this.wake();
+      // The next page is read while the subscriber takes the second half of this one.
+      const half = page.entries.length / 2;
+      if (queue.size > half) await this.#waitForSubscriber(() => queue.size <= half);
+    }
+    return reached;
+  }
+
+  /** Delivers live events until the subscriber falls behind, or `until` has come. Returns the offset after them. */
+  async #followTail(tail: TailReader<Offset>, after: Offset): Promise<Offset> {
+    const { queue } = this.#stored;
+    if (queue.size > 0) await this.#waitForSubscriber(() => queue.size === 0);
+    tail.follow(after);
+    this.#source = tail;
+    await this.#waitForSubscriber(() => tail.first === undefined && (tail.state === "detached" || this.isPast));
+    tail.evict();
+    this.#source = this.#stored;
+    return this.#stored.reached = tail.offset;
+  }
+
+  /** Offers the queued entries, and resolves when a call of `next()` leaves a condition true. */
+  async #waitForSubscriber(isMet: () => boolean): Promise<void> {
+    this.#stop.signal.throwIfAborted();
+    await new Promise<void>((resolve) => {
+      this.#awaited = { isMet, resolve };
+      this.wake();
+    });
+    this.#stop.signal.throwIfAborted();
+  }
+
+  // The subscriber's side.
+
+  override get position(): Position | undefined {
+    const offset = this.#gap === undefined ? this.#source.offset : this.#gap.before;
+    return offset === undefined ? undefined : this.#log?.format(offset);
+  }
+
+  override get caughtUp(): boolean | undefined {
+    if (this.#tail === undefined) return false;
+    return this.#tail.isCaughtUp && this.#pause === undefined && super.caughtUp;
+  }
+
+  protected override get isDrained(): boolean {
+    return this.#isComplete && this.#pause === undefined;
+  }
+
+  protected take(): BusEvent | undefined {
+    if (this.#stop.signal.aborted) return undefined;
+    const arrival = this.#takeArrival();
+    if (this.#awaited?.isMet()) {
+      this.#awaited.resolve();
+      this.#awaited = undefined;
+    }
+    if (arrival instanceof Error) throw arrival;
+    if (arrival !== undefined) this.#lastEventId = arrival.id;
+    return arrival;
+  }
+
+  #takeArrival(): Arrival | undefined {
+    const source = this.#source;
+    for (let entry; this.#pause === undefined && (entry = source.first) !== undefined;) {
+      const arrival = this.#load(entry);
+      if (arrival === "later") {
+        this.#pauseUntil(sleep(RETRY_MS, this.#stop.signal));
+      } else if (arrival === undefined) {
+        source.shift();
+        if (isTurnOver()) this.#pauseUntil(yieldToEventLoop());
+      } else if (this.#gap !== undefined) {
+        // The entry stays in the queue, since the gap comes first.
+        return this.#takeGap();
+      } else {
+        source.shift();
+        return arrival;
+      }
+    }
+    const isIdle = this.#pause === undefined && (this.#isComplete || this.#tail?.state === "following");
+    return isIdle ? this.#takeGap() : undefined;
+  }
+
+  /** Returns what the subscriber gets for an entry; `undefined` to skip it. Adds a removed event to the gap. */
+  #load({ before, content }: QueuedEntry<Offset | undefined>): Arrival | "later" | undefined {
+    if (content instanceof GapError) return content;
+    if (this.#query.before !== undefined && content.time >= this.#query.before) return undefined;
+    if (content instanceof BusEvent) return withinLimit(this.#log?.name ?? "", content);
+    let loaded;
+    try {
+      loaded = content.isRemoved ? "gone" : this.#log?.load?.(content.id);
+    } catch (error) {
+      if (error instanceof UnreadableEventError) return error;
+      throw error;
+    }
+    if (loaded !== "gone") return loaded === "none" ? undefined : loaded;
+    // A subscriber without a position begins with the first event that exists.
+    if (before === undefined && this.#lastEventId === undefined) return undefined;
+    this.#gap ??= { before, last: content, topics: new Set() };
+    this.#gap.last = content;
+    this.#gap.topics.add(content.topic);
+  }
+
+  #takeGap(): GapError | undefined {
+    if (this.#gap === undefined) return undefined;
+    const { last: { id, time }, topics } = this.#gap;
+    this.#gap = undefined;
+    const known = [...topics].filter((topic) => topic !== undefined);
+    return new GapError(this.#log?.name ?? "", {
+      after: this.#lastEventId,
+      until: { id, time },
+      topics: known.length === topics.size ? known : undefined,
+    });
+  }
+
+  #pauseUntil(promise: Promise<void>): void {
+    this.#pause = promise.then(() => {
+      this.#pause = undefined;
+      this.wake();
+    });
+  }
+
+  /** Ends the subscription with an error at once. Its position stays before the events that it drops. */
+  override fail(error: unknown): void {
+    this.release();
+    super.fail(error);
+  }
+
+  protected release(): void {
+    if (this.#stop.signal.aborted) return;
+    this.#stop.abort();
+    this.#tail?.close();
+    this.#stored.reached = this.#stored.offset;
+    this.#stored.queue.clear();
+    this.#awaited?.resolve();
+    this.#onEnd(this.#query);
+  }
+}
