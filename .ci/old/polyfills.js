@@ -8,6 +8,15 @@ Deno.FsFile.prototype.tryLockSync = function (exclusive) {
   return true;
 };
 
+// Its SQLite blocks the event loop for 5 s while it waits for a lock.
+const sqlite = process.getBuiltinModule("node:sqlite");
+sqlite.DatabaseSync = class extends sqlite.DatabaseSync {
+  constructor(location, options) {
+    super(location, options);
+    this.exec("PRAGMA busy_timeout = 0");
+  }
+};
+
 // That base refuses a Unix socket among the network permissions of a worker.
 globalThis.Worker = class extends Worker {
   constructor(module, options) {

@@ -47,8 +47,6 @@ export class Sqlite {
     const sqlite = globalThis.process?.getBuiltinModule?.("node:sqlite");
     if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
     this.#connection = new sqlite.DatabaseSync(location, { readOnly });
-    // Some versions of Deno would block the event loop while they wait for a lock.
-    this.exec("PRAGMA busy_timeout = 0");
   }
 
   /** The file that was opened. SQLite follows links, but reads and writes nothing before the first query. */

@@ -275,12 +275,10 @@ function nodeBeside({ server }: Greeted, { host, port }: { readonly host: unknow
 }
 
 /** Returns the options of `node:tls` that add certificates to the trusted ones. */
-function trusting(ca: string | undefined): Pick<ConnectionOptions, "ca" | "secureContext"> {
+function trusting(ca: string | undefined): Pick<ConnectionOptions, "secureContext"> {
   if (ca === undefined) return {};
   // The option `ca` replaces the trusted certificates, and to list these takes a permission.
   const secureContext = createSecureContext();
-  // In Deno 2.4, a context lacks this method, and the option adds to them.
-  if (secureContext.context?.addCACert === undefined) return { ca };
   secureContext.context.addCACert(ca);
   return { secureContext };
 }

@@ -33,9 +33,6 @@ import { BusError } from "../errors.ts";
 
 const HEADER = "ollie cursor 2";
 
-/** Matches the first line of a cursor in any format. */
-const ANY_HEADER = /^ollie cursor \d+$/;
-
 /** The file is replaced when the appended lines outnumber the old ones by more than this. */
 const SPARE_LINES = 1000;
 
@@ -112,9 +109,7 @@ export class CursorFile implements Cursor {
     const lines = text.split("\n");
     // A line without its newline is incomplete.
     lines.pop();
-    const header = lines.shift() ?? "";
-    if (!ANY_HEADER.test(header)) throw new Error(`it is damaged: it does not begin with "${HEADER}"; ${REMEDY}`);
-    if (header !== HEADER) throw new Error(`another version of Ollie wrote it; ${REMEDY}`);
+    if (lines.shift() !== HEADER) throw new Error(`it is damaged: it does not begin with "${HEADER}"; ${REMEDY}`);
     for (const line of lines) {
       const record = this.#parse(line);
       if (record === undefined) break;

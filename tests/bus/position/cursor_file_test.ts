@@ -60,7 +60,8 @@ Deno.test("a cursor refuses a file of another format, and names the remedy", asy
   const path = `${directory.path}/cursor`;
   Deno.writeTextFileSync(path, 'ollie cursor 1\n5d41402a {"after":null,"time":""}\n');
   await assert.rejects(CursorFile.open(path), {
-    message: `cannot use the cursor ${path}: another version of Ollie wrote it; remove it to start again`,
+    message: `cannot use the cursor ${path}: it is damaged: it does not begin with "ollie cursor 2"; ` +
+      "remove it to start again",
   });
 });
 
@@ -136,7 +137,7 @@ Deno.test("a cursor uses no record with a changed byte", async () => {
     Deno.writeFileSync(path, good.with(at, good[at] ^ 1));
     const records = good.subarray(0, at).filter((byte) => byte === 10).length - 1;
     if (records < 1) {
-      await assert.rejects(CursorFile.open(path), /is damaged|another version/, `byte ${at}`);
+      await assert.rejects(CursorFile.open(path), /is damaged/, `byte ${at}`);
     } else {
       using cursor = await CursorFile.open(path);
       assert.deepEqual(cursor.state.compact(), [START, event(1), event(2)].slice(0, records), `byte ${at}`);

@@ -91,7 +91,7 @@ Deno.test("a cursor that is in use or cannot be read fails the subscription", as
   await assert.rejects(third.next(), /^BusError: cannot read the cursor from its store: /);
   store.text = '[{"after":null,"time":""}]';
   await using fourth = bus.subscribe("n", { cursor: store });
-  await assert.rejects(fourth.next(), /another version of Ollie wrote it; empty the store to start again$/);
+  await assert.rejects(fourth.next(), /another program wrote it; empty the store to start again$/);
 });
 
 Deno.test("a subscription refuses a new cursor that begins with the last events, and names the remedy", async () => {

@@ -14,11 +14,11 @@ import { proxyFor } from "../../../internal/network/proxy.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 
-/** What a hub answers to `GET /access`. The server may not be a hub, so any member can be missing. */
+/** What a hub answers to `GET /access`. */
 interface HubAccess {
   readonly name: string | undefined;
-  readonly version: string | undefined;
-  readonly time: string | undefined;
+  readonly version: string;
+  readonly time: string;
 }
 
 /**
@@ -66,7 +66,7 @@ export async function checkHub(address: string, open: () => Promise<Bus>, ca?: s
     checkHubClock(access, askedAt),
     access.version === VERSION ? ok("version", `the hub has version ${VERSION}, as this program`) : note(
       "version",
-      `the hub has version ${access.version ?? "0.1.0 or older"}, this program ${VERSION}`,
+      `the hub has version ${access.version}, this program ${VERSION}`,
       "update the older one",
     ),
   ];
@@ -90,7 +90,8 @@ function parseAccess(text: string): HubAccess | undefined {
     if (typeof access !== "object" || access === null || !("subscribe" in access)) return undefined;
     const members: Readonly<Record<string, unknown>> = { ...access };
     const textOf = (name: string) => typeof members[name] === "string" ? members[name] : undefined;
-    return { name: textOf("name"), version: textOf("version"), time: textOf("time") };
+    const [name, version, time] = ["name", "version", "time"].map(textOf);
+    return version === undefined || time === undefined ? undefined : { name, version, time };
   } catch {
     return undefined;
   }
@@ -109,7 +110,7 @@ async function checkIdentity(address: string, open: () => Promise<Bus>, remedy: 
 
 /** @param now the time on this machine when the hub read its clock, in milliseconds since 1970 */
 function checkHubClock({ time }: HubAccess, now: number): Finding {
-  const ahead = time === undefined ? 0 : Date.parse(time) - now;
+  const ahead = Date.parse(time) - now;
   if (Math.abs(ahead) <= CLOCK_TOLERANCE_MS) return ok("clock", "the clocks of the hub and of this machine agree");
   const seconds = (Math.abs(ahead) / 1000).toFixed(1);
   return problem(
