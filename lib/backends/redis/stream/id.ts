@@ -33,11 +33,6 @@ const HYPHEN = 45;
 /** Number of nanoseconds in a millisecond. */
 const NANOSECONDS = 1_000_000;
 
-/** Whether a text is an id as Redis writes it: two numbers of 64 bits, without leading zeros. */
-export function isEventId(text: string): boolean {
-  return ID.test(text) && text.split("-").every((part) => `${BigInt(part)}` === part && BigInt(part) <= MAX_NUMBER);
-}
-
 /**
  * Checks an id.
  *
