@@ -77,21 +77,22 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
   const sync = parseSync(values, pathOfBus(to));
   const [fromOptions, toOptions] = await readLinkOptions(from, to, given);
+  const stop = new AbortController();
+  const signalled = firstSignal().then((signal) => stop.abort(signal));
+  const exitStatus = () => stop.signal.reason === "SIGINT" ? INTERRUPTED : 0;
+  // To open a bus on NATS waits for its server.
+  const opening = Promise.all([openBus(from, fromOptions), openBus(to, { ...toOptions, sync })]);
+  const buses = await Promise.race([opening, signalled]);
+  if (buses === undefined) return exitStatus();
   const path = pathOfBus(from);
-  const source = {
-    bus: await openBus(from, fromOptions),
-    name: from,
-    ...path === undefined ? {} : { exists: () => mayExist(path) },
-  };
-  const target = { bus: await openBus(to, { ...toOptions, sync }), name: to };
+  const source = { bus: buses[0], name: from, ...path === undefined ? {} : { exists: () => mayExist(path) } };
+  const target = { bus: buses[1], name: to };
   keepPermissions(
     ...permissionsFor(await findBackend(from).access(from)),
     ...permissionsFor(await findBackend(to).access(to)),
     ...values.cursor === undefined ? [] : ["read", "write"] as const,
   );
 
-  const stop = new AbortController();
-  firstSignal().then((signal) => stop.abort(signal));
   await using running = await link(source, target, {
     filter,
     cursor: values.cursor,
@@ -104,7 +105,7 @@ export async function run(args: readonly string[]): Promise<number> {
     if (target.bus.noStream !== undefined) logLine("ollie link", target.bus.noStream);
   }
   await running.finished;
-  return stop.signal.reason === "SIGINT" ? INTERRUPTED : 0;
+  return exitStatus();
 }
 
 /** Whether a directory has a bus, or may have one. */

@@ -66,7 +66,10 @@ export async function printEvents(
   const pace = values.speed === undefined ? undefined : await loadPace(values.speed);
   const reportReady = values["ready-fd"] === undefined ? () => {} : await loadReady(values["ready-fd"]);
   const leaving = readerGone();
-  const found = await findBus(address, given, { isOneShot: isStored && timeout === undefined });
+  const timeUp = timeout === undefined ? new Promise<never>(() => {}) : abortAfter(timeout, stop);
+  // To open a bus on NATS waits for its server.
+  const found = await Promise.race([findBus(address, given, { isOneShot: isStored && timeout === undefined }), timeUp]);
+  if (typeof found === "number") return found;
   const { path } = found;
   const writer = await eventWriter(output, { ...values, path });
   const bar = new ProgressBar();
@@ -76,7 +79,6 @@ export async function printEvents(
   keepPermissions(...found.permissions, ...values.cursor === undefined ? [] : ["read", "write"] as const);
   if (path !== undefined && isStored) requireBus(path);
 
-  const timeUp = timeout === undefined ? new Promise<never>(() => {}) : abortAfter(timeout, stop);
   let complete = true;
   const onMissing = (error: BusError) => {
     logLine(who, error.message);

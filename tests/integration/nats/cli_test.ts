@@ -347,3 +347,9 @@ testOnNats("wrong options for NATS are refused before anything is done", {}, asy
     /cannot replay events: .* keeps no events, since the server has no JetStream/,
   );
 });
+
+Deno.test("ollie sub --timeout exits with 124 when the server does not answer the search for a stream", async () => {
+  using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const { code, stderr } = await ollie(["sub", "-W", "100ms", `nats://127.0.0.1:${silent.addr.port}/app`]);
+  assert.deepEqual([code, stderr], [124, ""]);
+});
