@@ -75,7 +75,7 @@ interface WithoutStream {
  * recognizes such an event; without a stream, subscribers may receive it twice. Publishing fails after two minutes, or
  * after the time for which the stream recognizes events.
  *
- * With a stream, a subscription resumes when NATS is back, and a slow one takes the memory of a batch or two. Without
+ * With a stream, a subscription resumes when NATS is back, and a slow one loses nothing. Without
  * one, a subscription loses the events that are published while NATS is away, and reports a gap. A slow one ends with a
  * `SlowConsumerError`.
  *

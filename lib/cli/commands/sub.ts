@@ -20,7 +20,7 @@ export const options = {
   historic: { short: "H", help: "begin with the stored events (default: for a directory)" },
   new: { short: "n", help: "print only new events (default: for all other buses)" },
   latest: { help: "begin with the last event of each topic" },
-  retained: { help: "print the retained event of each topic, and exit; see ollie pub --retain" },
+  retained: { help: "begin with the retained event of each topic; see ollie pub --retain" },
   last: { value: "N", help: "begin with the last N events" },
   since: {
     value: "TIME",

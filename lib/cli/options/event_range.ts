@@ -54,7 +54,8 @@ export function parseRange(options: RangeOptions): EventRange {
     refuse(`--since ${since}`, `--until ${until}`, "the period ends before it begins; swap them");
   }
   const isPeriod = latest || last !== undefined || since !== undefined;
-  const isAll = options.all || retained || (isPeriod && !monitor && options.count === undefined && end === undefined);
+  const isAll = options.all ||
+    (!monitor && (retained || (isPeriod && options.count === undefined && end === undefined)));
   const count = options.count !== undefined
     ? parseCount(options.count, "--count")
     : monitor || isAll || end !== undefined
@@ -64,18 +65,15 @@ export function parseRange(options: RangeOptions): EventRange {
   const isStored = isAll || isPast;
 
   if (options.all && monitor) refuse("--all", "--monitor", "--all exits after the stored events");
-  if (retained && (monitor || until !== undefined || cursor !== undefined)) {
-    const other = monitor ? "--monitor" : until !== undefined ? "--until" : "--cursor";
-    refuse("--retained", other, "--retained prints the events that are retained now, and exits");
-  }
   if (options.new && isStored && cursor === undefined) {
     refuse("--new", options.all ? "--all" : "an --until in the past", "--new leaves out the stored events");
   }
-  if (cursor !== undefined && (latest || last !== undefined)) {
-    refuse(latest ? "--latest" : "--last", "--cursor", "a cursor resumes after the events that have been printed");
+  const state = latest ? "--latest" : retained ? "--retained" : undefined;
+  if (cursor !== undefined && (state !== undefined || last !== undefined)) {
+    refuse(state ?? "--last", "--cursor", "a cursor resumes after the events that have been printed");
   }
-  if (latest && end !== undefined) {
-    refuse("--latest", "--until", "--latest prints the last events that there are now");
+  if (state !== undefined && end !== undefined) {
+    refuse(state, "--until", `${state} prints the last events that there are now`);
   }
   if (speed !== undefined && options.new) refuse("--speed", "--new", "--speed replays stored events");
   if (speed !== undefined && count === 1) {

@@ -5,6 +5,7 @@ import type { Subscription } from "../../../lib/bus/bus.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { countListings, make, nameAt } from "./bus_files.ts";
+import { gap, resumeAt, told, toldFrom } from "./reported_gaps.ts";
 
 const [red, blue, newRed, newBlue] = ["red", "blue", "red", "blue"].map((topic, i) => nameAt(i * 1000, topic));
 
@@ -78,4 +79,17 @@ Deno.test("when the last event of a topic is removed, a running bus returns the 
   assert.deepEqual(await latestOf(bus), [blue]);
   await using live = bus.subscribe(">", { from: "latest" });
   assert.deepEqual(await idsOf(live, 1), [blue]);
+});
+
+Deno.test("a subscriber that resumes among the latest events gets a gap for one that was removed meanwhile", async () => {
+  const green = nameAt(5000, "green");
+  using directory = await busWith([red, blue, newRed, newBlue, green]);
+  await using bus = new DirectoryBus(directory.path);
+  await using events = bus.subscribe(">", { from: "latest", resumable: true });
+  assert.deepEqual(await told(events, 1), [newRed]);
+  const from = resumeAt(events);
+  await prune(directory.path, { keep: 2 });
+  assert.deepEqual(await toldFrom(bus, from, ">"), [newBlue, green]);
+  await prune(directory.path, { keep: 1 });
+  assert.deepEqual(await toldFrom(bus, from, ">"), [gap(undefined, newBlue), green]);
 });

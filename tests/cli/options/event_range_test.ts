@@ -35,6 +35,7 @@ Deno.test("parseRange returns where the events start and end, how many there are
     [{ all: true, new: true, cursor: "f" }, "now", "now", Infinity, true],
     [{ latest: true }, "latest", "now", Infinity, true],
     [{ retained: true }, "retained", "now", Infinity, true],
+    [{ retained: true, monitor: true }, "retained", undefined, Infinity, false],
     [{ latest: true, monitor: true }, "latest", undefined, Infinity, false],
     [{ last: "2" }, { last: 2 }, "now", Infinity, true],
     [{ last: "2", count: "3" }, { last: 2 }, undefined, 3, false],
@@ -63,8 +64,8 @@ Deno.test("contradictory options are refused with the reason", () => {
     [{ historic: true, new: true }, "--historic and --new do not go together: events have one start"],
     [{ last: "2", since: PAST }, "--last and --since do not go together: events have one start"],
     [
-      { retained: true, monitor: true },
-      "--retained and --monitor do not go together: --retained prints the events that are retained now, and exits",
+      { retained: true, until: "now" },
+      "--retained and --until do not go together: --retained prints the last events that there are now",
     ],
     [{ latest: true, after: "7" }, "--latest and --after do not go together: events have one start"],
     [

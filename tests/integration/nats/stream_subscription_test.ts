@@ -51,3 +51,17 @@ for (const from of ["start", "latest"] as const) {
     },
   );
 }
+
+testOnNats("a subscriber gets a retained event whose copy is still on its way", STREAM, async (bus, server) => {
+  await bus.publish("lamp", "old", { headers: { retain: "true" } });
+  // A publisher stores the event first, and its copy a moment later.
+  const other = await server.connect();
+  const marked = headers();
+  marked.set("retain", "true");
+  await other.request("ollie.lamp", "new", { headers: marked, timeout: 10_000 });
+  await other.close();
+  await using events = bus.subscribe("lamp", { ...REJECT, from: "retained" });
+  await events.ready;
+  await bus.publish("lamp", "live");
+  assert.deepEqual(await textsOf(events, 2), ["new", "live"]);
+});
