@@ -52,7 +52,7 @@ export interface ServedNinep extends AsyncDisposable {
 
 /**
  * Serves a bus over 9P2000, 9P2000.u and 9P2000.L, as `ollie serve9p` does. The files are `event`, `event.json`,
- * `pub`, `pub.json`, `stats`, `id`, `groups` and `error`, and those in `topics/`, `log/` and `work/`.
+ * `pub`, `pub.json`, `stats`, `id` and `error`, and those in `topics/`, `log/` and `work/`.
  *
  * 9P has no authentication here: every client that can connect can read and publish.
  *

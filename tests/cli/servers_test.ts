@@ -22,16 +22,20 @@ for (const kind of ["a directory", "mem:"]) {
       await run(subcommand === "hub" ? address.replace("http", "ws") : address);
     });
 
-  for (const subcommand of ["hub", "serve9p"] as const) {
-    test(subcommand, "passes a request to ollie sub and ollie work, and the reply back", async (address) => {
-      await using sub = await Running.sub("-m", "-e", "echo", "-f", "text", address);
-      await using worker = new Running([...OLLIE, "work", "-g", "g", "-e", "echo", "--reply", address, "--", "cat"]);
-      assert.match(await worker.stderr.next() ?? "", /working on/);
-      assert.equal(await succeed("request", "-d", "red", address, "echo"), "red");
-      assert.equal(await sub.stdout.next(), "echo red");
-      assert.match(await succeed("jobs", address), /^g\t/);
-    });
-  }
+  test("hub", "passes a request to ollie sub and ollie work, and the reply back", async (address) => {
+    await using sub = await Running.sub("-m", "-e", "echo", "-f", "text", address);
+    await using worker = new Running([...OLLIE, "work", "-g", "g", "-e", "echo", "--reply", address, "--", "cat"]);
+    assert.match(await worker.stderr.next() ?? "", /working on/);
+    assert.equal(await succeed("request", "-d", "red", address, "echo"), "red");
+    assert.equal(await sub.stdout.next(), "echo red");
+    assert.match(await succeed("jobs", address), /^g\t/);
+  });
+
+  test("serve9p", "passes an event to ollie sub", async (address) => {
+    await using sub = await Running.sub("-m", "-e", "echo", "-f", "text", address);
+    await succeed("pub", "-d", "red", address, "echo");
+    assert.equal(await sub.stdout.next(), "echo red");
+  });
 
   test("mqtt", "passes a message to a subscriber", async (address) => {
     await using client = await TestClient.connect(address);

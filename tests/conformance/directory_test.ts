@@ -22,6 +22,8 @@ for (const backend of [directory, hubOn(directory), ninepOn(directory)]) {
   testEvents(backend);
   testPeriods(backend);
   testRetained(backend);
+}
+for (const backend of [directory, hubOn(directory)]) {
   testWork(backend);
   testOrderedWork(backend);
 }

@@ -22,6 +22,8 @@ const iroh: Backend = {
 for (const backend of [memory, hubOn(memory), ninepOn(memory), iroh]) {
   testEvents(backend);
   testRetained(backend);
+}
+for (const backend of [memory, hubOn(memory), iroh]) {
   testWork(backend);
   testOrderedWork(backend);
 }

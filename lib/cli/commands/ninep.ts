@@ -156,8 +156,9 @@ export async function run(args: readonly string[]): Promise<number> {
     if (error instanceof DOMException && error.name === "AbortError") return INTERRUPTED;
     // The reader has closed the pipe, as `head` does.
     if (error instanceof Deno.errors.BrokenPipe) return 0;
-    if (error instanceof NinepError) throw new BusError(`${path}: ${error.message}`, { cause: error });
-    throw error;
+    if (!(error instanceof NinepError)) throw error;
+    const remedy = path === "groups" ? "; to manage work groups, use ollie jobs with the directory or a hub" : "";
+    throw new BusError(`${path}: ${error.message}${remedy}`, { cause: error });
   }
 }
 

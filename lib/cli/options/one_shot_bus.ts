@@ -10,8 +10,6 @@ import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } f
 import { BusError } from "../../bus/errors.ts";
 import { timeAt } from "../../bus/event/time.ts";
 import { trySubscribe } from "../../bus/subscription/trial.ts";
-import type { WorkGroups } from "../../bus/work.ts";
-import { findBackend } from "../../backends/registry.ts";
 import { ANSWER_TIMEOUT_MS, awaitAnswer, isTimeout, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
 
 /** A payload gets the timeout once more for each so many bytes, since a slow network takes long to send them. */
@@ -37,8 +35,7 @@ export class OneShotBus extends AbstractBus {
     this.#bus = bus;
     this.#address = withoutSecrets(address);
     this.later = bus.later;
-    // The other backends limit each of the requests that one call may take.
-    this.groups = bus.groups && findBackend(address).name === "9p" ? this.#limitGroups(bus.groups) : bus.groups;
+    this.groups = bus.groups;
   }
 
   get noStream(): string | undefined {
@@ -108,14 +105,6 @@ export class OneShotBus extends AbstractBus {
       [Symbol.asyncDispose]: () => this.#unlessSilent(events.return()),
     };
     return subscription;
-  }
-
-  /** Each member of the groups is a method that returns a promise. */
-  #limitGroups(groups: WorkGroups): WorkGroups {
-    return new Proxy(groups, {
-      get: (target, name) => (...args: unknown[]) =>
-        this.#limit("use the work groups of", Reflect.get(target, name).apply(target, args)),
-    });
   }
 
   /** Whether the server answers a question for stored events on another connection. */

@@ -1,6 +1,6 @@
 /**
- * A bus at a 9P server. It uses these files of an {@linkcode EventTree}: `groups`, `id`, `event.json`, `pub.json` and
- * `work/GROUP.json`. The files in JSON keep each byte of a payload.
+ * A bus at a 9P server. It uses these files of an {@linkcode EventTree}: `id`, `event.json` and `pub.json`. The
+ * files in JSON keep each byte of a payload.
  *
  * @module
  */
@@ -11,7 +11,6 @@ import { recurrenceOf } from "../../bus/recurrence.ts";
 import { BusError, RefusedEventError, UnreadableEventError } from "../../bus/errors.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { isIdentity } from "../../bus/identity.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { parseNinepAddress } from "../address.ts";
@@ -19,11 +18,9 @@ import type { NinepClient, RemoteFile } from "./client.ts";
 import { NinepError, SERVER_ENDING } from "../protocol/error.ts";
 import { parseGap, REFUSED, UNREADABLE } from "../protocol/bus_error.ts";
 import { Connections, type NinepConnection } from "./connections.ts";
-import { NinepGroups } from "./groups.ts";
 import { recordOf } from "./record.ts";
 import { NinepSubscription } from "./subscription.ts";
 import { isOption } from "../protocol/request.ts";
-import { NinepWorker } from "./worker.ts";
 
 /**
  * Number of reads of a subscription that wait at the server, so that it can send the next events at once. A connection
@@ -69,11 +66,8 @@ const utf8 = new TextEncoder();
 export class NinepBus extends AbstractBus {
   readonly #address: string;
   readonly #subscriptions = new Set<NinepSubscription>();
-  readonly #workers = new Set<Jobs>();
   readonly #closed = new AbortController();
   readonly #connections: Connections;
-  /** The work groups of the server's bus. */
-  readonly groups: WorkGroups;
   /** Resolves when the server has answered for all earlier events. */
   #publishing: Promise<unknown> = Promise.resolve();
   /** Bytes of the events that wait for that. */
@@ -90,7 +84,6 @@ export class NinepBus extends AbstractBus {
     parseNinepAddress(address);
     this.#address = address;
     this.#connections = new Connections(address, this.#closed.signal);
-    this.groups = new NinepGroups(address, (action) => this.#retried(action));
   }
 
   /**
@@ -157,23 +150,12 @@ export class NinepBus extends AbstractBus {
     return subscription;
   }
 
-  /**
-   * Adds a worker to a work group. If the connection closes, the server gives back the jobs of the worker. Once the
-   * server is back, the worker continues.
-   */
-  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    const { jobs } = new NinepWorker({
-      group,
-      filters,
-      options,
-      address: this.#address,
-      connections: this.#connections,
-      retried: (action) => this.#retried(action),
-      asBusError: (error) => this.#asBusError(error),
-      release: () => this.#workers.delete(jobs),
-    });
-    this.#workers.add(jobs);
-    return jobs;
+  /** Refuses a worker. Over 9P, a program takes jobs from the files in `work/`. */
+  protected override workOn(group: string): never {
+    throw new BusError(
+      `cannot work on the group ${group}: ${this.#address} is a 9P server; use the directory or a hub, ` +
+        `or read the jobs from its file work/${group}`,
+    );
   }
 
   /**
@@ -191,9 +173,8 @@ export class NinepBus extends AbstractBus {
     });
   }
 
-  /** Cancels all subscriptions and workers, and closes the connection. */
+  /** Cancels all subscriptions, and closes the connection. */
   protected override async closeBackend(): Promise<void> {
-    await Promise.all(Array.from(this.#workers, (jobs) => jobs.return()));
     this.#closed.abort(new BusError(`the bus at ${this.#address} was closed`));
     for (const subscription of this.#subscriptions) subscription.end();
     await this.#connections.close();

@@ -1,5 +1,5 @@
 /**
- * The lines of JSON that a 9P server sends from `event.json`, `pub.json` and `work/GROUP.json`.
+ * The lines of JSON that a 9P server sends from `event.json` and `pub.json`.
  *
  * @module
  */
@@ -18,7 +18,6 @@ interface OtherMembers {
   readonly headers?: unknown;
   readonly original_time?: unknown;
   readonly position?: unknown;
-  readonly attempt?: unknown;
 }
 
 /**
@@ -80,23 +79,6 @@ export function positionIn(line: Uint8Array, address: string): Position | undefi
   throw new BusError(`${address} sent a line that is not a position: it is not a bus of Ollie`);
 }
 
-/**
- * Parses a line of `work/GROUP.json` that was requested with `payload=base64`.
- *
- * @param line JSON
- * @param address the server, for errors
- * @returns the event, and the number of the attempt
- * @throws {BusError} If it is not a job.
- */
-export function jobIn(line: Uint8Array, address: string): { readonly event: BusEvent; readonly attempt: number } {
-  const record = recordOf(line, EVENT_KEYS, address);
-  const { attempt } = record;
-  if (typeof attempt !== "number") {
-    throw new BusError(`${address} sent a job without "attempt": it is not a bus of Ollie`);
-  }
-  return { event: eventOf(record, address), attempt };
-}
-
 function eventOf(record: ReturnType<typeof recordOf<typeof EVENT_KEYS[number]>>, address: string): BusEvent {
   const { id, time, original_time, topic, via, headers } = record;
   return new BusEvent({
@@ -115,7 +97,7 @@ function eventOf(record: ReturnType<typeof recordOf<typeof EVENT_KEYS[number]>>,
  *
  * @throws {BusError} If it is not base64.
  */
-export function payloadOf(text: string, address: string): Uint8Array {
+function payloadOf(text: string, address: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text);
   } catch (error) {

@@ -228,7 +228,7 @@ function wordsUntil(until: SubscribeOptions["until"]): string[] {
  *
  * @throws {BusError} If the server would take it in parts.
  */
-export async function ask(file: RemoteFile, request: string): Promise<void> {
+async function ask(file: RemoteFile, request: string): Promise<void> {
   const bytes = utf8.encode(request);
   if (bytes.length > file.iounit) {
     throw new BusError(`the filters are ${bytes.length} bytes long: this server takes ${file.iounit}`);

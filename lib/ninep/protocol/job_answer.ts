@@ -15,7 +15,6 @@ const LOG = /^log(?:\+(\d{1,15}))? (.*)$/s;
  */
 const RETRY = /^(?:(\d{1,13}|-)(?!\S)\s*)?(.*)$/s;
 const RELEASE = /^(?:(\d{1,13})(?:\s+(.*))?)?$/s;
-const MAX_DELAY_MS = 1e13 - 1;
 
 /**
  * Parses an answer.
@@ -47,31 +46,6 @@ export function parseAnswer(text: string): JobAction | undefined {
       if (rest !== "") throw invalid(`${type} takes no value, but has ${JSON.stringify(rest)}`);
       return { type };
   }
-}
-
-/**
- * Formats an answer so that {@linkcode parseAnswer} reads the same.
- *
- * @param answer any answer
- */
-export function formatAnswer(answer: JobAction): string {
-  switch (answer.type) {
-    case "done":
-    case "extend":
-      return answer.type;
-    case "retry":
-      return `retry ${answer.delayMs === undefined ? "-" : millisecondsOf(answer.delayMs)} ${answer.reason ?? ""}`;
-    case "fail":
-      return `fail ${answer.reason ?? ""}`;
-    case "release":
-      return `release ${millisecondsOf(answer.delayMs ?? 0)} ${answer.reason ?? ""}`;
-    case "log":
-      return `log+${answer.skipped} ${answer.text}`;
-  }
-}
-
-function millisecondsOf(delayMs: number): number {
-  return Math.min(MAX_DELAY_MS, Math.max(0, Math.ceil(delayMs)));
 }
 
 function invalid(message: string): NinepError {

@@ -27,8 +27,6 @@ const RATE = /^([1-9]\d{0,12})\/([1-9]\d{0,12})$/;
 const NUMBER = /^\d{1,13}$/;
 const OPTIONS = "retries=N, backoff=MS..MS, order=topic, from=now, worker=NAME, grace=MS, sync=no, rate=N/MS, " +
   "limit=N, announce=yes, history=N or payload=base64";
-/** The largest number that a request has. It stands for no limit. */
-const MOST = 1e13 - 1;
 
 /**
  * Parses a request: `[FILTER...] [OPTION=VALUE...]`.
@@ -90,38 +88,7 @@ function optionIn(word: string, name: string, value: string): WorkOptions {
   throw new NinepError(`${word} is not an option: write ${OPTIONS}`, Errno.EINVAL);
 }
 
-/**
- * Formats the request of a worker that needs each byte of the payloads.
- *
- * @param filters of the group
- * @param options of the worker
- */
-export function formatWorkRequest(
-  filters: readonly string[] | undefined,
-  { retries, backoffMs, order, from, worker, graceMs, sync, rate, limit, announce, history }: WorkOptions,
-): string {
-  const words = (filters ?? []).map((filter) => JSON.stringify(filter));
-  if (retries !== undefined) words.push(`retries=${numberOf(retries)}`);
-  if (backoffMs !== undefined) words.push(`backoff=${backoffMs.map(numberOf).join("..")}`);
-  if (order !== undefined) words.push(`order=${order}`);
-  if (from !== undefined) words.push(`from=${from}`);
-  if (worker !== undefined) words.push(`worker=${JSON.stringify(worker)}`);
-  if (graceMs !== undefined) words.push(`grace=${numberOf(graceMs)}`);
-  if (sync !== undefined) words.push(`sync=${sync ? "yes" : "no"}`);
-  if (rate !== undefined) {
-    words.push(`rate=${rate === null ? "none" : [rate.jobs, rate.periodMs].map(numberOf).join("/")}`);
-  }
-  if (limit !== undefined) words.push(`limit=${limit === null ? "none" : numberOf(limit)}`);
-  if (announce !== undefined) words.push(`announce=${announce ? "yes" : "no"}`);
-  if (history !== undefined) words.push(`history=${numberOf(history)}`);
-  return [...words, "payload=base64"].join(" ");
-}
-
-function numberOf(value: number): number {
-  return Math.min(MOST, Math.max(0, Math.ceil(value)));
-}
-
-// The words that a client writes into `groups` and the files in `work`. White space separates them. A word with white
+// The words that a client writes into the files in `work`. White space separates them. A word with white
 // space, or one that would have another meaning, is written as a JSON string.
 
 const WORDS = /(?:[a-z]+=)?"(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;

@@ -74,7 +74,7 @@ export class ContentReads {
 }
 
 /**
- * The content of a file that each write replaces: `groups`, and the files in `work`. In a mount, reads and writes move
+ * The content of a file in `work`, which each answer replaces. In a mount, reads and writes move
  * the same offset. So the offset of the first read stands for the start of the content. From there on, a client reads
  * it as an ordinary file, in any pieces and more than once.
  */

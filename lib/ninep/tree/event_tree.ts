@@ -11,7 +11,6 @@
  * | `id` | r | the bus's identity, on a line |
  * | `topics/` | r | the last payload of each topic |
  * | `log/` | r | the stored events, by day |
- * | `groups` | rw | the work groups, and commands for their jobs |
  * | `work/` | rw | a file for each work group: one job at a time |
  * | `error` | r | the reason of the connection's last error, which a mount cannot show |
  *
@@ -35,7 +34,6 @@ import type { Counters } from "./counters.ts";
 import { type EventFormat, type EventSource, EventStream } from "./event.ts";
 import type { Directory, File, FixedEntries, OpenFile, OpenMode } from "./file.ts";
 import { FILE_NAMES, type FileName } from "./file_names.ts";
-import { GroupsFile } from "./groups_file.ts";
 import { logDirectory } from "./log.ts";
 import { LinePublisher, parseJsonLine } from "./pub.ts";
 import { statOf } from "./stat.ts";
@@ -158,7 +156,6 @@ export class EventTree {
       }],
       "topics": (stat) => topicsDirectory(this.#latest, catalog, stat),
       "log": (stat) => logDirectory(catalog, stat),
-      "groups": [0o666, ({ memory }) => new GroupsFile(bus, memory)],
       "work": (stat) => workDirectory(bus, stat),
       "error": [0o444, ({ write, lastError }) => {
         if (write) throw refusal("permission");

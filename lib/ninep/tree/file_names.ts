@@ -14,7 +14,6 @@ export const FILE_NAMES = [
   "id",
   "topics",
   "log",
-  "groups",
   "work",
   "error",
 ] as const;

@@ -52,7 +52,6 @@ Deno.test("ollie 9p read prints every event, and ls and stat describe the files"
     "error",
     "event",
     "event.json",
-    "groups",
     "id",
     "log/",
     "pub",
@@ -318,4 +317,19 @@ Deno.test("a wrong command line is refused with the reason", async () => {
   }
   const { stderr } = await ollie(["9p", "-a", "unix:/nothing/here", "read", "event"]);
   assert.equal(stderr, "ollie 9p: cannot connect to unix:/nothing/here: no such file or directory\n");
+});
+
+Deno.test("ollie work, ollie jobs and the file groups name another way at a 9P server", async () => {
+  using directory = temporaryDirectory();
+  const { running, address } = await startServer("--listen", `unix:${directory.path}/s`);
+  await using _ = running;
+  await Promise.all(([
+    [["work", "-g", "g", address, "--", "cat"], /use the directory or a hub, or read the jobs from its file work\/g/],
+    [["jobs", address], /use a directory, a hub or a stream of NATS/],
+    [["9p", "read", "groups"], /use ollie jobs with the directory or a hub/],
+  ] as const).map(async ([args, remedy]) => {
+    const { code, stderr } = await ollie(args, { env: { OLLIE_9P: address } });
+    assert.equal(code, 1, stderr);
+    assert.match(stderr, remedy);
+  }));
 });

@@ -1,7 +1,6 @@
 /** Examples of the README and docs/ that need more than `pages_test.ts` has: events, a handler or a browser. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { NinepBus } from "../../../lib/ninep/mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { shell, startServer } from "../../support/ollie.ts";
@@ -65,8 +64,8 @@ Deno.test("the trace of docs/reference/hub.md reaches a subscriber from a shell 
 
 Deno.test("the loop with ollie 9p in docs/reference/9p.md works off jobs, and retries one that fails", async () => {
   using directory = temporaryDirectory();
-  const { running, address } = await startServer("--listen", `unix:${directory.path}/s`);
-  await using bus = new NinepBus(address);
+  const { running, address } = await startServer("--listen", `unix:${directory.path}/s`, `${directory.path}/bus`);
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
   const [, loop] = examplesIn("docs/reference/9p.md", "\n## Work groups\n", "sh");
   const handler = `${directory.path}/resize.sh`;
   // The command fails at its first job.

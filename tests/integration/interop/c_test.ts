@@ -1,6 +1,6 @@
 /** The client in c/worker.c, a worker in C that speaks 9P2000 without a library. */
 import assert from "node:assert/strict";
-import { NinepBus } from "../../../lib/ninep/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { Running, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -15,9 +15,9 @@ Deno.test("a worker in C prints each job and acknowledges it", async () => {
   assert(success, new TextDecoder().decode(stderr));
 
   const socket = `${directory.path}/s`;
-  const { running, address } = await startServer("--listen", `unix:${socket}`);
+  const { running } = await startServer("--listen", `unix:${socket}`, `${directory.path}/bus`);
   await using _ = running;
-  await using bus = new NinepBus(address);
+  await using bus = new DirectoryBus(`${directory.path}/bus`);
   await using worker = new Running([program, socket, "resize", "image.*"]);
   await until("the worker", async () => (await bus.groups.list()).length === 1);
   // The second job is longer than a message of this client.

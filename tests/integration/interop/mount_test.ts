@@ -124,8 +124,7 @@ const script = (options: string) => `
   for answer in done 'retry 0 no disk' done; do read -r topic payload <&3; echo "$topic: $payload"; echo "$answer" >&3; done
   echo "== a job in pieces"
   dd bs=5 count=1 <&3 2>/dev/null; cat <&3; cat <&3; echo 'fail no color' >&3
-  ls /mnt/work; sed 's/.*"jobs"/"jobs"/; s/,"done".*//' /mnt/groups
-  echo 'drop resize' > /mnt/groups; exec 3>&-; echo 'delete resize' > /mnt/groups; ls /mnt/work | wc -l
+  ls /mnt/work; exec 3>&-
   echo "== umount"; umount /mnt; echo "status $?"
 `;
 
@@ -191,7 +190,7 @@ for (const { version, dialects, caches, invalidWrite } of GUESTS) {
 function checkFiles(sections: Record<string, string>, invalidWrite: string): void {
   assert.equal(
     sections["ls"],
-    "total 0\n-r--r--r-- error\n-rw-rw-rw- event\n-rw-rw-rw- event.json\n-rw-rw-rw- groups\n-r--r--r-- id\ndr-xr-xr-x log\n" +
+    "total 0\n-r--r--r-- error\n-rw-rw-rw- event\n-rw-rw-rw- event.json\n-r--r--r-- id\ndr-xr-xr-x log\n" +
       "--w--w--w- pub\n-rw-rw-rw- pub.json\n-r--r--r-- stats\ndr-xr-xr-x topics\ndr-xr-xr-x work\n",
   );
   assert.equal(sections["df"], "1021997 255\n0 /mnt\n");
@@ -238,7 +237,7 @@ function checkFiles(sections: Record<string, string>, invalidWrite: string): voi
   );
   assert.equal(
     sections["a job in pieces"],
-    'image.b two words\nresize\n"jobs":{"waiting":0,"running":0,"retrying":0,"dead":1}\n0\n',
+    "image.b two words\nresize\n",
   );
   assert.equal(sections["umount"], "status 0\n");
 }

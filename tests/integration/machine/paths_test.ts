@@ -72,8 +72,9 @@ for (const [how, spell] of Object.entries(SPELLINGS)) {
       for color in red green blue; do ollie pub -d $color ${hub} color; done
       while [ $(ls ${path}/real/bus/events | wc -l) != 2 ]; do sleep 0.05; done
       ollie events -f text ${hub}
-      ollie work -g g --drain unix:${socket} -- cat`);
-    assert.deepEqual([code, stdout], [0, "color green\ncolor blue\ngreenblue"], stderr);
+      ollie events -f text unix:${socket}
+      ollie work -g g --drain ${hub} -- cat`);
+    assert.deepEqual([code, stdout], [0, `${"color green\ncolor blue\n".repeat(2)}greenblue`], stderr);
   });
 }
 

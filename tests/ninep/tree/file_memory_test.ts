@@ -4,7 +4,6 @@ import { MemoryBudget } from "../../../lib/internal/memory.ts";
 import { DirectoryReads, Listings } from "../../../lib/ninep/server/directory_reads.ts";
 import type { Directory, File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
 import { eventFile } from "../../../lib/ninep/tree/event_file.ts";
-import { GroupsFile } from "../../../lib/ninep/tree/groups_file.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { RecordReads } from "../../../lib/ninep/tree/records.ts";
 import { Results } from "../../../lib/ninep/tree/pub.ts";
@@ -118,25 +117,6 @@ Deno.test("a listing that was dropped for others must begin again", async () => 
   await assert.rejects(read(first, 100, BigInt(length)), { message: "bad offset in directory read" });
   assert.match(await read(first, 100), /a/);
   assert.match(await read(first, 100, BigInt(length)), /b/);
-  first.close();
-  second.close();
-  assert.equal(memory.bytes, 0);
-});
-
-Deno.test("if the result of a command was dropped to make room, the next read fails", async () => {
-  await using bus = new MemoryBus();
-  const memory = new MemoryBudget(200);
-  const [first, second] = [0, 1].map(() => new GroupsFile(bus, memory));
-  await using jobs = bus.work("a", "n");
-  await jobs.ready;
-  const run = (file: GroupsFile, text: string) =>
-    new Promise<void>((done, fail) => file.write({ offset: 0n, data: new TextEncoder().encode(text), done, fail }));
-  await run(first, "list");
-  assert.match(await read(first, 100), /^\{"name":"a"/);
-  await run(second, "list");
-  await assert.rejects(read(first, 100), { message: "the result was unread for too long: write the command again" });
-  await run(first, "list");
-  assert.match(await read(first, 100), /^\{"name":"a"/);
   first.close();
   second.close();
   assert.equal(memory.bytes, 0);
