@@ -74,7 +74,8 @@ export {
   UnreadableEventError,
 } from "./lib/bus/errors.ts";
 export { reply, REPLY_ERROR, REPLY_TO, RequestError } from "./lib/bus/request.ts";
-export { Job, type JobAnswer, JobCancelledError, type JobOutput, type JobOwner } from "./lib/bus/job.ts";
+export { Job, JobCancelledError } from "./lib/bus/job.ts";
+export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner, JobStanding, LeaseAction } from "./lib/bus/job.ts";
 export type {
   Attempt,
   GroupSettings,

@@ -8,7 +8,7 @@ import { ownText } from "../internal/text/own_text.ts";
 import { BusEvent, type EventParts } from "./event/event.ts";
 import type { Timer } from "./event/time.ts";
 
-/** A worker's answer to a job. Each interface and each backend carries these four. */
+/** A worker's answer to a job, after which the worker does not have the job any more. */
 export type JobAnswer =
   /** The worker has handled the event. */
   | { readonly type: "done" }
@@ -17,7 +17,27 @@ export type JobAnswer =
   /** No attempt can succeed. The job is dead at once. */
   | { readonly type: "fail"; readonly reason?: string }
   /** The worker has not tried, or could not. The attempt does not count. */
-  | { readonly type: "release"; readonly delayMs?: number; readonly reason?: string };
+  | { readonly type: "release"; readonly delayMs?: number; readonly reason?: string }
+  /** As `retry`, but the attempt may still run. So the job also waits for the worker's `graceMs`. */
+  | { readonly type: "abandon"; readonly reason?: string }
+  /**
+   * The attempt continues under a {@linkcode JobLease}, which the bus stores. The lease outlives this worker and its
+   * process. If it expires, the attempt is abandoned.
+   */
+  | { readonly type: "lease"; readonly secret: string; readonly leaseMs: number };
+
+/** An answer that ends the attempt. */
+export type JobOutcome = Exclude<JobAnswer, { readonly type: "lease" }>;
+
+/** The right to act on a job that belongs to no process. */
+export interface JobLease {
+  /** Id of the job's event. */
+  readonly id: string;
+  /** Topic of the job's event. */
+  readonly topic: string;
+  /** The random text that the answer `lease` has named. */
+  readonly secret: string;
+}
 
 /** Output of an attempt. */
 export interface JobOutput {
@@ -27,11 +47,24 @@ export interface JobOutput {
   readonly skipped: number;
 }
 
-/** An action of a client on its job: an answer, a request for more time, or more output. */
-export type JobAction = JobAnswer | { readonly type: "extend" } | ({ readonly type: "log" } & JobOutput);
+/** An action on a job: an answer, a request for more time, or more output. */
+export type JobAction =
+  | JobAnswer
+  /** Begins the worker's time again. `leaseMs` changes the length of a lease. */
+  | { readonly type: "extend"; readonly leaseMs?: number }
+  | ({ readonly type: "log" } & JobOutput);
 
-/** Whether an action ends the attempt. */
-export function isAnswer(action: JobAction): action is JobAnswer {
+/** An action of the holder of a lease. */
+export type LeaseAction = Exclude<JobAction, { readonly type: "abandon" | "lease" }>;
+
+/**
+ * The result of an action. A `cancelled` job is still the worker's, which should stop it and then answer. A `lost` one
+ * is not, and the action has had no effect.
+ */
+export type JobStanding = "ok" | "cancelled" | "lost";
+
+/** Whether an action takes the job from its worker. */
+export function isAnswer<Action extends JobAction>(action: Action): action is Action & JobAnswer {
   return action.type !== "extend" && action.type !== "log";
 }
 
@@ -101,9 +134,6 @@ export interface JobOwner {
   log?(output: JobOutput): Promise<void>;
 }
 
-let ownerOf: (job: Job) => JobOwner;
-let addOutput: (job: Job, output: JobOutput) => void;
-
 /**
  * An event that this worker handles for its group. No other worker of the group has it until this one has answered. A
  * worker that vanishes gives its jobs back.
@@ -126,11 +156,6 @@ let addOutput: (job: Job, output: JobOutput) => void;
  * ```
  */
 export class Job extends BusEvent {
-  static {
-    ownerOf = (job) => job.#owner;
-    addOutput = (job, output) => job.#addOutput(output);
-  }
-
   readonly #owner: JobOwner;
   #answered: { readonly type: JobAnswer["type"]; readonly recorded: Promise<void> } | undefined;
   /** The output that the group has yet to get. */
@@ -187,7 +212,7 @@ export class Job extends BusEvent {
    * @throws {BusError} as {@linkcode Job.ack} does
    */
   retry(delayMs?: number, reason?: string): Promise<void> {
-    return this.#answer({ type: "retry", delayMs, reason: endOf(reason) });
+    return this.#answer({ type: "retry", delayMs, reason: shortenReason(reason) });
   }
 
   /**
@@ -197,7 +222,7 @@ export class Job extends BusEvent {
    * @throws {BusError} as {@linkcode Job.ack} does
    */
   fail(reason?: string): Promise<void> {
-    return this.#answer({ type: "fail", reason: endOf(reason) });
+    return this.#answer({ type: "fail", reason: shortenReason(reason) });
   }
 
   /**
@@ -208,7 +233,7 @@ export class Job extends BusEvent {
    * @throws {BusError} as {@linkcode Job.ack} does
    */
   release(delayMs?: number, reason?: string): Promise<void> {
-    return this.#answer({ type: "release", delayMs, reason: endOf(reason) });
+    return this.#answer({ type: "release", delayMs, reason: shortenReason(reason) });
   }
 
   /**
@@ -221,14 +246,31 @@ export class Job extends BusEvent {
     this.#addOutput({ text, skipped: 0 });
   }
 
+  /**
+   * Performs an action that is given as a value, as a server receives it from its client.
+   *
+   * @returns once the group has recorded it; for `log`, at once
+   * @throws {BusError} as {@linkcode Job.ack} does
+   */
+  perform(action: JobAction): Promise<void> {
+    if (action.type === "log") return Promise.resolve(this.#addOutput(action));
+    return action.type === "extend" ? this.extend() : this.#answer(action);
+  }
+
+  /** Returns this job without its payload, to keep while a client handles it. Answer only one of the two. */
+  withoutPayload(): Job {
+    const { id, time, topic } = this;
+    return new Job({ id, time, topic, payload: NOTHING }, this.#owner);
+  }
+
   #addOutput(output: JobOutput): void {
     if (this.#owner.log === undefined || this.#answered !== undefined) return;
     this.#output = joinOutput(this.#output, output);
-    this.#logTimer ??= setTimeout(() => this.#logInTurn(), LOG_MS);
+    this.#logTimer ??= setTimeout(() => this.#flushLater(), LOG_MS);
   }
 
   /** Passes on one piece of output at a time, so that a slow bus holds no more than that. */
-  async #logInTurn(): Promise<void> {
+  async #flushLater(): Promise<void> {
     await this.#flush();
     this.#logTimer = undefined;
     if (this.#output !== NO_OUTPUT) this.#addOutput(NO_OUTPUT);
@@ -255,13 +297,9 @@ export class Job extends BusEvent {
   #answer(answer: JobAnswer): Promise<void> {
     if (this.#answered !== undefined) {
       if (this.#answered.type === answer.type) return this.#answered.recorded;
-      return Promise.reject(
-        new BusError(
-          `cannot answer the job ${
-            JSON.stringify(this.id)
-          } with "${answer.type}": its answer was "${this.#answered.type}"`,
-        ),
-      );
+      const reason = `its answer was "${this.#answered.type}"`;
+      const id = JSON.stringify(this.id);
+      return Promise.reject(new BusError(`cannot answer the job ${id} with "${answer.type}": ${reason}`));
     }
     clearTimeout(this.#logTimer);
     this.#logTimer = undefined;
@@ -276,42 +314,6 @@ export class Job extends BusEvent {
 }
 
 /** Returns the end of a reason. Groups keep it for days, and it may be a part of a client's request. */
-function endOf(reason: string | undefined): string | undefined {
+export function shortenReason(reason: string | undefined): string | undefined {
   return reason === undefined ? undefined : ownText(keepEnd(reason, MAX_REASON));
-}
-
-/**
- * Returns the same job without its payload. The answer to it counts as the answer to the job. A server keeps it in
- * memory after it has sent the job to a client.
- *
- * @param job the job, which must have no answer
- */
-export function withoutPayload(job: Job): Job {
-  const { id, time, topic } = job;
-  return new Job({ id, time, topic, payload: NOTHING }, ownerOf(job));
-}
-
-/**
- * Performs the action that a client has requested for a job.
- *
- * @param job the job
- * @param action the client's action
- * @returns once the group has recorded it
- * @throws {BusError} If the job has had another answer, or is not this worker's any more.
- */
-export function answerJob(job: Job, action: JobAction): Promise<void> {
-  switch (action.type) {
-    case "done":
-      return job.ack();
-    case "retry":
-      return job.retry(action.delayMs, action.reason);
-    case "fail":
-      return job.fail(action.reason);
-    case "release":
-      return job.release(action.delayMs, action.reason);
-    case "extend":
-      return job.extend();
-    case "log":
-      return Promise.resolve(addOutput(job, action));
-  }
 }

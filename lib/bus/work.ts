@@ -4,7 +4,7 @@
  * @module
  */
 import { BusError } from "./errors.ts";
-import type { Job } from "./job.ts";
+import type { Job, JobLease, JobStanding, LeaseAction } from "./job.ts";
 
 /** Maximum characters of a worker's name that a group keeps. */
 export const MAX_WORKER_NAME = 1000;
@@ -88,6 +88,11 @@ export interface WorkOptions extends GroupSettings {
    * repeat the last jobs. `@default {true}`
    */
   readonly sync?: boolean;
+  /**
+   * Whether the worker only passes its jobs on to clients, as a hub does. Then no job can have killed it: if it
+   * vanishes, the attempts do not count. `@default {false}`
+   */
+  readonly proxy?: boolean;
   /** Cancels the worker when it is aborted. */
   readonly signal?: AbortSignal;
 }
@@ -235,6 +240,15 @@ export interface WorkGroups {
    * @throws {BusError} If there is no such group.
    */
   payload(group: string, id: string): Promise<Uint8Array | undefined>;
+  /**
+   * Performs an action on a job under a lease. The result is `lost` if the lease has ended, or has never existed.
+   *
+   * @param group its name
+   * @param lease the lease, from any process
+   * @param action the action; `extend` begins the lease again
+   * @throws {BusError} If there is no such group.
+   */
+  settle(group: string, lease: JobLease, action: LeaseAction): Promise<JobStanding>;
   /**
    * Cancels jobs that are waiting, running or retrying. A running job's `signal` is aborted. That job is cancelled once
    * its worker answers or vanishes, unless the worker acknowledges it.

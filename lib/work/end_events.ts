@@ -34,7 +34,7 @@ export function findAnnouncedTopic(payload: Uint8Array): string | undefined {
  * Returns whether a group handles a topic. A group for all events would not expect the ends of other groups' jobs, so
  * its filter must ask for them.
  */
-export function selectorOf({ name, filters }: Omit<GroupPlace, "position">): (topic: string) => boolean {
+export function compileSelector({ name, filters }: Omit<GroupPlace, "position">): (topic: string) => boolean {
   const matches = compileFilters(filters);
   return (topic) => {
     if (!isAnnouncement(topic)) return matches(topic);
@@ -54,7 +54,7 @@ export function endEvent(
   job: JobStatus,
   read: () => BusEvent | undefined,
 ): { readonly topic: string; readonly payload: string } | undefined {
-  const chain = isAnnouncement(job.topic) ? chainOf(read) : [];
+  const chain = isAnnouncement(job.topic) ? parseChain(read) : [];
   if (chain.includes(group)) return undefined;
   // Every client that may subscribe to `>` receives all announcements, but not the events for a single client.
   const shown = DIRECT_TOPIC.test(job.topic) ? { state: job.state } : job;
@@ -64,7 +64,7 @@ export function endEvent(
   };
 }
 
-function chainOf(read: () => BusEvent | undefined): readonly unknown[] {
+function parseChain(read: () => BusEvent | undefined): readonly unknown[] {
   try {
     const { chain } = JSON.parse(read()?.text() ?? "{}");
     return Array.isArray(chain) ? chain : [];

@@ -51,7 +51,7 @@ export interface GroupListener {
 }
 
 /** Shows other processes that this one has workers, until it is disposed or the process ends. */
-export interface Lease extends Disposable {
+export interface ProcessLock extends Disposable {
   readonly key: string;
   /** Keeps it valid. Returns `false` if it or the database has been removed. */
   renew(): boolean;
@@ -91,14 +91,14 @@ export interface GroupHost {
   /** Publishes an event, once for each `deduplicationId`. */
   publish(topic: string, payload: string, options: { readonly deduplicationId: string }): Promise<unknown>;
 
-  /** Takes a lease for the workers of this process. */
-  lease(): Lease;
-  /** Whether the process with a lease still exists. */
+  /** Takes a lock for the workers of this process. */
+  lockProcess(): ProcessLock;
+  /** Whether the process with a lock still exists. */
   isAlive(key: string): boolean;
 }
 
 /** Returns the error for a caller that has used the groups of a bus. */
-export function failureOf({ name }: GroupHost, error: unknown): BusError {
+export function toGroupError({ name }: GroupHost, error: unknown): BusError {
   if (error instanceof BusError) return error;
   const remedy = isCorrupt(error) ? `; restore ${name}/work from a backup, or remove it to begin all groups anew` : "";
   return new BusError(`cannot use the work groups of ${name}: ${reasonOf(error, name)}${remedy}`, { cause: error });

@@ -8,6 +8,7 @@
 import { groupInUse, missingGroup } from "../bus/errors.ts";
 import type { EventHead } from "../bus/event/event.ts";
 import { timeAt } from "../bus/event/time.ts";
+import { isAnswer, type JobLease, type JobStanding, type LeaseAction } from "../bus/job.ts";
 import {
   type Attempt,
   compareJobs,
@@ -20,8 +21,8 @@ import {
 } from "../bus/work.ts";
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { waitAtMost } from "../internal/async/timers.ts";
-import { failureOf, type GroupHost } from "./group_host.ts";
-import { type Group, type JobRow, JobStore, stateOf, statusOf, type StoredState } from "./job_store.ts";
+import { type GroupHost, toGroupError } from "./group_host.ts";
+import { type Group, type JobRow, JobStore, type StoredState, toJobStatus, toPublicState } from "./job_store.ts";
 
 /** Number of jobs that are read or changed at once. */
 const PAGE = 256;
@@ -90,7 +91,7 @@ export class StoredGroups implements WorkGroups {
       jobs[state] += number;
       if (state !== "dead" && (oldest === undefined || time < oldest)) oldest = time;
     };
-    for (const row of counts) count(stateOf(row), row.jobs, row.oldest);
+    for (const row of counts) count(toPublicState(row), row.jobs, row.oldest);
     for await (const events of this.#untaken(store, group, newest)) {
       for (const { time } of events) count("waiting", 1, time);
     }
@@ -132,7 +133,7 @@ export class StoredGroups implements WorkGroups {
         }
       }
       for (const state of new Set(states.flatMap((state) => STORED_STATES[state]))) {
-        for await (const rows of pagesOf(store, name, state)) for (const row of rows) jobs.set(row.id, listed(row));
+        for await (const rows of readPages(store, name, state)) for (const row of rows) jobs.set(row.id, listed(row));
       }
       return [...jobs.values()].filter(({ state }) => states.includes(state)).sort(compareJobs);
     });
@@ -158,7 +159,7 @@ export class StoredGroups implements WorkGroups {
     if (row.workerName !== null && attempts.at(-1)?.number !== row.attempts) {
       attempts.push({ ...SILENT, number: row.attempts, worker: row.workerName, started: row.at });
     }
-    return { ...listed(row), attempts: attempts.map(attemptOf) };
+    return { ...listed(row), attempts: attempts.map(toAttempt) };
   }
 
   #findUntaken(store: JobStore, name: string, id: string): EventHead | undefined {
@@ -169,6 +170,15 @@ export class StoredGroups implements WorkGroups {
 
   async payload(name: string, id: string): Promise<Uint8Array | undefined> {
     return await this.job(name, id) && this.#host.read(name, id)?.payload;
+  }
+
+  settle(name: string, lease: JobLease, action: LeaseAction): Promise<JobStanding> {
+    return this.#useGroup(name, async (store) => {
+      const { standing, syncs } = await store.write(() => store.settle(name, lease, action));
+      if (syncs) await store.database.sync?.();
+      if (isAnswer(action)) await tidy(store.announce());
+      return standing;
+    });
   }
 
   retry(name: string, ids?: readonly string[]): Promise<number> {
@@ -237,7 +247,7 @@ export class StoredGroups implements WorkGroups {
       await tidy(store.removeVanished());
       return await use(store);
     } catch (error) {
-      throw failureOf(this.#host, error);
+      throw toGroupError(this.#host, error);
     }
   }
 }
@@ -280,7 +290,7 @@ function findJob({ database: { sql } }: JobStore, name: string, id: string): Lis
   return sql.get(`${JOBS} WHERE name = ? AND id = ?`, name, id);
 }
 
-async function* pagesOf(store: JobStore, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
+async function* readPages(store: JobStore, name: string, state: StoredState): AsyncGenerator<ListedRow[]> {
   const sql = `${JOBS} WHERE name = ? AND state = ? AND (at, number) > (?, ?) ORDER BY at, number LIMIT ${PAGE}`;
   for (let last = { at: Number.MIN_SAFE_INTEGER, number: 0 }; last !== undefined;) {
     const rows = store.database.sql.all<ListedRow>(sql, name, state, last.at, last.number);
@@ -291,10 +301,10 @@ async function* pagesOf(store: JobStore, name: string, state: StoredState): Asyn
 }
 
 function listed(row: ListedRow): JobStatus {
-  return { ...statusOf(row), ...row.workerName === null ? {} : { worker: row.workerName } };
+  return { ...toJobStatus(row), ...row.workerName === null ? {} : { worker: row.workerName } };
 }
 
-function attemptOf({ number, worker, started, ended, status, reason, text, skipped }: AttemptRow): Attempt {
+function toAttempt({ number, worker, started, ended, status, reason, text, skipped }: AttemptRow): Attempt {
   return {
     number,
     worker,

@@ -17,11 +17,20 @@ import { BusError, checkGroupFilters, checkGroupOrder, missingGroup } from "../b
 import type { EventHead } from "../bus/event/event.ts";
 import { MAX_SKEW_MS, timeAt } from "../bus/event/time.ts";
 import { decodeTopic, encodeTopic } from "../bus/event/topic.ts";
-import { type JobAnswer, type JobOutput, joinOutput, NO_OUTPUT } from "../bus/job.ts";
+import {
+  isAnswer,
+  type JobAnswer,
+  type JobLease,
+  type JobOutcome,
+  type JobOutput,
+  type JobStanding,
+  joinOutput,
+  type LeaseAction,
+  NO_OUTPUT,
+} from "../bus/job.ts";
 import { warn } from "../bus/subscription/subscription.ts";
 import {
   type Attempt,
-  delayAfterFailure,
   type GroupSettings,
   HISTORY,
   type JobState,
@@ -31,9 +40,9 @@ import {
   type WorkOrder,
 } from "../bus/work.ts";
 import type { Sqlite } from "../internal/sqlite.ts";
-import { endEvent, selectorOf } from "./end_events.ts";
-import { VANISHED } from "./worker_jobs.ts";
+import { compileSelector, endEvent } from "./end_events.ts";
 import type { GroupDatabase, GroupHost, GroupPlace } from "./group_host.ts";
+import { findDelay, formatFiniteJson, toExpiry, VANISHED } from "./outcomes.ts";
 
 const GROUP = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 
@@ -42,8 +51,12 @@ export const SCHEMA: readonly string[] = [
   // `clock` is about the latest time at which the group has changed. `done` counts the done jobs that it has forgotten.
   `CREATE TABLE groups (name TEXT PRIMARY KEY, definition TEXT NOT NULL, position TEXT NOT NULL,
     paused INTEGER NOT NULL, done INTEGER NOT NULL, clock INTEGER NOT NULL) STRICT, WITHOUT ROWID`,
-  `CREATE TABLE workers (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP}, lease TEXT NOT NULL,
+  // `process` is the key of a process's lock. A worker without a process has one job, under a lease.
+  `CREATE TABLE workers (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP}, process TEXT,
     options TEXT NOT NULL) STRICT`,
+  `CREATE TABLE leases (worker INTEGER PRIMARY KEY REFERENCES workers ON DELETE CASCADE, secret TEXT NOT NULL,
+    duration INTEGER NOT NULL, expires INTEGER NOT NULL) STRICT`,
+  "CREATE INDEX by_expiry ON leases (expires)",
   // `at` is when a retrying job is due, and since when another one has had its state. It is 0 before the first attempt.
   // In a group that keeps the order, `lane` is the topic of a job that has not ended.
   `CREATE TABLE jobs (number INTEGER PRIMARY KEY AUTOINCREMENT, ${GROUP}, id TEXT NOT NULL, time TEXT NOT NULL,
@@ -70,6 +83,9 @@ const MAX_ATTEMPTS = 25;
 /** Number of forgotten events that are looked for on the bus at once. */
 const SWEPT = 16;
 
+/** Number of expired leases that one transaction ends. */
+const EXPIRED_AT_ONCE = 256;
+
 /** The latest time that a `Date` can have. */
 const MAX_TIME = 8.64e15;
 
@@ -85,13 +101,16 @@ export interface Group extends GroupPlace {
 type GroupRow = { name: string; definition: string; position: string; paused: number; done: number; clock: number };
 
 /** The options of a worker that still count when it has vanished. */
-export type KeptOptions = Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker">;
+export type KeptOptions = Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy">;
 
 /** A worker of a group. */
 export interface Member {
   readonly number: number;
   readonly options: KeptOptions;
 }
+
+/** A row of the table of workers. */
+type WorkerRow = { number: number; name: string; options: string };
 
 /** A state in the table. A `blocked` job waits for another one of its topic, and a `cancelling` one still runs. */
 export type StoredState = JobState | "blocked" | "cancelling";
@@ -173,7 +192,7 @@ export class JobStore {
 
   /** Returns all groups, by name. */
   groups(): Group[] {
-    return groupsIn(this.#sql);
+    return listGroups(this.#sql);
   }
 
   /** Returns a group; `undefined` if there is none. */
@@ -182,7 +201,7 @@ export class JobStore {
     if (known !== undefined) return known;
     const row = this.#sql.get<GroupRow>("SELECT * FROM groups WHERE name = ?", name);
     if (row === undefined) return undefined;
-    const group = groupOf(row);
+    const group = toGroup(row);
     if (this.#groups !== undefined) this.#followClock(row);
     this.#groups?.set(name, group);
     return group;
@@ -203,6 +222,8 @@ export class JobStore {
       this.#sql.run("UPDATE jobs SET at = at - ? WHERE name = ? AND state = 'retrying'", back, name);
       // Jobs that ended in the future would push all others out of the history.
       this.#sql.run("UPDATE jobs SET at = ? WHERE name = ? AND state != 'retrying' AND at > ?", now, name, now);
+      const workers = "SELECT number FROM workers WHERE name = ?";
+      this.#sql.run(`UPDATE leases SET expires = expires - ? WHERE worker IN (${workers})`, back, name);
       this.#sql.run("UPDATE starts SET at = at - ? WHERE name = ?", back, name);
     }
     if (Math.abs(back) > MAX_SKEW_MS) this.#sql.run("UPDATE groups SET clock = ? WHERE name = ?", now, name);
@@ -233,48 +254,97 @@ export class JobStore {
    * @param filters `undefined` stands for those that the group has, and for all events if it is new
    * @throws {BusError} If the group has other filters or another order. Then nothing has changed.
    */
-  join(name: string, filters: readonly string[] | undefined, options: WorkOptions, lease: string): Member {
-    const { from = "start", order, rate, limit, announce, history, retries, backoffMs, graceMs, worker } = options;
+  join(name: string, filters: readonly string[] | undefined, options: WorkOptions, process: string): Member {
+    const { from = "start", order, rate, limit, announce, history, retries, backoffMs, graceMs, sync, proxy } = options;
     const group = this.findGroup(name) ?? this.#createGroup(name, filters ?? [">"], order ?? "none", from);
     checkGroupFilters(name, filters, group.filters);
     checkGroupOrder(name, order, group.order);
     const named = Object.entries({ rate, limit, announce, history }).filter(([, value]) => value !== undefined);
     const settings = { ...group.settings, ...Object.fromEntries(named) };
-    this.#setGroup(name, "definition", toJson({ filters: group.filters, order: group.order, settings }));
-    const kept = { retries, backoffMs, graceMs, worker: storable(worker?.slice(0, MAX_WORKER_NAME) ?? "") };
+    this.#setGroup(name, "definition", formatFiniteJson({ filters: group.filters, order: group.order, settings }));
+    const worker = storable(options.worker?.slice(0, MAX_WORKER_NAME) ?? "");
+    return this.#addWorker(name, process, { retries, backoffMs, graceMs, worker, sync, proxy });
+  }
+
+  #addWorker(name: string, process: string | null, options: KeptOptions): Member {
     const sql = "INSERT INTO workers VALUES (NULL, ?, ?, ?) RETURNING number";
-    return { number: this.#number(sql, name, lease, toJson(kept)) ?? 0, options: kept };
+    return { number: this.#number(sql, name, process, formatFiniteJson(options)) ?? 0, options };
   }
 
   #createGroup(name: string, filters: readonly string[], order: WorkOrder, from: "start" | "now"): Group {
     const position = this.#host.start({ name, filters }, from);
-    const definition = toJson({ filters, order, settings: {} });
+    const definition = formatFiniteJson({ filters, order, settings: {} });
     this.#sql.run("INSERT INTO groups VALUES (?, ?, ?, 0, 0, ?)", name, definition, position, this.#now);
     return this.group(name);
   }
 
   /** Removes a worker. Its jobs wait until it has had the time to stop them. */
-  leave(name: string, member: Member, answer: JobAnswer): void {
+  leave(name: string, member: Member, outcome: JobOutcome): void {
     const sql = "SELECT * FROM jobs WHERE name = ? AND state IN ('running', 'cancelling') AND worker = ?";
     for (const job of this.#sql.all<JobRow>(sql, name, member.number)) {
-      this.#answer(job, answer, member.options, member.options.graceMs);
+      this.#endAttempt(job, outcome, member.options, member.options.graceMs);
     }
     this.#sql.run("DELETE FROM workers WHERE number = ?", member.number);
     this.#trim(name);
   }
 
-  /** Removes the workers of the processes that have vanished. Their attempts have failed. */
+  /** Removes the workers whose processes have vanished, and those whose leases have expired. */
   async removeVanished(): Promise<void> {
-    const sql = "SELECT * FROM workers WHERE lease = ?";
-    for (const { lease } of this.#sql.all<{ lease: string }>("SELECT DISTINCT lease FROM workers")) {
-      if (this.#host.isAlive(lease)) continue;
+    const processes = this.#sql.all<{ process: string }>("SELECT DISTINCT process FROM workers WHERE process NOT NULL");
+    for (const { process } of processes) {
+      if (this.#host.isAlive(process)) continue;
       await this.write(() => {
-        for (const row of this.#sql.all<{ name: string; number: number; options: string }>(sql, lease)) {
-          const member = { number: row.number, options: JSON.parse(row.options) };
-          this.leave(row.name, member, { type: "retry", reason: VANISHED });
+        for (const row of this.#sql.all<WorkerRow>("SELECT * FROM workers WHERE process = ?", process)) {
+          const member = toMember(row);
+          this.leave(row.name, member, { type: member.options.proxy ? "release" : "abandon", reason: VANISHED });
         }
       });
     }
+    const sql = `SELECT * FROM leases JOIN workers ON number = worker WHERE expires <= ? LIMIT ${EXPIRED_AT_ONCE}`;
+    const findExpired = () => this.#sql.all<WorkerRow & { duration: number }>(sql, Date.now());
+    if (findExpired().length === 0) return;
+    await this.write(() => {
+      for (const row of findExpired()) {
+        this.leave(row.name, toMember(row), toExpiry(row.duration));
+      }
+    });
+  }
+
+  // Leases.
+
+  /** Moves a running job to a new worker, which belongs to no process. */
+  #lease(job: JobRow, secret: string, leaseMs: number, options: KeptOptions): void {
+    const { number } = this.#addWorker(job.name, null, options);
+    this.#sql.run("INSERT INTO leases VALUES (?, ?, ?, ?)", number, secret, Math.ceil(leaseMs), this.#after(leaseMs));
+    this.#sql.run("UPDATE jobs SET worker = ? WHERE number = ?", number, job.number);
+  }
+
+  /** Performs an action on a job under a lease. `syncs` is whether its worker wants to wait for the disk. */
+  settle(name: string, lease: JobLease, action: LeaseAction): { standing: JobStanding; syncs?: boolean } {
+    // Reading the group corrects the expiry first, if the clock has been set back.
+    this.group(name);
+    const job = this.#sql.get<JobRow & { options: string; duration: number }>(
+      `SELECT jobs.*, options, duration FROM jobs JOIN leases USING (worker) JOIN workers ON workers.number = worker
+       WHERE jobs.name = ? AND id = ? AND secret = ? AND expires > ?`,
+      name,
+      lease.id,
+      lease.secret,
+      this.#now,
+    );
+    if (job === undefined || decodeTopic(job.topic) !== lease.topic) return { standing: "lost" };
+    const options: KeptOptions = JSON.parse(job.options);
+    if (action.type === "log") {
+      this.log(job, action, options);
+    } else if (action.type === "extend") {
+      const duration = Math.ceil(action.leaseMs ?? job.duration);
+      const sql = "UPDATE leases SET duration = ?, expires = ? WHERE worker = ?";
+      this.#sql.run(sql, duration, this.#after(duration), job.worker);
+    } else {
+      this.#endAttempt(job, action, options);
+      this.#sql.run("DELETE FROM workers WHERE number = ?", job.worker);
+    }
+    const standing = job.state === "cancelling" && !isAnswer(action) ? "cancelled" : "ok";
+    return { standing, syncs: action.type !== "log" && options.sync !== false };
   }
 
   // Events become jobs.
@@ -285,7 +355,7 @@ export class JobStore {
    * @param upTo jobs with higher numbers do not count
    */
   unknown(group: GroupPlace, events: readonly EventHead[], upTo = Number.MAX_SAFE_INTEGER): EventHead[] {
-    const isSelected = selectorOf(group);
+    const isSelected = compileSelector(group);
     const selected = events.filter(({ topic }) => isSelected(topic));
     return this.#sql.all<{ key: number }>(
       `SELECT key FROM json_each(?)
@@ -410,50 +480,50 @@ export class JobStore {
   }
 
   /**
-   * Ends an attempt, as {@linkcode take} has returned it.
+   * Records the answer to a job, as {@linkcode take} has returned it.
    *
    * @throws {BusError} If the job is not the worker's any more. Then nothing has changed.
    */
   answer(taken: JobRow, answer: JobAnswer, options: KeptOptions): void {
     const state = this.#stateNow(taken);
-    if (state !== undefined) return this.#answer({ ...taken, state }, answer, options);
-    throw new BusError(
-      `cannot answer a job of the group ${taken.name} with "${answer.type}": the job is not this worker's any more`,
-    );
+    if (state === undefined) {
+      throw new BusError(
+        `cannot answer a job of the group ${taken.name} with "${answer.type}": the job is not this worker's any more`,
+      );
+    }
+    if (answer.type === "lease") this.#lease(taken, answer.secret, answer.leaseMs, options);
+    else this.#endAttempt({ ...taken, state }, answer, options, answer.type === "abandon" ? options.graceMs : 0);
   }
 
-  #answer(job: JobRow, answer: JobAnswer, options: KeptOptions, graceMs = 0): void {
-    const reason = answer.type === "done" ? "" : storable(answer.reason ?? "");
-    const endAttempt = (status: Attempt["status"]) => {
-      const sql = `INSERT INTO attempts VALUES (?, ?, ?, ?, ?, ?, ?, '', 0)
-        ON CONFLICT DO UPDATE SET ended = excluded.ended, status = excluded.status, reason = excluded.reason`;
-      const [line] = reason.split("\n", 1);
-      this.#sql.run(sql, job.number, job.attempts, options.worker ?? "", job.at, this.#now, status, line);
-    };
-    const wait = (changed: JobRow, delayMs: number) => {
-      // Reading the group corrects the other due times first, if the clock has been set back.
-      this.group(job.name);
-      const at = this.#after(Math.max(delayMs || 0, graceMs));
-      this.#update({ ...changed, state: "retrying", at });
-      // Another job comes before the same one does again.
-      if (at === this.#now) this.#preferRetries.delete(job.name);
-    };
-    if (answer.type === "done") {
-      endAttempt("done");
-      this.#end({ ...job, reason }, "done");
-    } else if (job.state === "cancelling") {
-      endAttempt("cancelled");
-      this.#end(job, "cancelled", graceMs);
-    } else if (answer.type === "release") {
-      endAttempt("released");
-      wait(job, answer.delayMs ?? 0);
-    } else {
-      endAttempt("failed");
-      const failed = { ...job, failures: job.failures + 1, reason };
-      const backoff = delayAfterFailure(failed.failures, options);
-      if (answer.type === "fail" || backoff === undefined) this.#end(failed, "dead", graceMs);
-      else wait(failed, answer.delayMs ?? backoff);
+  /** @param graceMs time for which the attempt may still run */
+  #endAttempt(job: JobRow, outcome: JobOutcome, options: KeptOptions, graceMs = 0): void {
+    const reason = outcome.type === "done" ? "" : storable(outcome.reason ?? "");
+    if (outcome.type === "done") {
+      this.#recordAttempt(job, "done", reason, options);
+      return this.#end({ ...job, reason }, "done");
     }
+    if (job.state === "cancelling") {
+      this.#recordAttempt(job, "cancelled", reason, options);
+      return this.#end(job, "cancelled", graceMs);
+    }
+    const hasFailed = outcome.type !== "release";
+    this.#recordAttempt(job, hasFailed ? "failed" : "released", reason, options);
+    const ended = hasFailed ? { ...job, failures: job.failures + 1, reason } : job;
+    const delayMs = findDelay(outcome, ended.failures, options);
+    if (delayMs === undefined) return this.#end(ended, "dead", graceMs);
+    // Reading the group corrects the other due times first, if the clock has been set back.
+    this.group(job.name);
+    const at = this.#after(Math.max(delayMs || 0, graceMs));
+    this.#update({ ...ended, state: "retrying", at });
+    // Another job comes before the same one does again.
+    if (at === this.#now) this.#preferRetries.delete(job.name);
+  }
+
+  #recordAttempt(job: JobRow, status: Attempt["status"], reason: string, { worker = "" }: KeptOptions): void {
+    const sql = `INSERT INTO attempts VALUES (?, ?, ?, ?, ?, ?, ?, '', 0)
+      ON CONFLICT DO UPDATE SET ended = excluded.ended, status = excluded.status, reason = excluded.reason`;
+    const [line] = reason.split("\n", 1);
+    this.#sql.run(sql, job.number, job.attempts, worker, job.at, this.#now, status, line);
   }
 
   #update({ number, state, lane, at, failures, reason }: JobRow): void {
@@ -467,7 +537,7 @@ export class JobStore {
     this.#update(ended);
     this.#passLane(job, graceMs);
     if (this.group(name).settings.announce) {
-      const event = endEvent(name, statusOf(ended), () => this.#host.read(name, id));
+      const event = endEvent(name, toJobStatus(ended), () => this.#host.read(name, id));
       if (event !== undefined) {
         this.#sql.run("INSERT INTO outbox VALUES (?, ?, ?)", crypto.randomUUID(), event.topic, event.payload);
       }
@@ -587,14 +657,14 @@ export class JobStore {
     }
   }
 
-  #number(sql: string, ...values: (string | number)[]): number | undefined {
+  #number(sql: string, ...values: (string | number | null)[]): number | undefined {
     return this.#sql.get<{ number: number | null }>(sql, ...values)?.number ?? undefined;
   }
 }
 
 /** Returns all groups of a database, by name. */
-export function groupsIn(sql: Sqlite): Group[] {
-  return sql.all<GroupRow>("SELECT * FROM groups ORDER BY name").map(groupOf);
+export function listGroups(sql: Sqlite): Group[] {
+  return sql.all<GroupRow>("SELECT * FROM groups ORDER BY name").map(toGroup);
 }
 
 /** Returns the events of all jobs that are neither done nor cancelled. */
@@ -610,21 +680,25 @@ export function hasFinished(sql: Sqlite, name: string, id: string): boolean {
   return sql.get(query, name, id, name, id) !== undefined;
 }
 
-function groupOf({ name, definition, position, paused, done }: GroupRow): Group {
+function toMember({ number, options }: WorkerRow): Member {
+  return { number, options: JSON.parse(options) };
+}
+
+function toGroup({ name, definition, position, paused, done }: GroupRow): Group {
   const { filters, order, settings } = JSON.parse(definition);
   return { name, filters, order, settings, position, paused: paused > 0, done };
 }
 
 /** Returns the state that an operator sees. */
-export function stateOf({ state, failures, at }: Pick<JobRow, "state" | "failures" | "at">): JobState {
+export function toPublicState({ state, failures, at }: Pick<JobRow, "state" | "failures" | "at">): JobState {
   if (state === "cancelling") return "running";
   return state === "blocked" || (state === "retrying" && failures === 0 && at <= Date.now()) ? "waiting" : state;
 }
 
 /** Returns a job as an operator sees it, without the name of its worker. */
-export function statusOf(job: JobRow): JobStatus {
+export function toJobStatus(job: JobRow): JobStatus {
   const { id, time, topic, failures, at, reason } = job;
-  const state = stateOf(job);
+  const state = toPublicState(job);
   return {
     id,
     time,
@@ -640,9 +714,4 @@ export function statusOf(job: JobRow): JobStatus {
 /** Replaces each NUL, at which a text from SQLite would end. */
 function storable(text: string): string {
   return text.replaceAll("\0", "\ufffd");
-}
-
-/** Formats a value as JSON, which has no `Infinity`. */
-function toJson(value: unknown): string {
-  return JSON.stringify(value, (_, part) => part === Infinity ? Number.MAX_SAFE_INTEGER : part);
 }

@@ -10,9 +10,6 @@ import type { Jobs } from "../bus/work.ts";
 /** Maximum time to give back the jobs of a worker that leaves, in milliseconds. Then it counts as vanished. */
 export const LEAVE_MS = 5000;
 
-/** The reason that is recorded for an attempt that no worker has answered. */
-export const VANISHED = "the worker vanished";
-
 /** Time for which a job waits for a call of `next()`, in milliseconds. */
 const AHEAD_MS = 10;
 

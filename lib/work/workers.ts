@@ -14,18 +14,18 @@ import type { Jobs, WorkOptions } from "../bus/work.ts";
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { waitAtMost } from "../internal/async/timers.ts";
 import { isOutOfFiles, messageOf } from "../internal/errors.ts";
-import { failureOf, type GroupHost, type Lease } from "./group_host.ts";
+import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { type JobRow, JobStore, type Member, type Refusal } from "./job_store.ts";
 import { LEAVE_MS, WorkerJobs } from "./worker_jobs.ts";
 
-/** Time between two looks at the changes of other processes, in milliseconds. New events are reported at once. */
-const LOOK_MS = 100;
+/** Time between two polls for the changes of other processes, in milliseconds. New events are reported at once. */
+const POLL_INTERVAL_MS = 100;
 
 /** Time until another attempt if an event could not be read because of too many open files, in milliseconds. */
 const RETRY_MS = 1000;
 
 /** The workers of one group in this process. */
-interface Team {
+interface LocalGroup {
   readonly name: string;
   /** In the order in which they get jobs. */
   readonly workers: Set<Worker>;
@@ -38,7 +38,7 @@ interface Team {
 }
 
 interface Worker {
-  readonly team: Team;
+  readonly group: LocalGroup;
   readonly jobs: WorkerJobs;
   /** Whether its answers wait until they would survive a power cut. */
   readonly syncs: boolean;
@@ -62,27 +62,34 @@ interface Change {
   reject(error: unknown): void;
 }
 
+/** The work of one transaction. */
+interface Batch {
+  readonly changes: Change[];
+  /** The groups whose workers wait for jobs. */
+  readonly groups: Set<LocalGroup>;
+}
+
 /** The resources that the first worker takes, and the last one releases. */
-interface Session {
+interface Resources {
   readonly store: JobStore;
-  readonly lease: Lease;
+  readonly lock: ProcessLock;
   readonly timer: Timer;
 }
 
 /** The workers of all groups of one bus. */
 export class Workers {
   readonly #host: GroupHost;
-  readonly #teams = new Map<string, Team>();
-  /** The teams that may get a job in the next transaction. */
-  readonly #hungry = new Set<Team>();
+  readonly #groups = new Map<string, LocalGroup>();
+  /** The groups that may get a job in the next transaction. */
+  readonly #groupsToDispatch = new Set<LocalGroup>();
   /** The jobs that the workers have, by number. */
   readonly #held = new Map<number, { readonly id: string; readonly worker: Worker; readonly stop: AbortController }>();
   readonly #changes: Change[] = [];
   /** The workers that have not left completely. */
   readonly #present = new Set<Worker>();
-  #session: Promise<Session> | undefined;
-  #isChanging = false;
-  #isTidying = false;
+  #resources: Promise<Resources> | undefined;
+  #isTransacting = false;
+  #isRecovering = false;
   #hasWarned = false;
 
   constructor(host: GroupHost) {
@@ -95,25 +102,25 @@ export class Workers {
    * @param filters the events of the group; `undefined` stands for those that it has, and for all events if it is new
    */
   work(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    const team = this.#teams.get(name) ??
+    const group = this.#groups.get(name) ??
       { name, workers: new Set(), ended: new AbortController(), isFollowing: false, isIdle: false };
-    this.#teams.set(name, team);
+    this.#groups.set(name, group);
     const joined = Promise.resolve().then(() => this.#join(worker, filters, options));
     const worker: Worker = {
-      team,
+      group,
       syncs: options.sync ?? true,
       isReady: false,
       jobs: new WorkerJobs({
         joined,
-        wanted: () => this.#feed(team),
+        wanted: () => this.#dispatchJobs(group),
         leave: () => this.#leave(worker, joined),
       }, options.signal),
     };
-    team.workers.add(worker);
+    group.workers.add(worker);
     this.#present.add(worker);
     joined.then(() => {
       worker.isReady = true;
-      this.#feed(team);
+      this.#dispatchJobs(group);
     }, () => {
       // A failure reaches the calls of next().
     });
@@ -126,43 +133,43 @@ export class Workers {
   }
 
   async #join(worker: Worker, filters: readonly string[] | undefined, options: WorkOptions): Promise<void> {
-    const { team } = worker;
+    const { group } = worker;
     try {
-      const { store, lease } = await (this.#session ??= this.#begin());
-      if (store.findGroup(team.name) === undefined) await this.#host.update();
-      worker.member = await this.#change(() => store.join(team.name, filters, options, lease.key));
+      const { store, lock } = await (this.#resources ??= this.#acquire());
+      if (store.findGroup(group.name) === undefined) await this.#host.update();
+      worker.member = await this.#change(() => store.join(group.name, filters, options, lock.key));
       await this.#sync(worker, store);
-      if (!team.isFollowing && !team.ended.signal.aborted) this.#follow(team, store);
+      if (!group.isFollowing && !group.ended.signal.aborted) this.#follow(group, store);
       await this.#host.update();
     } catch (error) {
-      throw failureOf(this.#host, error);
+      throw toGroupError(this.#host, error);
     }
   }
 
-  async #begin(): Promise<Session> {
+  async #acquire(): Promise<Resources> {
     const store = JobStore.of(this.#host, await this.#host.create());
-    const lease = this.#host.lease();
-    return { store, lease, timer: setInterval(() => this.#look(store, lease), LOOK_MS) };
+    const lock = this.#host.lockProcess();
+    return { store, lock, timer: setInterval(() => this.#poll(store, lock), POLL_INTERVAL_MS) };
   }
 
-  #follow(team: Team, store: JobStore): void {
-    team.isFollowing = true;
-    this.#host.follow(store.group(team.name), {
+  #follow(group: LocalGroup, store: JobStore): void {
+    group.isFollowing = true;
+    this.#host.follow(store.group(group.name), {
       arrived: () => {
-        team.isIdle = false;
-        this.#feed(team);
+        group.isIdle = false;
+        this.#dispatchJobs(group);
       },
-      failed: (error) => this.#fail(team.workers, error),
-    }, team.ended.signal);
+      failed: (error) => this.#fail(group.workers, error),
+    }, group.ended.signal);
   }
 
   async #leave(worker: Worker, joined: Promise<void>): Promise<void> {
-    const { team } = worker;
-    team.workers.delete(worker);
-    if (team.workers.size === 0) {
-      this.#teams.delete(team.name);
-      team.ended.abort();
-      clearTimeout(team.timer);
+    const { group } = worker;
+    group.workers.delete(worker);
+    if (group.workers.size === 0) {
+      this.#groups.delete(group.name);
+      group.ended.abort();
+      clearTimeout(group.timer);
     }
     for (const [number, held] of this.#held) {
       if (held.worker !== worker) continue;
@@ -174,39 +181,39 @@ export class Workers {
       await waitAtMost(LEAVE_MS, joined.catch(() => {}).then(() => this.#giveBack(worker)));
     } finally {
       this.#present.delete(worker);
-      if (this.#present.size === 0) await this.#end();
+      if (this.#present.size === 0) await this.#releaseResources();
     }
   }
 
-  async #giveBack({ team: { name }, member }: Worker): Promise<void> {
-    const session = await this.#session?.catch(() => {});
-    if (member === undefined || session === undefined) return;
+  async #giveBack({ group: { name }, member }: Worker): Promise<void> {
+    const resources = await this.#resources?.catch(() => {});
+    if (member === undefined || resources === undefined) return;
     await this.#change((store) => store.leave(name, member, { type: "release", reason: "the worker left" }));
-    await this.#announce(session.store);
-    const others = this.#teams.get(name);
-    if (others !== undefined) this.#feed(others);
+    await this.#announce(resources.store);
+    const others = this.#groups.get(name);
+    if (others !== undefined) this.#dispatchJobs(others);
   }
 
-  /** Ends the lease. If a worker could not give back its jobs, others get them, as if its process had vanished. */
-  async #end(): Promise<void> {
-    const ended = this.#session;
-    this.#session = undefined;
-    const session = await ended?.catch(() => {});
-    clearInterval(session?.timer);
-    session?.lease[Symbol.dispose]();
+  /** Releases the lock. If a worker could not give back its jobs, others get them, as if its process had vanished. */
+  async #releaseResources(): Promise<void> {
+    const ended = this.#resources;
+    this.#resources = undefined;
+    const resources = await ended?.catch(() => {});
+    clearInterval(resources?.timer);
+    resources?.lock[Symbol.dispose]();
   }
 
   #fail(workers: Iterable<Worker>, error: unknown): void {
-    // The next look tries again.
+    // Out of file descriptors: the next poll retries.
     if (isOutOfFiles(error)) return;
-    for (const { jobs } of workers) jobs.fail(failureOf(this.#host, error));
+    for (const { jobs } of workers) jobs.fail(toGroupError(this.#host, error));
   }
 
   // The changes of other processes.
 
-  #look(store: JobStore, lease: Lease): void {
+  #poll(store: JobStore, lock: ProcessLock): void {
     try {
-      if (!lease.renew()) throw new BusError(`cannot use the work groups of ${this.#host.name}: they were removed`);
+      if (!lock.renew()) throw new BusError(`cannot use the work groups of ${this.#host.name}: they were removed`);
       const seen = store.database.read(() => ({
         cancelling: this.#held.size === 0 ? [] : store.cancelling(),
         ready: store.readyGroups(),
@@ -215,23 +222,25 @@ export class Workers {
         const held = this.#held.get(number);
         held?.stop.abort(new JobCancelledError(held.id));
       }
-      for (const team of this.#teams.values()) if (!team.isIdle || seen?.ready.has(team.name)) this.#feed(team);
-      if (seen !== undefined && !this.#isTidying) this.#tidy(store);
+      for (const group of this.#groups.values()) {
+        if (!group.isIdle || seen?.ready.has(group.name)) this.#dispatchJobs(group);
+      }
+      if (seen !== undefined && !this.#isRecovering) this.#recover(store);
     } catch (error) {
       this.#fail(this.#present, error);
     }
   }
 
   /** Takes back the jobs of killed processes, and publishes the ends that are left. */
-  async #tidy(store: JobStore): Promise<void> {
-    this.#isTidying = true;
+  async #recover(store: JobStore): Promise<void> {
+    this.#isRecovering = true;
     try {
       await store.removeVanished();
       await this.#announce(store);
     } catch (error) {
       this.#fail(this.#present, error);
     }
-    this.#isTidying = false;
+    this.#isRecovering = false;
   }
 
   /** Publishes the ends of jobs. After a failure they stay in the database, and the jobs go on. */
@@ -247,11 +256,11 @@ export class Workers {
 
   // Transactions.
 
-  /** Takes jobs for those workers of a team that wait. */
-  #feed(team: Team): void {
-    if (!team.workers.values().some(({ isReady, jobs }) => isReady && jobs.wanted > 0)) return;
-    this.#hungry.add(team);
-    if (!this.#isChanging) this.#changeAll();
+  /** Takes jobs for those workers of a group that wait. */
+  #dispatchJobs(group: LocalGroup): void {
+    if (!group.workers.values().some(({ isReady, jobs }) => isReady && jobs.wanted > 0)) return;
+    this.#groupsToDispatch.add(group);
+    if (!this.#isTransacting) this.#runTransactions();
   }
 
   /** Changes the groups in the next transaction. `apply` may throw a `BusError` before it has changed anything. */
@@ -259,7 +268,7 @@ export class Workers {
     return new Promise((resolve, reject) => {
       let result: Result;
       this.#changes.push({ apply: (store) => void (result = apply(store)), resolve: () => resolve(result), reject });
-      if (!this.#isChanging) this.#changeAll();
+      if (!this.#isTransacting) this.#runTransactions();
     });
   }
 
@@ -268,38 +277,43 @@ export class Workers {
     try {
       if (syncs) await database.sync?.();
     } catch (error) {
-      throw failureOf(this.#host, error);
+      throw toGroupError(this.#host, error);
     }
   }
 
-  async #changeAll(): Promise<void> {
-    this.#isChanging = true;
-    while (this.#changes.length > 0 || this.#hungry.size > 0) {
+  async #runTransactions(): Promise<void> {
+    this.#isTransacting = true;
+    while (this.#changes.length > 0 || this.#groupsToDispatch.size > 0) {
       if (isTurnOver()) await yieldToEventLoop();
-      const changes: Change[] = [];
-      const teams = new Set<Team>();
-      const collect = () => {
-        changes.push(...this.#changes.splice(0));
-        for (const team of this.#hungry) teams.add(team);
-        this.#hungry.clear();
-      };
+      const batch: Batch = { changes: [], groups: new Set() };
       try {
-        const session = await this.#session;
-        if (session === undefined) throw new BusError(`cannot change a job of ${this.#host.name}: its worker has left`);
-        await this.#transact(session.store, changes, teams, collect);
+        const resources = await this.#resources;
+        if (resources === undefined) {
+          throw new BusError(`cannot change a job of ${this.#host.name}: its worker has left`);
+        }
+        await this.#transact(resources.store, batch);
       } catch (error) {
-        collect();
-        for (const change of changes) change.reject(failureOf(this.#host, error));
-        for (const team of teams) this.#fail(team.workers, error);
+        this.#fillBatch(batch);
+        for (const change of batch.changes) change.reject(toGroupError(this.#host, error));
+        for (const group of batch.groups) this.#fail(group.workers, error);
       }
     }
-    this.#isChanging = false;
+    this.#isTransacting = false;
   }
 
-  /** Applies the changes, then takes jobs. Those that come while the transaction waits for its turn share it. */
-  async #transact(store: JobStore, changes: Change[], teams: Set<Team>, collect: () => void): Promise<void> {
+  /** Moves the work that waits into a batch. */
+  #fillBatch({ changes, groups }: Batch): void {
+    changes.push(...this.#changes.splice(0));
+    for (const group of this.#groupsToDispatch) groups.add(group);
+    this.#groupsToDispatch.clear();
+  }
+
+  /** Applies the changes, then takes jobs. */
+  async #transact(store: JobStore, batch: Batch): Promise<void> {
+    const { changes, groups } = batch;
     const { refused, taken } = await store.write(() => {
-      collect();
+      // Work that has come while the transaction waited for the lock shares it.
+      this.#fillBatch(batch);
       const refused = new Map<Change, BusError>();
       for (const change of changes) {
         try {
@@ -310,7 +324,7 @@ export class Workers {
         }
       }
       const taken: Taken[] = [];
-      for (const team of teams) this.#rest(team, this.#take(store, team, taken));
+      for (const group of groups) this.#scheduleDispatch(group, this.#take(store, group, taken));
       return { refused, taken };
     });
     for (const change of changes) {
@@ -324,12 +338,12 @@ export class Workers {
     }
   }
 
-  /** Takes jobs for a team. Returns why there are too few, if that is so. */
-  #take(store: JobStore, { name, workers }: Team, taken: Taken[]): Refusal | undefined {
+  /** Takes jobs for a group. Returns why there are too few, if that is so. */
+  #take(store: JobStore, { name, workers }: LocalGroup, taken: Taken[]): Refusal | undefined {
     for (const worker of workers) {
       const { member, jobs, isReady } = worker;
       if (!isReady || member === undefined) continue;
-      for (let rest = jobs.wanted; rest > 0; rest--) {
+      for (let wanted = jobs.wanted; wanted > 0; wanted--) {
         const row = store.take(name, member);
         if (typeof row !== "object") return row;
         taken.push({ worker, member, row });
@@ -337,26 +351,26 @@ export class Workers {
     }
   }
 
-  #rest(team: Team, refusal: Refusal | undefined): void {
-    team.isIdle = refusal === "empty";
-    clearTimeout(team.timer);
+  #scheduleDispatch(group: LocalGroup, refusal: Refusal | undefined): void {
+    group.isIdle = refusal === "empty";
+    clearTimeout(group.timer);
     const wait = typeof refusal === "number" ? refusal - Date.now() : Infinity;
-    if (wait <= 0) this.#hungry.add(team);
-    else if (wait < LOOK_MS) team.timer = setTimeout(() => this.#feed(team), wait);
+    if (wait <= 0) this.#groupsToDispatch.add(group);
+    else if (wait < POLL_INTERVAL_MS) group.timer = setTimeout(() => this.#dispatchJobs(group), wait);
   }
 
   // Jobs.
 
   #deliver({ worker, member, row }: Taken, store: JobStore): void {
-    const { team, jobs } = worker;
+    const { group, jobs } = worker;
     // A worker that leaves gives back all its jobs.
-    if (!team.workers.has(worker)) return;
+    if (!group.workers.has(worker)) return;
     const answer = async (answer: JobAnswer) => {
       // The worker may never be able to handle this job. So the other workers come first from now on.
-      if (answer.type === "release" && team.workers.delete(worker)) team.workers.add(worker);
+      if (answer.type === "release" && group.workers.delete(worker)) group.workers.add(worker);
       const recorded = this.#change((store) => store.answer(row, answer, member.options));
       // The end of a job may let another one begin.
-      this.#feed(team);
+      this.#dispatchJobs(group);
       await recorded;
       if (this.#held.get(row.number) === held) this.#held.delete(row.number);
       await this.#sync(worker, store);
@@ -370,7 +384,7 @@ export class Workers {
     }
     jobs.deliver(
       new Job(event, {
-        group: team.name,
+        group: group.name,
         attempt: row.failures + 1,
         signal: held.stop.signal,
         answer,

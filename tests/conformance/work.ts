@@ -1,9 +1,9 @@
 /** Work groups: which worker receives which job, and the effect of each answer. */
 import assert from "node:assert/strict";
-import { type Bus, BusError, type WorkGroups } from "../../mod.ts";
+import { type Bus, BusError, type JobLease, type WorkGroups, type WorkOptions } from "../../mod.ts";
 import { JOB_STATES } from "../../lib/bus/work.ts";
 import { takeJob } from "../support/reading.ts";
-import { within } from "../support/deadline.ts";
+import { until, within } from "../support/deadline.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 const HOUR_MS = 3_600_000;
@@ -21,6 +21,15 @@ function test(
 
 function hasGroups(bus: Bus): bus is Bus & { readonly groups: WorkGroups } {
   return bus.groups !== undefined;
+}
+
+/** Publishes an event for the group `g`, and leases its job from a worker that then leaves. */
+async function leaseJob(bus: Bus, leaseMs: number, options: WorkOptions = {}): Promise<JobLease> {
+  await using jobs = bus.work("g", "n", options);
+  await jobs.ready;
+  const { id } = await bus.publish("n", "x");
+  await (await takeJob(jobs)).perform({ type: "lease", secret: "s3cret", leaseMs });
+  return { id, topic: "n", secret: "s3cret" };
 }
 
 /** Tests the work groups of a backend. */
@@ -163,6 +172,56 @@ export function testWork(backend: Backend): void {
     // The clocks of a server and of this process round differently.
     assert(Date.now() - left >= 295);
     assert.deepEqual([again.id, again.attempt], [job.id, 1]);
+  });
+
+  test(backend, "a leased job outlives its worker, until the holder of the lease answers", async (bus) => {
+    const lease = await leaseJob(bus, HOUR_MS, { worker: "w" });
+    await using other = bus.work("g");
+    const next = takeJob(other);
+    const [{ since: _, time: _time, ...status }] = await bus.groups.jobs("g");
+    assert.deepEqual(status, { id: lease.id, topic: "n", state: "running", failures: 0, worker: "w" });
+    for (const wrong of [{ secret: "other" }, { topic: "other" }, { id: "other" }]) {
+      assert.equal(await bus.groups.settle("g", { ...lease, ...wrong }, { type: "done" }), "lost");
+    }
+    assert.equal(await bus.groups.settle("g", lease, { type: "extend" }), "ok");
+    assert.equal(await bus.groups.settle("g", lease, { type: "done" }), "ok");
+    assert.equal(await bus.groups.settle("g", lease, { type: "extend" }), "lost");
+    const [{ jobs, done }] = await bus.groups.list();
+    assert.deepEqual([jobs, done], [{ waiting: 0, running: 0, retrying: 0, dead: 0 }, 1]);
+    await bus.publish("n", "y");
+    assert.equal((await next).text(), "y");
+  });
+
+  for (const [type, attempt] of [["release", 1], ["retry", 2]] as const) {
+    test(backend, `a leased job comes again as attempt ${attempt} after ${type}`, async (bus) => {
+      const lease = await leaseJob(bus, HOUR_MS, { backoffMs: [1, 1] });
+      assert.equal(await bus.groups.settle("g", lease, { type }), "ok");
+      await using other = bus.work("g");
+      assert.equal((await takeJob(other)).attempt, attempt);
+    });
+  }
+
+  test(backend, "the attempt of a job fails when its lease expires", async (bus) => {
+    const lease = await leaseJob(bus, HOUR_MS, { backoffMs: [1, 1] });
+    assert.equal(await bus.groups.settle("g", lease, { type: "extend", leaseMs: 1 }), "ok");
+    await using other = bus.work("g");
+    assert.equal((await takeJob(other)).attempt, 2);
+    assert.equal(await bus.groups.settle("g", lease, { type: "done" }), "lost");
+  });
+
+  test(backend, "a job is dead when the lease of its last attempt expires", async (bus) => {
+    await leaseJob(bus, 1, { retries: 0 });
+    await until("the death", async () => (await bus.groups.jobs("g"))[0].state === "dead");
+    const [{ failures, reason }] = await bus.groups.jobs("g");
+    assert.deepEqual([failures, reason], [1, "the worker did not answer within 0.001 s"]);
+  });
+
+  test(backend, "an acknowledged job stays done when its lease is extended at the same time", async (bus) => {
+    const lease = await leaseJob(bus, HOUR_MS);
+    const types = ["extend", "extend", "done", "extend", "extend"] as const;
+    const standings = await Promise.all(types.map((type) => bus.groups.settle("g", lease, { type })));
+    assert.equal(standings[2], "ok");
+    assert.deepEqual(await bus.groups.jobs("g"), []);
   });
 
   test(backend, "a bus closes while several workers have jobs", async (bus) => {

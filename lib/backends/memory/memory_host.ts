@@ -10,15 +10,15 @@ import type { Backlog, QueuedEvent } from "../../bus/subscription/queued.ts";
 import { FilterTree } from "../../filter/filter.ts";
 import type { BudgetedQueue } from "../../internal/memory.ts";
 import { Sqlite } from "../../internal/sqlite.ts";
-import { selectorOf } from "../../work/end_events.ts";
+import { compileSelector } from "../../work/end_events.ts";
 import {
   type EventPage,
-  failureOf,
   type GroupDatabase,
   type GroupHost,
   type GroupListener,
   type GroupPlace,
-  type Lease,
+  type ProcessLock,
+  toGroupError,
 } from "../../work/group_host.ts";
 import { SCHEMA } from "../../work/job_store.ts";
 
@@ -35,7 +35,7 @@ export class MemoryHost implements GroupHost {
   readonly #backlog: Backlog;
   readonly #groups = new Map<string, GroupEvents>();
   readonly #matching = new FilterTree<GroupEvents>();
-  readonly #leases = new Set<string>();
+  readonly #locks = new Set<string>();
   #database: GroupDatabase | undefined;
 
   /**
@@ -108,7 +108,7 @@ export class MemoryHost implements GroupHost {
     try {
       database = this.#created();
     } catch (error) {
-      throw failureOf(this, error);
+      throw toGroupError(this, error);
     }
     const forgetJobs = () => database.sql.run("DELETE FROM jobs WHERE name = ?", name);
     const events = new GroupEvents(group, this.#backlog, forgetJobs);
@@ -146,14 +146,14 @@ export class MemoryHost implements GroupHost {
     events.close();
   }
 
-  lease(): Lease {
+  lockProcess(): ProcessLock {
     const key = crypto.randomUUID();
-    this.#leases.add(key);
-    return { key, renew: () => true, [Symbol.dispose]: () => void this.#leases.delete(key) };
+    this.#locks.add(key);
+    return { key, renew: () => true, [Symbol.dispose]: () => void this.#locks.delete(key) };
   }
 
   isAlive(key: string): boolean {
-    return this.#leases.has(key);
+    return this.#locks.has(key);
   }
 }
 
@@ -173,7 +173,7 @@ class GroupEvents implements BudgetedQueue {
 
   constructor(group: Omit<GroupPlace, "position">, backlog: Backlog, forgetJobs: () => void) {
     this.filters = group.filters;
-    this.#isSelected = selectorOf(group);
+    this.#isSelected = compileSelector(group);
     this.#backlog = backlog;
     this.#forgetJobs = forgetJobs;
     backlog.join(this);

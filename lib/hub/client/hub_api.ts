@@ -33,6 +33,12 @@ export class HubApi {
     return response.status === 404 ? undefined : this.#checked(response);
   }
 
+  /** Sends a request, and returns its status: one of success, or one of the `expected` others. */
+  async findStatus(method: string, path: string, body: string, expected: readonly number[]): Promise<number> {
+    const response = await this.#request(method, path, body);
+    return expected.includes(response.status) ? response.status : this.#checked(response).status;
+  }
+
   /** Parses a response. A hub responds with the types of its bus, and without a body for `void`. */
   parse<Answer>({ text }: HubResponse): Answer {
     const { name } = this.#transport;

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { JobLease, JobStanding, LeaseAction } from "../../bus/job.ts";
 import {
   checkGroupName,
   type GroupStatus,
@@ -11,6 +12,8 @@ import {
   type JobStatus,
   type WorkGroups,
 } from "../../bus/work.ts";
+import { formatJobAction } from "../../work/fields.ts";
+import { formatLeaseToken } from "../protocol/lease_token.ts";
 import type { HubResponse } from "./http_request.ts";
 import { HubApi } from "./hub_api.ts";
 import type { Transport } from "./transport.ts";
@@ -48,7 +51,7 @@ export class HubGroups implements WorkGroups {
     if (states?.length === 0) return [];
     const parameters = new URLSearchParams(others);
     for (const state of states ?? []) parameters.append("state", state);
-    return await this.#api.ask("GET", `${pathOf(group)}?${parameters}`);
+    return await this.#api.ask("GET", `${formatGroupPath(group)}?${parameters}`);
   }
 
   async job(group: string, id: string): Promise<JobDetails | undefined> {
@@ -60,28 +63,37 @@ export class HubGroups implements WorkGroups {
     return (await this.#find(group, "payload", id))?.bytes;
   }
 
+  async settle(group: string, lease: JobLease, action: LeaseAction): Promise<JobStanding> {
+    const { text, reason, ...parameters } = formatJobAction(action);
+    const path = `${formatGroupPath(group)}/${formatLeaseToken(lease)}/${action.type}?${new URLSearchParams(
+      parameters,
+    )}`;
+    const status = await this.#api.findStatus("POST", path, text ?? reason ?? "", [404, 410]);
+    return status === 404 ? "lost" : status === 410 ? "cancelled" : "ok";
+  }
+
   cancel(group: string, ids: readonly string[]): Promise<number> {
-    return this.#change(`${pathOf(group)}/cancel`, ids);
+    return this.#change(`${formatGroupPath(group)}/cancel`, ids);
   }
 
   async pause(group: string): Promise<void> {
-    await this.#api.ask("POST", `${pathOf(group)}/pause`);
+    await this.#api.ask("POST", `${formatGroupPath(group)}/pause`);
   }
 
   async resume(group: string): Promise<void> {
-    await this.#api.ask("POST", `${pathOf(group)}/resume`);
+    await this.#api.ask("POST", `${formatGroupPath(group)}/resume`);
   }
 
   retry(group: string, ids?: readonly string[]): Promise<number> {
-    return this.#change(`${pathOf(group)}/retry`, ids);
+    return this.#change(`${formatGroupPath(group)}/retry`, ids);
   }
 
   drop(group: string, ids?: readonly string[]): Promise<number> {
-    return this.#change(`${pathOf(group)}/drop`, ids);
+    return this.#change(`${formatGroupPath(group)}/drop`, ids);
   }
 
   async delete(group: string): Promise<void> {
-    await this.#api.ask("DELETE", pathOf(group));
+    await this.#api.ask("DELETE", formatGroupPath(group));
   }
 
   async #change(path: string, ids: readonly string[] | undefined): Promise<number> {
@@ -100,11 +112,11 @@ export class HubGroups implements WorkGroups {
 
   /** Asks for a part of a job. Returns `undefined` if the hub does not have it. */
   async #find(group: string, part: "job" | "payload", id: string): Promise<HubResponse | undefined> {
-    return await this.#api.find("GET", `${pathOf(group)}/${part}?${new URLSearchParams({ id })}`);
+    return await this.#api.find("GET", `${formatGroupPath(group)}/${part}?${new URLSearchParams({ id })}`);
   }
 }
 
-function pathOf(group: string): string {
+function formatGroupPath(group: string): string {
   checkGroupName(group);
   return `work/${group}`;
 }

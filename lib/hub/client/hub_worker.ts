@@ -1,6 +1,6 @@
 /**
- * A worker of a group on a hub's bus. It has a connection of its own: when that closes, the hub gives its jobs to other
- * workers after the worker's `graceMs`.
+ * A worker of a group on a hub's bus. It has a connection of its own: if that is lost, the attempts have failed, and
+ * the hub gives the jobs to other workers after the worker's `graceMs`.
  *
  * @module
  */
@@ -12,6 +12,7 @@ import { topicOf } from "../../bus/event/type_and_id.ts";
 import { Job, type JobAnswer, JobCancelledError, type JobOutput } from "../../bus/job.ts";
 import type { Jobs, WorkOptions } from "../../bus/work.ts";
 import { ExactJson } from "../../internal/text/json.ts";
+import { formatJobAction, formatWorkOptions } from "../../work/fields.ts";
 import { LEAVE_MS, WorkerJobs } from "../../work/worker_jobs.ts";
 import { lacks } from "./bare_server.ts";
 import type { Ending } from "./connection.ts";
@@ -48,12 +49,12 @@ export interface HubGroup {
 /**
  * Adds a worker to a group. It reconnects, and joins the group again.
  *
- * @param where the hub and the group
+ * @param target the hub and the group
  * @param options of the worker
  * @param onLeft is called when the worker has left
  */
-export function workAtHub(where: HubGroup, options: WorkOptions, onLeft: () => void): Jobs {
-  return new HubWorker(where, options, onLeft).jobs;
+export function workAtHub(target: HubGroup, options: WorkOptions, onLeft: () => void): Jobs {
+  return new HubWorker(target, options, onLeft).jobs;
 }
 
 /** A job of the worker. */
@@ -69,7 +70,7 @@ interface HubJob {
 }
 
 /** A request that the hub has yet to answer. */
-interface Asked {
+interface PendingRequest {
   readonly answered: PromiseWithResolvers<void>;
   /** The job that it is about. */
   readonly job: HubJob | undefined;
@@ -77,7 +78,7 @@ interface Asked {
 
 class HubWorker {
   readonly jobs: WorkerJobs;
-  readonly #where: HubGroup;
+  readonly #target: HubGroup;
   readonly #options: WorkOptions;
   readonly #onLeft: () => void;
   readonly #client: HubClient;
@@ -88,73 +89,59 @@ class HubWorker {
   #maxText = Infinity;
   /** The jobs that this worker has not answered, by their names. */
   readonly #held = new Map<unknown, HubJob>();
-  /** The jobs whose answers the hub has yet to record. */
-  readonly #answering = new Set<HubJob>();
   /** Maximum number of jobs at once, as the hub was last told. */
-  #limit = 0;
-  #isLimitDue = false;
+  #capacity = 0;
+  #isUpdateScheduled = false;
   /** The requests that the hub has yet to answer, by their `ref`. */
-  readonly #asked = new Map<string, Asked>();
+  readonly #requests = new Map<string, PendingRequest>();
   #lastRef = 0;
 
-  constructor(where: HubGroup, options: WorkOptions, onLeft: () => void) {
-    this.#where = where;
+  constructor(target: HubGroup, options: WorkOptions, onLeft: () => void) {
+    this.#target = target;
     this.#options = options;
     this.#onLeft = onLeft;
-    const silenceMs = 2 * (where.transport.idleMs ?? TIMING.idleMs);
+    const silenceMs = 2 * (target.transport.idleMs ?? TIMING.idleMs);
     const timing = { idleMs: SILENCE.idle * silenceMs, answerMs: SILENCE.answer * silenceMs };
-    this.#client = new HubClient(where.transport, {
+    this.#client = new HubClient(target.transport, {
       event() {},
       opened: () => this.#join(),
       control: (type, payload) => this.#receive(type, payload),
-      error: (reason, ref, isRefused) => this.#failed(reason, ref, isRefused),
+      error: (reason, ref, isRefused) => this.#receiveError(reason, ref, isRefused),
       ended: (ending) => this.#disconnected(ending),
     }, { parse: parseExactly, timing });
     this.#pings = setInterval(() => this.#client.tell("__ping", null), SILENCE.ping * silenceMs);
     this.jobs = new WorkerJobs({
       joined: this.#joined.promise,
-      wanted: () => this.#updateLimit(),
+      wanted: () => this.#updateCapacity(),
       leave: () => this.#leave(),
     }, options.signal);
   }
 
   get #url(): string {
-    return this.#where.transport.name;
+    return this.#target.transport.name;
   }
 
   // Joining and leaving.
 
   #join(): void {
-    const { group, filters } = this.#where;
-    const { from, retries, backoffMs, order, worker, sync, graceMs, rate, limit, announce, history } = this.#options;
-    this.#limit = this.#wanted;
+    const { group, filters } = this.#target;
+    this.#capacity = this.#wanted;
     if (this.#client.isBare) {
       return this.#fail(new BusError(`cannot join the group ${group} at ${this.#url}: ${lacks("work groups")}`));
     }
-    this.#client.tell("__work", {
-      group,
-      topic: filters,
-      jobs: this.#limit,
-      from,
-      retries: finite(retries),
-      backoff_ms: backoffMs?.map(finite),
-      order,
-      worker,
-      sync,
-      grace_ms: finite(graceMs),
-      rate: rate && { jobs: finite(rate.jobs), period_ms: finite(rate.periodMs) },
-      limit: limit && finite(limit),
-      announce,
-      history: finite(history),
-    }, JOIN);
+    this.#client.tell(
+      "__work",
+      { ...formatWorkOptions(this.#options), group, topic: filters, jobs: this.#capacity },
+      JOIN,
+    );
   }
 
   /** The connection has closed, and the hub gives the jobs back. The client reconnects. */
   async #disconnected(ending: Ending): Promise<void> {
-    this.#loseJobs([...this.#held.values(), ...this.#answering]);
-    const asked = [...this.#asked.values()];
-    this.#asked.clear();
-    for (const { answered } of asked) {
+    this.#loseAllJobs();
+    const pending = [...this.#requests.values()];
+    this.#requests.clear();
+    for (const { answered } of pending) {
       answered.reject(
         new BusError(
           `the connection to ${this.#url} closed before the hub had recorded the answer; another worker may get the job`,
@@ -162,7 +149,7 @@ class HubWorker {
       );
     }
     if (this.#hasJoined && !isForbidden(ending)) return;
-    this.#fail(await connectError(this.#where.transport, this.#client, ending));
+    this.#fail(await connectError(this.#target.transport, this.#client, ending));
   }
 
   #fail(error: BusError): void {
@@ -176,18 +163,23 @@ class HubWorker {
     this.#loseJobs([...this.#held.values()]);
     // Requests are answered in order, so the answers to jobs are recorded first.
     if (this.#hasJoined && this.#client.isOpen) {
-      await waitAtMost(LEAVE_MS, this.#ask("__leave", { group: this.#where.group }).catch(() => {}));
+      await waitAtMost(LEAVE_MS, this.#request("__leave", { group: this.#target.group }).catch(() => {}));
     }
-    this.#loseJobs([...this.#held.values(), ...this.#answering]);
+    this.#loseAllJobs();
     await this.#client.close();
     this.#joined.resolve();
     this.#onLeft();
   }
 
+  /** Also loses the jobs whose answers the hub has yet to record. */
+  #loseAllJobs(): void {
+    this.#loseJobs([...this.#held.values(), ...[...this.#requests.values()].flatMap(({ job }) => job ?? [])]);
+  }
+
   /** The hub gives back the jobs of a connection that has closed. */
   #loseJobs(jobs: readonly HubJob[]): void {
     const reason = new BusError(
-      `cannot answer a job of the group ${this.#where.group}: its connection to ${this.#url} has closed, ` +
+      `cannot answer a job of the group ${this.#target.group}: its connection to ${this.#url} has closed, ` +
         "and the hub has given the job back",
     );
     for (const job of jobs) this.#lose(job, reason);
@@ -195,7 +187,7 @@ class HubWorker {
 
   #lose(job: HubJob, reason: BusError): void {
     job.loss ??= reason;
-    if (this.#held.delete(job.name)) this.#updateLimit();
+    if (this.#held.delete(job.name)) this.#updateCapacity();
     job.stopped.abort(reason);
   }
 
@@ -207,15 +199,15 @@ class HubWorker {
   }
 
   /** Tells the hub how many jobs the worker wants to have at once, after all calls of this turn. */
-  #updateLimit(): void {
-    if (this.#isLimitDue) return;
-    this.#isLimitDue = true;
+  #updateCapacity(): void {
+    if (this.#isUpdateScheduled) return;
+    this.#isUpdateScheduled = true;
     queueMicrotask(() => {
-      this.#isLimitDue = false;
+      this.#isUpdateScheduled = false;
       // After a `__leave`, this request would join the group again.
-      if (!this.#client.isOpen || this.jobs.signal.aborted || this.#limit === this.#wanted) return;
-      this.#limit = this.#wanted;
-      this.#client.tell("__work", { group: this.#where.group, jobs: this.#limit });
+      if (!this.#client.isOpen || this.jobs.signal.aborted || this.#capacity === this.#wanted) return;
+      this.#capacity = this.#wanted;
+      this.#client.tell("__work", { group: this.#target.group, jobs: this.#capacity });
     });
   }
 
@@ -223,17 +215,17 @@ class HubWorker {
 
   #receive(type: string, payload: unknown): void {
     const members = membersOf(payload);
-    if (type === "__job") return this.#take(members);
+    if (type === "__job") return this.#receiveJob(members);
     if (type === "__cancelled" || type === "__lost") return this.#stop(type, members.job);
     if (members.ref === JOIN) {
       const { max_message_bytes: bytes } = members;
       if (typeof bytes === "number") this.#maxText = Math.max(1, Math.floor((bytes - ACTION_BYTES) / CHARACTER_BYTES));
       this.#hasJoined = true;
       this.#joined.resolve();
-    } else this.#settle(members.ref)?.answered.resolve();
+    } else this.#takeRequest(members.ref)?.answered.resolve();
   }
 
-  #take({ job: name, attempt, event }: Readonly<Record<string, unknown>>): void {
+  #receiveJob({ job: name, attempt, event }: Readonly<Record<string, unknown>>): void {
     const received = receivedIn(event);
     if (typeof name !== "string" || received === undefined) {
       return this.#fail(new BusError(`${this.#url} sent a job without an event, so it is not a hub`));
@@ -244,7 +236,7 @@ class HubWorker {
       this.#held.set(name, job);
       this.jobs.deliver(
         new Job(parts, {
-          group: this.#where.group,
+          group: this.#target.group,
           attempt: Number(attempt),
           signal: job.stopped.signal,
           answer: (answer) => this.#answer(job, answer),
@@ -271,55 +263,52 @@ class HubWorker {
     await Promise.all(splitOutput(output, this.#maxText).map((piece) => this.#send("__log", job, piece)));
   }
 
-  async #answer(job: HubJob, { type, ...members }: JobAnswer): Promise<void> {
+  async #answer(job: HubJob, answer: JobAnswer): Promise<void> {
     this.#held.delete(job.name);
-    this.#answering.add(job);
-    this.#limit = this.#wanted;
-    const { delayMs, reason } = { delayMs: undefined, reason: undefined, ...members };
+    this.#capacity = this.#wanted;
+    const fields = formatJobAction(answer);
     try {
-      await this.#send(`__${type}`, job, {
-        delay_ms: finite(delayMs),
-        reason: reason?.slice(-this.#maxText),
-        jobs: this.#limit,
+      await this.#send(`__${answer.type}`, job, {
+        ...fields,
+        reason: fields.reason?.slice(-this.#maxText),
+        jobs: this.#capacity,
       });
     } catch (error) {
       // The job can be answered again, unless another worker may have it.
       if (job.loss === undefined) this.#held.set(job.name, job);
       throw error;
-    } finally {
-      this.#answering.delete(job);
     }
   }
 
   /** Sends a request about a job. */
   async #send(type: string, job: HubJob, members: object): Promise<void> {
     if (job.loss !== undefined) throw job.loss;
-    await this.#ask(type, { job: job.name, ...members }, job);
+    await this.#request(type, { job: job.name, ...members }, job);
   }
 
   // Requests.
 
-  #ask(type: string, payload: unknown, job?: HubJob): Promise<void> {
+  #request(type: string, payload: unknown, job?: HubJob): Promise<void> {
     const ref = `work ${++this.#lastRef}`;
     const answered = Promise.withResolvers<void>();
-    this.#asked.set(ref, { answered, job });
+    this.#requests.set(ref, { answered, job });
     this.#client.tell(type, payload, ref);
     return answered.promise;
   }
 
-  #settle(ref: unknown): Asked | undefined {
+  #takeRequest(ref: unknown): PendingRequest | undefined {
     if (typeof ref !== "string") return undefined;
-    const asked = this.#asked.get(ref);
-    this.#asked.delete(ref);
-    return asked;
+    const pending = this.#requests.get(ref);
+    this.#requests.delete(ref);
+    return pending;
   }
 
-  #failed(reason: string, ref: unknown, isRefused: boolean | undefined): void {
+  #receiveError(reason: string, ref: unknown, isRefused: boolean | undefined): void {
     const error = new BusError(`${this.#url}: ${reason}`);
     if (ref === JOIN) return this.#fail(error);
-    const asked = this.#settle(ref);
-    if (isRefused && asked?.job !== undefined) this.#lose(asked.job, error);
-    asked?.answered.reject(error);
+    const pending = this.#takeRequest(ref);
+    if (isRefused && pending?.job !== undefined) this.#lose(pending.job, error);
+    pending?.answered.reject(error);
   }
 }
 
@@ -334,22 +323,17 @@ function splitOutput({ text, skipped }: JobOutput, length: number): JobOutput[] 
   return pieces;
 }
 
-/** Limits a number to the range that JSON can express. JSON has no `Infinity`. */
-function finite(value: number | undefined): number | undefined {
-  return value === undefined ? undefined : Math.min(value, Number.MAX_SAFE_INTEGER);
-}
-
 /**
  * Parses an envelope so that the payload of a job can be written again byte for byte. That takes longer if the payload
  * may hold a number.
  */
 function parseExactly(text: string): unknown {
-  const said: unknown = JSON.parse(text);
-  const { payload: job } = membersOf(said);
+  const parsed: unknown = JSON.parse(text);
+  const { payload: job } = membersOf(parsed);
   const { event } = membersOf(job);
   const { payload, payload_base64 } = membersOf(event);
   const isPlain = payload === null || !["object", "number"].includes(typeof payload) || payload_base64 !== undefined;
-  if (isPlain) return said;
+  if (isPlain) return parsed;
   const exact = { ...membersOf(event), payload: new ExactJson(text).exact(payload, "payload", "event", "payload") };
-  return { ...membersOf(said), payload: { ...membersOf(job), event: exact } };
+  return { ...membersOf(parsed), payload: { ...membersOf(job), event: exact } };
 }

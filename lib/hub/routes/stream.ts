@@ -273,7 +273,7 @@ export function readParameter<Value>(
 }
 
 /** Reads how long to wait, in seconds. */
-export function parseWait(text: string): number | undefined {
+function parseWait(text: string): number | undefined {
   return /^\d+$/.test(text) && Number(text) <= MAX_WAIT_SECONDS ? Number(text) : undefined;
 }
 

@@ -7,8 +7,8 @@
  * | `GET /work/GROUP` | lists the jobs of a group |
  * | `GET /work/GROUP/job` or `payload` | looks a job up by `?id=` |
  * | `POST /work/GROUP` | waits for a job |
- * | `DELETE /work/GROUP/JOB` | acknowledges it |
- * | `POST /work/GROUP/JOB/retry`, `fail` or `release` | gives another answer |
+ * | `POST /work/GROUP/JOB/done`, `retry`, `fail` or `release` | answers it |
+ * | `DELETE /work/GROUP/JOB` | the same as `done` |
  * | `POST /work/GROUP/JOB/extend` or `log` | keeps the job, or adds to its output |
  * | `POST /work/GROUP/retry`, `drop` or `cancel` | changes jobs by their ids |
  * | `POST /work/GROUP/pause` or `resume` | changes the group |
@@ -26,12 +26,13 @@ import { type App, type AppContext, route, sizedResponse } from "../../serving/h
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { type BodyLimits, readBody } from "../../serving/http_event.ts";
+import { JoinRefusedError } from "../../serving/job_session.ts";
 import { HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY } from "./last_event.ts";
 import { parametersOf, parseLimit, readParameter, type RequestContext } from "./stream.ts";
 
 /** Actions on a job that have a path of their own. */
-const ACTIONS = ["retry", "fail", "release", "extend", "log"] as const;
+const ACTIONS = ["done", "retry", "fail", "release", "extend", "log"] as const;
 
 /** The changes that an operator makes to jobs. */
 const CHANGES = ["retry", "drop", "cancel"] as const;
@@ -39,8 +40,8 @@ const CHANGES = ["retry", "drop", "cancel"] as const;
 /** Maximum number of jobs that one request names. It takes 10 ms to read so many lines. */
 const MAX_IDS = 100_000;
 
-/** Responds to a client that may work in a group. `job` is the name in the path, if it has one. */
-type GroupResponder = (request: Request, group: string, context: RequestContext, job: string) => Promise<Response>;
+/** Responds to a client that may work in a group. `token` is the lease in the path, if it has one. */
+type GroupResponder = (request: Request, group: string, context: RequestContext, token: string) => Promise<Response>;
 
 /** Answers the requests for the paths of work groups. */
 export class WorkPaths {
@@ -65,7 +66,7 @@ export class WorkPaths {
    */
   addTo<Socket>(app: App<Socket>, contextOf: (context: AppContext<Socket>) => Promise<RequestContext>): void {
     const inGroup = (respond: GroupResponder) => async (routed: AppContext<Socket>) => {
-      const { group, job } = routed.req.param();
+      const { group, token } = routed.req.param();
       const context = await contextOf(routed);
       try {
         checkGroupName(group);
@@ -74,8 +75,9 @@ export class WorkPaths {
       }
       checkMayWork(context.access, group);
       try {
-        return await respond(routed.req.raw, group, context, job);
+        return await respond(routed.req.raw, group, context, token);
       } catch (error) {
+        if (error instanceof JoinRefusedError) throw new HttpError(403, formatPublicError(error));
         // The group does not exist, has another filter, or the like. An error of the system has a cause.
         throw error instanceof BusError && error.cause === undefined
           ? new HttpError(409, formatPublicError(error))
@@ -85,7 +87,7 @@ export class WorkPaths {
     route(app, "/work", { GET: async (routed) => this.#listGroups(routed.req.raw, await contextOf(routed)) });
     route(app, "/work/:group", {
       GET: inGroup((request, group, context) => this.#listJobs(request, group, context)),
-      POST: inGroup((request, group, context) => this.#jobs.next(request, group, context)),
+      POST: inGroup((request, group, context) => this.#jobs.take(request, group, context)),
       DELETE: inGroup((request, group, context) => changeGroup(request, group, "delete", context)),
     });
     route(app, "/work/:group/job", {
@@ -104,16 +106,13 @@ export class WorkPaths {
         POST: inGroup((request, group, context) => this.#change(request, group, action, context)),
       });
     }
-    route(app, "/work/:group/:job", {
-      DELETE: inGroup((request, group, _context, job) => this.#jobs.answer(request, group, job, "done")),
-    });
-    for (const action of ACTIONS) {
-      route(app, `/work/:group/:job/${action}`, {
-        POST: inGroup(async (request, group, context, job) => {
-          return await this.#jobs.answer(request, group, job, action, await this.#readText(request, group, context));
-        }),
+    const settle = (type: typeof ACTIONS[number]) =>
+      inGroup(async (request, group, context, token) => {
+        const body = await this.#readText(request, group, context);
+        return await this.#jobs.settle(request, { group, token, type, body }, context);
       });
-    }
+    route(app, "/work/:group/:token", { DELETE: settle("done") });
+    for (const type of ACTIONS) route(app, `/work/:group/:token/${type}`, { POST: settle(type) });
     app.all("/work/*", ({ req }) => {
       throw new HttpError(
         404,
@@ -122,7 +121,7 @@ export class WorkPaths {
     });
   }
 
-  /** Gives back the jobs of all clients. */
+  /** Ends the waits for jobs. */
   close(): Promise<void> {
     return this.#jobs.close();
   }

@@ -1,19 +1,19 @@
 /**
- * The work groups that one client works in, and the jobs that it has. When its connection closes, the hub gives them
- * back, and the bus keeps them from other workers for the client's `graceMs`.
+ * Jobs over a WebSocket. The client has a {@linkcode JobSession} for each group that it works in, and the hub sends it
+ * as many jobs as it has capacity for.
  *
  * @module
  */
-import { type Access, joinRefusal, nextReadableJob, workerName } from "../../auth/access.ts";
+import type { Access } from "../../auth/access.ts";
 import { BusError } from "../../bus/errors.ts";
-import { answerJob, isAnswer, isLost, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
+import { isLost, type JobAction } from "../../bus/job.ts";
 import { formatPublicError } from "../../bus/public_error.ts";
-import type { Jobs, WorkOptions } from "../../bus/work.ts";
 import { isTurnOver, longStep, turnToEncode, type Work, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { messageOf } from "../../internal/errors.ts";
+import { findRefusal, JobSession } from "../../serving/job_session.ts";
 import type { HubContext } from "../context.ts";
 import { EnvelopeError } from "../protocol/envelope.ts";
-import { groupIn, parseAnswer, parseWork } from "../protocol/work_request.ts";
+import { parseAction, parseGroup, parseWork } from "../protocol/work_request.ts";
 import type { ClientSession } from "./session.ts";
 
 /** Maximum number of groups that a client works in. */
@@ -21,23 +21,11 @@ const MAX_GROUPS = 100;
 
 /** The client as a worker of one group. */
 interface Worker {
-  readonly jobs: Jobs;
-  /** The filters that the client has named; `undefined` stands for those of the group. */
-  readonly filters: readonly string[] | undefined;
-  /** The options that the client has named. */
-  readonly options: WorkOptions;
+  readonly jobs: JobSession;
   /** Maximum number of jobs that the client wants to have at once. */
-  limit: number;
-  /** The names of the jobs that it has. */
-  readonly held: Set<string>;
-}
-
-/** A job that the client has. */
-interface HeldJob {
-  readonly job: Job;
-  readonly worker: Worker;
-  /** Listens to the signal of the job. */
-  readonly onAbort: () => void;
+  capacity: number;
+  /** Wakes the loop that sends its jobs, if that waits for capacity. */
+  wake(): void;
 }
 
 /** The jobs of one client. */
@@ -46,12 +34,6 @@ export class SessionJobs {
   readonly #shared: HubContext;
   /** By the names of their groups. */
   readonly #workers = new Map<string, Worker>();
-  readonly #held = new Map<string, HeldJob>();
-  /** Resolves when the client may be able to take another job. */
-  #changed = Promise.withResolvers<void>();
-  /** Prefix of the jobs' names. A client that reconnects must not answer a new job by the name of an old one. */
-  readonly #prefix = crypto.randomUUID().slice(0, 8);
-  #sent = 0;
 
   /**
    * @param session of the client
@@ -67,146 +49,108 @@ export class SessionJobs {
     return [...this.#workers.keys()];
   }
 
-  /**
-   * Handles a `__work`: joins a group, or changes how many jobs the client wants to have at once.
-   *
-   * @throws {EnvelopeError} If the request is wrong, or the client may not join.
-   * @throws {BusError} If the bus refuses the worker.
-   */
-  *work(payload: unknown, ref: unknown): Work {
-    const { group, filters, jobs: limit, options } = yield* parseWork(payload);
-    // It takes a millisecond to open a group.
-    yield* longStep();
-    const known = this.#workers.get(group);
-    if (known !== undefined) {
-      if (Object.keys(options).length > 0 && JSON.stringify(options) !== JSON.stringify(known.options)) {
-        throw new EnvelopeError(`cannot change the options of a worker in the group ${group}: send __leave first`);
-      }
-      known.limit = limit;
-      this.#change();
-      return this.#answerWork(group, ref);
-    }
-    const { access, id } = this.#session;
-    const refusal = joinRefusal(access, group, filters, options);
-    if (refusal !== undefined) throw new EnvelopeError(`${access?.name ?? "this connection"} ${refusal}`);
-    if (this.#workers.size === MAX_GROUPS) {
-      throw new EnvelopeError(`a connection may work in ${MAX_GROUPS} groups, and no more`);
-    }
-    const name = workerName(access, options.worker ?? `connection ${id}`);
-    const jobs = this.#shared.bus.work(group, filters, { ...options, worker: name });
-    const worker = { jobs, filters, options, limit, held: new Set<string>() };
-    this.#workers.set(group, worker);
-    this.#run(group, worker, ref);
-  }
-
-  /** Finds out why the client may not work in one of its groups, as `joinRefusal` does. */
+  /** Finds out why new permissions do not allow one of the client's groups. */
   *refusal(access: Access): Work<string | undefined> {
-    for (const [group, { filters, options }] of this.#workers) {
-      const refusal = joinRefusal(access, group, filters, options);
+    for (const { jobs } of this.#workers.values()) {
+      const refusal = findRefusal(access, jobs.request);
       if (refusal !== undefined) return refusal;
       yield;
     }
     return undefined;
   }
 
+  /**
+   * Handles a `__work`: joins a group, or changes the client's capacity in it.
+   *
+   * @throws {EnvelopeError} If the request is invalid.
+   * @throws {BusError} If the client may not join, or the bus refuses the worker.
+   */
+  *work(payload: unknown, ref: unknown): Work {
+    const { request, capacity } = yield* parseWork(payload);
+    const { group, options } = request;
+    // It takes a millisecond to open a group.
+    yield* longStep();
+    const known = this.#workers.get(group);
+    if (known !== undefined) {
+      if (!["{}", JSON.stringify(known.jobs.request.options)].includes(JSON.stringify(options))) {
+        throw new EnvelopeError(`cannot change the options of a worker in the group ${group}: send __leave first`);
+      }
+      known.capacity = capacity;
+      known.wake();
+      return this.#confirmWork(group, ref);
+    }
+    if (this.#workers.size === MAX_GROUPS) {
+      throw new EnvelopeError(`a connection may work in ${MAX_GROUPS} groups, and no more`);
+    }
+    const client = { name: `connection ${this.#session.id}`, access: () => this.#session.access };
+    const worker = { jobs: new JobSession(this.#shared.bus, request, client), capacity, wake() {} };
+    this.#workers.set(group, worker);
+    this.#sendJobs(group, worker, ref);
+  }
+
   /** Sends jobs until the client leaves the group. */
-  async #run(group: string, worker: Worker, ref: unknown): Promise<void> {
+  async #sendJobs(group: string, worker: Worker, ref: unknown): Promise<void> {
     try {
       await worker.jobs.ready;
-      this.#answerWork(group, ref);
-      while (this.#workers.get(group) === worker) {
+      this.#confirmWork(group, ref);
+      while (this.#isActive(worker)) {
+        if (worker.jobs.size < worker.capacity) await this.#sendJob(worker);
+        else await new Promise<void>((resolve) => worker.wake = resolve);
         // A client can give its jobs back as fast as it gets them, and the bus reads each job again.
         if (isTurnOver()) await yieldToEventLoop();
-        if (worker.held.size >= worker.limit) {
-          await this.#changed.promise;
-          continue;
-        }
-        // Jobs wait for a slow client, as stored events do.
-        await this.#session.room();
-        const job = await nextReadableJob(worker.jobs, () => this.#session.access);
-        // Live events and the jobs of other groups may have taken the room meanwhile.
-        const bytes = job?.payload.length ?? 0;
-        for (let wait; (wait = this.#session.room() ?? turnToEncode(bytes)) !== undefined;) await wait;
-        if (job !== undefined) await this.#take(job, worker);
-        else if (this.#workers.get(group) === worker) throw new BusError(`the work group ${group} was closed`);
       }
     } catch (error) {
-      if (this.#workers.get(group) !== worker) return;
+      if (!this.#isActive(worker)) return;
       this.#session.tellError(formatPublicError(error), undefined, ref);
-      await this.#leave(group).catch((error) => this.#logFailure(group, error));
+      await this.#leave(group, "close").catch((error) => this.#logFailure(group, error));
     }
   }
 
-  async #take(job: Job, worker: Worker): Promise<void> {
-    // A worker that has left has given all its jobs back.
-    if (this.#workers.get(job.group) !== worker) return;
-    // The client may have lowered the limit meanwhile.
-    if (worker.held.size >= worker.limit) return await job.release();
-    const name = `${this.#prefix}-${++this.#sent}`;
-    // The client can keep thousands of jobs for as long as it likes.
-    this.#hold(name, withoutPayload(job), worker);
+  async #sendJob(worker: Worker): Promise<void> {
+    const { jobs } = worker;
+    // Jobs wait for a slow client, as stored events do.
+    await this.#session.room();
+    const taken = await jobs.take();
+    if (taken === undefined) throw new BusError(`the work group ${jobs.request.group} was closed`);
+    const { name, job } = taken;
+    // Live events and the jobs of other groups may have taken the room meanwhile.
+    for (let wait; (wait = this.#session.room() ?? turnToEncode(job.payload.length)) !== undefined;) await wait;
+    // The client may also have left, or lowered its capacity.
+    if (!jobs.has(name)) return;
+    if (jobs.size > worker.capacity) return void await jobs.settle(name, { type: "release" });
     this.#session.deliverJob(name, job);
-    // The job may have waited for room.
-    if (job.signal.aborted) this.#tellAborted(name);
+    this.#reportAbort(worker, name, job.signal);
   }
 
-  /** A method of its own, so that the listener does not keep the payload in memory. */
-  #hold(name: string, job: Job, worker: Worker): void {
-    const onAbort = () => this.#tellAborted(name);
-    job.signal.addEventListener("abort", onAbort);
-    this.#held.set(name, { job, worker, onAbort });
-    worker.held.add(name);
-  }
-
-  /** Tells the client to stop a job. The client still answers a cancelled one. */
-  #tellAborted(name: string): void {
-    const held = this.#held.get(name);
-    if (held === undefined) return;
-    if (!isLost(held.job)) return this.#session.tell("__cancelled", { job: name });
-    this.#drop(name, held);
-    this.#session.tell("__lost", { job: name });
-    this.#change();
+  /** Tells the client when to stop a job. A listener in the caller would keep the payload in memory. */
+  #reportAbort(worker: Worker, name: string, signal: AbortSignal): void {
+    const report = () => {
+      if (this.#isActive(worker)) this.#session.tell(isLost({ signal }) ? "__lost" : "__cancelled", { job: name });
+      worker.wake();
+    };
+    if (signal.aborted) report();
+    else signal.addEventListener("abort", report);
   }
 
   /**
    * Handles an action on a job.
    *
-   * @throws {EnvelopeError} If the action cannot be read.
+   * @throws {EnvelopeError} If the action is invalid.
    */
-  answer(type: JobAction["type"], payload: unknown, ref: unknown): void {
-    const { job: name, action, jobs: limit } = parseAnswer(type, payload);
-    const held = this.#held.get(name);
-    if (held === undefined) {
-      // Not counted as a refusal: after a reconnect, a client may send many such answers.
-      return this.#session.tellError(
-        `cannot answer the job ${JSON.stringify(name)}: this connection does not have it`,
-        undefined,
-        ref,
-        true,
-      );
-    }
-    if (limit !== undefined) held.worker.limit = limit;
-    this.#record(name, held, action, ref);
-  }
-
-  async #record(name: string, held: HeldJob, action: JobAction, ref: unknown): Promise<void> {
-    try {
-      await answerJob(held.job, action);
-      if (isAnswer(action)) this.#drop(name, held);
-      this.#answer("__answered", ref, { job: name });
-    } catch (error) {
-      // The bus may have given the job to another worker. Otherwise the client still has it, and can answer again.
-      if (isLost(held.job)) this.#drop(name, held);
-      this.#session.tellError(formatPublicError(error), undefined, ref, isLost(held.job));
-    }
-    this.#change();
-  }
-
-  /** Forgets a job that the client does not have any more. */
-  #drop(name: string, { job, worker, onAbort }: HeldJob): void {
-    job.signal.removeEventListener("abort", onAbort);
-    this.#held.delete(name);
-    worker.held.delete(name);
+  act(type: JobAction["type"], payload: unknown, ref: unknown): void {
+    const { name, action, capacity } = parseAction(type, payload);
+    const worker = [...this.#workers.values()].find(({ jobs }) => jobs.has(name));
+    // Not counted as a refusal: after a reconnect, a client may send many such answers.
+    const reportLoss = () => {
+      const reason = "this connection does not have it; it has been answered, or another worker has it";
+      this.#session.tellError(`cannot answer the job ${JSON.stringify(name)}: ${reason}`, undefined, ref, true);
+    };
+    if (worker === undefined) return reportLoss();
+    worker.capacity = capacity ?? worker.capacity;
+    worker.jobs.settle(name, action).then(
+      (standing) => standing === "lost" ? reportLoss() : this.#confirm("__answered", ref, { job: name }),
+      (error) => this.#session.tellError(formatPublicError(error), undefined, ref),
+    ).finally(() => worker.wake());
   }
 
   /**
@@ -215,56 +159,44 @@ export class SessionJobs {
    * @throws {EnvelopeError} If the payload names no group.
    */
   leave(payload: unknown, ref: unknown): void {
-    const group = groupIn(payload);
-    this.#leave(group).then(
-      () => this.#answer("__left", ref, { group }),
+    const group = parseGroup(payload);
+    this.#leave(group, "close").then(
+      () => this.#confirm("__left", ref, { group }),
       (error) => this.#session.tellError(formatPublicError(error), undefined, ref),
     );
   }
 
-  async #leave(group: string): Promise<void> {
+  /** Leaves all groups, once the connection has closed. `abandon` counts the attempts as failed. */
+  close(how: "close" | "abandon"): void {
+    for (const group of this.#workers.keys()) this.#leave(group, how).catch((error) => this.#logFailure(group, error));
+  }
+
+  async #leave(group: string, how: "close" | "abandon"): Promise<void> {
     const worker = this.#workers.get(group);
     if (worker === undefined) return;
-    this.#forget(group, worker);
+    this.#workers.delete(group);
+    worker.wake();
     const { leavingWorkers } = this.#shared;
-    const left = worker.jobs.return();
+    const left = worker.jobs[how]();
     leavingWorkers.add(left);
     await left.finally(() => leavingWorkers.delete(left));
   }
 
-  #forget(group: string, worker: Worker): void {
-    this.#workers.delete(group);
-    // A client can have a hundred groups with a thousand jobs each, so look only at those of this one.
-    for (const name of worker.held) {
-      const held = this.#held.get(name);
-      if (held !== undefined) this.#drop(name, held);
-    }
-    this.#change();
-  }
-
-  /** Gives all jobs back, once the session has closed. */
-  close(): void {
-    for (const group of this.#workers.keys()) {
-      this.#leave(group).catch((error) => this.#logFailure(group, error));
-    }
+  #isActive(worker: Worker): boolean {
+    return this.#workers.get(worker.jobs.request.group) === worker;
   }
 
   #logFailure(group: string, error: unknown): void {
     this.#shared.options.log?.(`cannot give back the jobs of the group ${group}: ${messageOf(error)}`);
   }
 
-  #change(): void {
-    this.#changed.resolve();
-    this.#changed = Promise.withResolvers();
+  /** Confirms a `__work`. The client needs the limit to split the output of its jobs. */
+  #confirmWork(group: string, ref: unknown): void {
+    this.#confirm("__working", ref, { group, max_message_bytes: this.#shared.limits.maxMessageBytes });
   }
 
-  /** Answers a `__work`. The client needs the limit to split the output of its jobs. */
-  #answerWork(group: string, ref: unknown): void {
-    this.#answer("__working", ref, { group, max_message_bytes: this.#shared.limits.maxMessageBytes });
-  }
-
-  /** Answers a request, if the client has asked for that by a `ref`. */
-  #answer(type: string, ref: unknown, members: Readonly<Record<string, string | number>>): void {
+  /** Confirms a request, if the client has asked for that by a `ref`. */
+  #confirm(type: string, ref: unknown, members: Readonly<Record<string, string | number>>): void {
     if (ref !== undefined) this.#session.tell(type, { ref, ...members });
   }
 }

@@ -45,6 +45,8 @@ const ACTIONS = {
   __retry: "retry",
   __fail: "fail",
   __release: "release",
+  __abandon: "abandon",
+  __lease: "lease",
   __extend: "extend",
   __log: "log",
 } as const;
@@ -186,7 +188,8 @@ export class ClientRequests implements FilterOwner {
   close(): void {
     if (!this.session.hasLeft) this.#dropWaiting();
     this.#subscriptions.close();
-    this.#jobs.close();
+    // If the hub has closed the connection, or is stopping, the jobs are not at fault.
+    this.#jobs.close(this.session.hasLeft && !this.#isLeaving ? "abandon" : "close");
   }
 
   #dropWaiting(): void {
@@ -288,9 +291,11 @@ export class ClientRequests implements FilterOwner {
         case "__retry":
         case "__fail":
         case "__release":
+        case "__abandon":
+        case "__lease":
         case "__extend":
         case "__log":
-          return this.#jobs.answer(ACTIONS[type], payload, ref);
+          return this.#jobs.act(ACTIONS[type], payload, ref);
         case "__leave":
           return this.#jobs.leave(payload, ref);
         case "__ping":

@@ -15,7 +15,8 @@
 export type { Published } from "../../bus/bus.ts";
 export { BusError, RefusedEventError, SlowConsumerError } from "../../bus/errors.ts";
 export { BusEvent, type EventHeaders, type EventParts } from "../../bus/event/event.ts";
-export { Job, type JobAnswer, JobCancelledError, type JobOutput, type JobOwner } from "../../bus/job.ts";
+export { Job, JobCancelledError } from "../../bus/job.ts";
+export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../../bus/job.ts";
 export type { GroupSettings, Jobs, Rate, WorkOptions, WorkOrder } from "../../bus/work.ts";
 export { TopicError } from "../../bus/event/topic.ts";
 export type { TypeAndId } from "../../bus/event/type_and_id.ts";

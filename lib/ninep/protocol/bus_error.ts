@@ -17,12 +17,6 @@ export const UNREADABLE = "unreadable event: ";
 /** Prefix of the error for an event that the bus refuses. Writing it again would not help. */
 export const REFUSED = "refused event: ";
 
-/** Prefix of the error for an answer to a job that is not the client's any more. The next read takes another job. */
-export const LOST_JOB = "lost job: ";
-
-/** The error for `extend` and `log` once an operator has cancelled the job. The client still has it. */
-export const CANCELLED_JOB = "cancelled job: stop it, then write release";
-
 /** Prefix of the error for a gap. JSON follows it. */
 export const GAP = "events are gone: ";
 

@@ -1,118 +1,91 @@
 /**
- * The request that a worker writes into a file of `work`: the filters of the group, then options.
+ * The lines that a worker writes into a file of `work`: a request to join the group, or an action on its job.
  *
  * @module
  */
-import type { WorkOptions } from "../../bus/work.ts";
+import type { JobAction } from "../../bus/job.ts";
 import { filterList } from "../../filter/filter.ts";
+import { parseDuration } from "../../internal/text/duration.ts";
+import type { WorkRequest } from "../../serving/job_session.ts";
+import { type Fields, OPTION_NAMES, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
 import { Errno, NinepError } from "./error.ts";
 import { checkLength } from "./request.ts";
 
 /** The request of one fid. */
-export interface WorkRequest {
-  /** Filters of the group; `undefined` stands for those that it has. */
-  readonly filters: readonly string[] | undefined;
-  /** Options of the worker. */
-  readonly options: WorkOptions;
+export interface FileRequest extends Omit<WorkRequest, "group"> {
   /** Whether to write every payload in base64. */
   readonly base64: boolean;
 }
 
-/** The request of a worker that reads before it writes. */
-export const ANY_JOB: WorkRequest = { filters: undefined, options: { worker: "9P client" }, base64: false };
-
-const OPTION = /^([a-z]+)=(.*)$/s;
-const BACKOFF = /^(\d{1,13})\.\.(\d{1,13})$/;
-const RATE = /^([1-9]\d{0,12})\/([1-9]\d{0,12})$/;
-const NUMBER = /^\d{1,13}$/;
-const OPTIONS = "retries=N, backoff=MS..MS, order=topic, from=now, worker=NAME, grace=MS, sync=no, rate=N/MS, " +
-  "limit=N, announce=yes, history=N or payload=base64";
+/** A word, or an option. Its text is a JSON string if it has white space, or would have another meaning. */
+const WORD = /(?:([a-z]+)=)?("(?:[^"\\]|\\.)*"(?!\S)|\S+)/gs;
 
 /**
  * Parses a request: `[FILTER...] [OPTION=VALUE...]`.
  *
- * @param text words separated by white space
  * @throws {FilterError} If one of the filters is invalid.
- * @throws {NinepError} If an option is invalid or unknown. A filter that looks like one is written as a JSON string.
+ * @throws {NinepError} If an option is invalid or unknown.
  */
-export function parseWorkRequest(text: string): WorkRequest {
-  checkLength(text);
+export function parseWorkRequest(line: string): FileRequest {
+  checkLength(line);
   const filters: string[] = [];
-  let request = ANY_JOB;
-  for (const word of wordsIn(text)) {
-    const [, name, value] = OPTION.exec(word) ?? [];
-    if (name === undefined) filters.push(textOfWord(word));
-    else if (name === "payload" && value === "base64") request = { ...request, base64: true };
-    else request = { ...request, options: { ...request.options, ...optionIn(word, name, textOfWord(value)) } };
+  const options: Record<string, string> = {};
+  for (const [word, name, value] of line.matchAll(WORD)) {
+    if (name === undefined && !/^[a-z]+=$/.test(word)) filters.push(unquote(value));
+    else if (OPTION_NAMES.includes(name) || word === "payload=base64") options[name] = unquote(value);
+    else throw invalid(`${word} is not an option: write ${OPTION_NAMES.join("=, ")}= or payload=base64`);
   }
-  return filters.length === 0 ? request : { ...request, filters: filterList(filters) };
-}
-
-function optionIn(word: string, name: string, value: string): WorkOptions {
-  switch (name) {
-    case "retries":
-    case "history":
-      if (NUMBER.test(value)) return { [name]: Number(value) };
-      break;
-    case "grace":
-      if (NUMBER.test(value)) return { graceMs: Number(value) };
-      break;
-    case "limit":
-      if (value === "none") return { limit: null };
-      if (NUMBER.test(value) && Number(value) > 0) return { limit: Number(value) };
-      break;
-    case "rate": {
-      if (value === "none") return { rate: null };
-      const [, jobs, period] = RATE.exec(value) ?? [];
-      if (jobs !== undefined) return { rate: { jobs: Number(jobs), periodMs: Number(period) } };
-      break;
-    }
-    case "announce":
-    case "sync":
-      if (value === "yes" || value === "no") return { [name]: value === "yes" };
-      break;
-    case "backoff": {
-      const [, first, longest] = BACKOFF.exec(value) ?? [];
-      if (first !== undefined) return { backoffMs: [Number(first), Number(longest)] };
-      break;
-    }
-    case "order":
-      if (value === "topic" || value === "none") return { order: value };
-      break;
-    case "from":
-      if (value === "start" || value === "now") return { from: value };
-      break;
-    case "worker":
-      return { worker: value };
-  }
-  throw new NinepError(`${word} is not an option: write ${OPTIONS}`, Errno.EINVAL);
-}
-
-// The words that a client writes into the files in `work`. White space separates them. A word with white
-// space, or one that would have another meaning, is written as a JSON string.
-
-const WORDS = /(?:[a-z]+=)?"(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
-
-/**
- * Splits a text into words. Those that are JSON strings stay so.
- *
- * @param text any text
- */
-export function wordsIn(text: string): readonly string[] {
-  return text.match(WORDS) ?? [];
+  return {
+    filters: filters.length === 0 ? undefined : filterList(filters),
+    options: parseWorkOptions(toFields(options)),
+    base64: "payload" in options,
+  };
 }
 
 /**
- * Returns the text that a word stands for.
+ * Parses an action: `done`, `retry [DELAY] [REASON]`, `fail [REASON]`, `release [DELAY [REASON]]`, `extend` or
+ * `log TEXT`. As the delay, `-` stands for none.
  *
- * @param word a word, or a JSON string
- * @throws {NinepError} If it begins as a JSON string and is none.
+ * @returns `undefined` if the line does not begin as an action
+ * @throws {NinepError} If its rest is invalid.
  */
-export function textOfWord(word: string): string {
-  if (!word.startsWith('"')) return word;
+export function parseAction(line: string): JobAction | undefined {
+  if (line.startsWith("log ")) return parseJobAction("log", toFields({ text: line.slice("log ".length) }));
+  const [type, rest] = splitWord(line.trim());
+  switch (type) {
+    case "done":
+    case "extend":
+      if (rest !== undefined) throw invalid(`${type} takes no value, but has ${JSON.stringify(rest)}`);
+      return { type };
+    case "fail":
+      return parseJobAction(type, toFields({ reason: rest }));
+    case "retry":
+    case "release": {
+      const [delay, reason] = rest === undefined ? [] : splitWord(rest);
+      if (delay === "-") return parseJobAction(type, toFields({ reason }));
+      const hasDelay = type === "release" || parseDuration(delay ?? "") !== undefined;
+      return parseJobAction(type, toFields(hasDelay ? { delay, reason } : { reason: rest }));
+    }
+  }
+}
+
+function splitWord(text: string): [first: string, rest?: string] {
+  const end = text.search(/\s/);
+  return end < 0 ? [text] : [text.slice(0, end), text.slice(end).trimStart()];
+}
+
+function unquote(word: string): string {
   try {
-    return JSON.parse(word);
+    return word.startsWith('"') ? JSON.parse(word) : word;
   } catch {
-    throw new NinepError(`${word} is not a JSON string`, Errno.EINVAL);
+    throw invalid(`${word} is not a JSON string`);
   }
+}
+
+function toFields(values: Readonly<Record<string, string | undefined>>): Fields {
+  return { get: (name) => values[name], refuse: (name, problem) => invalid(`${name} ${problem}`) };
+}
+
+function invalid(message: string): NinepError {
+  return new NinepError(message, Errno.EINVAL);
 }

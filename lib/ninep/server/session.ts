@@ -246,9 +246,10 @@ export class Session implements Answers, MemoryOwner {
 
   /** Closes the files of fids that are gone. It takes a second to forget a million filters. */
   async #closeFiles(fids: readonly Fid[]): Promise<void> {
+    const how = this.#closing === undefined ? "hangup" : "shutdown";
     for (const { opened } of fids) {
       if (typeof opened !== "object") continue;
-      this.#attempt(() => opened.file.close("hangup"));
+      this.#attempt(() => opened.file.close(how));
       if (isTurnOver()) await yieldToEventLoop();
     }
   }

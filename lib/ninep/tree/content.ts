@@ -42,6 +42,11 @@ export class FixedContent implements OpenFile {
 export class ContentReads {
   readonly #waiting = new Set<ReadRequest>();
 
+  /** Number of unanswered reads. */
+  get size(): number {
+    return this.#waiting.size;
+  }
+
   /**
    * Answers a read.
    *

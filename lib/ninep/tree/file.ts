@@ -81,11 +81,15 @@ export interface OpenFile {
   /**
    * Closes the file. Answers the reads that wait with an error, and a write in flight as usual.
    *
-   * @param how `"clunk"` if the client clunked the fid, `"hangup"` if the connection closed or was reset
+   * @param how `"clunk"` if the client clunked the fid, `"hangup"` if the connection closed or was reset, and
+   * `"shutdown"` if the server stops
    * @throws {NinepError} The answer to a Tclunk, after which the fid is gone all the same.
    */
-  close(how: "clunk" | "hangup"): void | Promise<void>;
+  close(how: CloseCause): void | Promise<void>;
 }
+
+/** The reason why a file is closed. */
+export type CloseCause = "clunk" | "hangup" | "shutdown";
 
 /** A Tread that waits for its answer. */
 export interface ReadRequest {

@@ -14,7 +14,7 @@ import { REFUSED, textIn, toNinepError } from "../protocol/bus_error.ts";
 import { Errno, NinepError } from "../protocol/error.ts";
 import type { Counters } from "./counters.ts";
 import { LONG_BYTES } from "./event.ts";
-import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
+import type { CloseCause, OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
 import { RecordReads } from "./records.ts";
 
 const NEWLINE = 10;
@@ -117,11 +117,11 @@ export class LinePublisher implements OpenFile {
   }
 
   /** On a clunk, publishes the line without a newline. After a hangup, that line may be incomplete. */
-  close(how: "clunk" | "hangup"): Promise<void> | undefined {
+  close(how: CloseCause): Promise<void> | undefined {
     this.#results.close();
     this.#reads?.discard();
     this.#reads?.fail(new NinepError("the file was closed", Errno.EBADF));
-    if (how === "hangup") this.#begun.clear();
+    if (how !== "clunk") this.#begun.clear();
     if (this.#begun.isDropped) return Promise.reject(tooMuch());
     if (this.#begun.size === 0) return undefined;
     return this.#publish([this.#begun.take()]);

@@ -7,20 +7,19 @@ import type { Bus } from "../../bus/bus.ts";
 import type { BusEvent } from "../../bus/event/event.ts";
 import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
 import { formatEventText } from "../../bus/event/text.ts";
-import { answerJob, isAnswer, isLost, type Job, type JobAction, withoutPayload } from "../../bus/job.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
-import { groupNames, isGroupName, type Jobs, type WorkGroups } from "../../bus/work.ts";
+import { isAnswer, type JobAction } from "../../bus/job.ts";
+import { groupNames, isGroupName } from "../../bus/work.ts";
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
-import { CANCELLED_JOB, LOST_JOB, textIn, toNinepError } from "../protocol/bus_error.ts";
+import { JobSession, type TakenJob } from "../../serving/job_session.ts";
+import { textIn, toNinepError } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
-import { parseAnswer } from "../protocol/job_answer.ts";
 import type { Stat } from "../protocol/message.ts";
-import { ANY_JOB, parseWorkRequest, type WorkRequest } from "../protocol/work_request.ts";
-import { ReplyContent } from "./content.ts";
+import { type FileRequest, parseAction, parseWorkRequest } from "../protocol/work_request.ts";
+import { ContentReads, ReplyContent } from "./content.ts";
 import { LONG_BYTES } from "./event.ts";
-import type { Directory, File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
+import type { CloseCause, Directory, File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
 import { pathOf, statOf } from "./stat.ts";
 
 const JSON_SUFFIX = ".json";
@@ -56,17 +55,13 @@ export function workDirectory(bus: Bus, stat: Stat): Directory {
       },
       async *list() {
         try {
-          for (const name of await namesOf(bus.groups)) yield [groupStat(name)];
+          for (const name of bus.groups === undefined ? [] : await groupNames(bus.groups)) yield [groupStat(name)];
         } catch (error) {
           throw toNinepError(error);
         }
       },
     },
   };
-}
-
-async function namesOf(groups: WorkGroups | undefined): Promise<readonly string[]> {
-  return groups === undefined ? [] : await groupNames(groups);
 }
 
 function groupFile(bus: Bus, group: string, format: JobFormat, stat: Stat): File {
@@ -80,10 +75,10 @@ function groupFile(bus: Bus, group: string, format: JobFormat, stat: Stat): File
 }
 
 /** Formats the event of a job, with a newline at the end. `attempt` is the number of the attempt. */
-export type JobFormat = (event: BusEvent, attempt: number, request: WorkRequest) => Uint8Array;
+type JobFormat = (event: BusEvent, attempt: number, request: FileRequest) => Uint8Array;
 
 /** Options of a {@linkcode WorkerFile}. */
-export interface WorkerFileOptions {
+interface WorkerFileOptions {
   readonly bus: Bus;
   /** Name of the group. */
   readonly group: string;
@@ -94,205 +89,139 @@ export interface WorkerFileOptions {
 }
 
 /**
- * The worker of one fid. A client may take minutes for a job of 10 MiB, and thousands of fids may have one. So if
- * others need the memory, the payload is dropped, and read again from a bus that stores it.
+ * The worker of one fid. A read returns its job, and a write answers it.
  *
- * A read returns the job, and a write answers it.
+ * A client may take minutes for a job of 10 MiB, and thousands of fids may have one. So if others need the memory, the
+ * content is dropped, and read again from a bus that stores it.
  */
 class WorkerFile implements OpenFile, MemoryOwner {
   /** Memory that the group needs for this worker. */
   readonly kilobytes = 10;
   readonly #options: WorkerFileOptions;
-  #request = ANY_JOB;
-  #jobs: Jobs | undefined;
+  readonly #reads = new ContentReads();
+  #request = parseWorkRequest("");
+  /** Exists while the worker is in the group. A request or a read joins it. */
+  #session: JobSession | undefined;
   /** The job that the client has not answered. */
-  #job: Job | undefined;
-  /** That job as the client reads it, or the wait for one. It resolves to `undefined` if the wait is given up. */
-  #content: Promise<ReplyContent | undefined> | undefined;
-  /** The offset at which the job starts, once the client has read a part of it. */
+  #taken: TakenJob | undefined;
+  /** That job as the client reads it, and the offset of its start in a content that was dropped. */
+  #content: ReplyContent | undefined;
   #start: bigint | undefined;
-  readonly #waiting = new Set<ReadRequest>();
-  #isClosed = false;
+  /** The wait for the content, which all reads share. */
+  #loading: Promise<void> | undefined;
 
-  /**
-   * Does not join the group yet.
-   *
-   * @param options the group, and how to show its jobs
-   */
   constructor(options: WorkerFileOptions) {
     this.#options = options;
   }
 
-  /** Reads the job, or waits for one. */
   read(request: ReadRequest): void {
-    this.#waiting.add(request);
-    this.#answerRead(request);
+    const load = () => this.#loading ??= this.#load().finally(() => this.#loading = undefined);
+    this.#reads.answer(request, () => this.#content?.at(request) ?? load());
   }
 
-  /** Answers the job, or joins the group with a request. */
-  write(request: WriteRequest): void {
+  async write(request: WriteRequest): Promise<void> {
     try {
-      const text = textIn(request.data, "the request");
-      const answer = parseAnswer(text);
-      const writing = answer === undefined ? this.#ask(text) : this.#answerJob(answer);
-      writing.then(() => request.done(), (error) => request.fail(toNinepError(error)));
+      const line = textIn(request.data, "the request");
+      const action = parseAction(line);
+      await (action === undefined ? this.#rejoin(line) : this.#settle(action));
+      request.done();
     } catch (error) {
       request.fail(toNinepError(error));
     }
   }
 
-  /**
-   * Drops a read. If no other one waits, the client wants no job now. So the worker leaves, and the next read joins
-   * again.
-   */
+  /** Drops a read. If no other one waits, the client wants no job now, so the worker leaves. */
   flush(request: ReadRequest): void {
-    this.#waiting.delete(request);
-    if (this.#waiting.size === 0 && this.#job === undefined) this.#leave().catch(() => {});
+    this.#reads.flush(request);
+    if (this.#reads.size === 0 && this.#taken === undefined) this.#leave().catch(() => {});
   }
 
-  /** Gives the job back. */
-  close(): Promise<void> {
-    this.#isClosed = true;
-    this.#job = undefined;
-    this.#options.memory.give(this);
-    for (const request of this.#waiting) request.fail(closed());
-    this.#waiting.clear();
-    return this.#leave();
-  }
-
-  async #answerRead(request: ReadRequest): Promise<void> {
-    try {
-      while (this.#waiting.has(request)) {
-        const room = request.room();
-        if (room !== undefined) {
-          await room;
-          continue;
-        }
-        // It takes a millisecond to open a group. The client may drop the read meanwhile.
-        if (isTurnOver()) await yieldToEventLoop();
-        if (!this.#waiting.has(request)) return;
-        const content = await this.#shown();
-        // Meanwhile, other answers may have filled the connection.
-        if (content === undefined || request.room() !== undefined) continue;
-        if (!this.#waiting.delete(request)) continue;
-        request.answer(content.at(request));
-        this.#start = content.start;
-      }
-    } catch (error) {
-      if (this.#waiting.delete(request)) request.fail(toNinepError(error));
-    }
-  }
-
-  /** Returns the job as the client reads it. If it returns `undefined`, another call may return more. */
-  async #shown(): Promise<ReplyContent | undefined> {
-    const loading = this.#content ??= this.#job === undefined ? this.#take() : this.#restore(this.#job);
-    let content: ReplyContent | undefined;
-    try {
-      return content = await loading;
-    } finally {
-      if (content === undefined && loading === this.#content) this.#content = undefined;
-    }
-  }
-
-  /** Waits for a job. Returns `undefined` if the worker has left the group meanwhile. */
-  async #take(): Promise<ReplyContent | undefined> {
-    const jobs = await this.#join();
-    const job = await this.#next(jobs);
-    // It takes 50 ms to format 10 MiB.
-    if (isTurnOver()) await ((job?.payload.length ?? 0) > LONG_BYTES ? yieldForLongStep() : yieldToEventLoop());
-    if (jobs !== this.#jobs) return undefined;
-    if (job === undefined) throw new NinepError("the bus has closed", Errno.EPIPE);
-    this.#job = this.#options.bus.catalog === undefined ? job : withoutPayload(job);
-    return this.#show(job, job);
-  }
-
-  /** Reads the payload of the job again. Returns `undefined` if the client has answered the job meanwhile. */
-  async #restore(job: Job): Promise<ReplyContent | undefined> {
-    if (isTurnOver()) await yieldToEventLoop();
-    const { catalog } = this.#options.bus;
-    const event = catalog === undefined ? job : await catalog.read(job);
-    if (job !== this.#job) return undefined;
-    if (event === undefined) throw refusal("missing");
-    return this.#show(event, job);
-  }
-
-  #show(event: BusEvent, { attempt }: Job): ReplyContent {
-    const content = new ReplyContent(this.#options.format(event, attempt, this.#request), this.#start);
-    this.#options.memory.give(this);
-    this.#options.memory.take(this, content.bytes);
-    return content;
+  /** An unanswered job has failed, also after a clunk: a mount clunks the fids of a process that was killed. */
+  close(how: CloseCause): Promise<void> {
+    this.#reads.close();
+    this.#forgetJob();
+    return this.#leave(how === "shutdown" ? "close" : "abandon");
   }
 
   drop(): void {
+    this.#start = this.#content?.start;
     this.#content = undefined;
   }
 
-  async #next(jobs: Jobs): Promise<Job | undefined> {
-    try {
-      return (await jobs.next()).value;
-    } catch (error) {
-      if (jobs !== this.#jobs) return undefined;
-      // The next read joins again.
-      this.#jobs = undefined;
-      throw error;
-    }
+  /** Makes the content. It returns without one if the worker has left, or has answered its job, in the meantime. */
+  async #load(): Promise<void> {
+    const { bus: { catalog }, format, memory } = this.#options;
+    // It takes a millisecond to open a group. The client may drop its reads meanwhile.
+    if (isTurnOver()) await yieldToEventLoop();
+    if (this.#reads.size === 0) return;
+    const isRestored = this.#taken !== undefined;
+    const taken = this.#taken ?? await this.#take();
+    if (taken === undefined) return;
+    const { name, job } = taken;
+    const event = isRestored && catalog !== undefined ? await catalog.read(job) : job;
+    // It takes 50 ms to format 10 MiB.
+    if (isTurnOver()) await ((event?.payload.length ?? 0) > LONG_BYTES ? yieldForLongStep() : yieldToEventLoop());
+    if (this.#taken?.name !== name) return;
+    if (event === undefined) throw refusal("missing");
+    this.#content = new ReplyContent(format(event, job.attempt, this.#request), this.#start);
+    memory.take(this, this.#content.bytes);
   }
 
-  /** Joins the group, unless it has. */
-  async #join(): Promise<Jobs> {
-    if (this.#isClosed) throw closed();
-    const { filters, options } = this.#request;
-    const jobs = this.#jobs ??= this.#options.bus.work(this.#options.group, filters, options);
+  /** Waits for a job. Returns `undefined` if the worker has left in the meantime. */
+  async #take(): Promise<TakenJob | undefined> {
+    const session = this.#join();
     try {
-      await jobs.ready;
-      return jobs;
+      const taken = await session.take();
+      if (session !== this.#session) return undefined;
+      if (taken === undefined) throw new NinepError("the bus has closed", Errno.EPIPE);
+      this.#taken = this.#options.bus.catalog === undefined ? taken : { ...taken, job: taken.job.withoutPayload() };
+      return taken;
     } catch (error) {
-      if (jobs === this.#jobs) this.#jobs = undefined;
+      if (session !== this.#session) return undefined;
+      this.#session = undefined;
       throw error;
     }
-  }
-
-  async #leave(): Promise<void> {
-    const jobs = this.#jobs;
-    this.#jobs = undefined;
-    await jobs?.return();
   }
 
   /** Joins the group with a new request. Reads that wait continue to wait. */
-  async #ask(text: string): Promise<void> {
-    if (this.#job !== undefined) {
+  async #rejoin(line: string): Promise<void> {
+    if (this.#taken !== undefined) {
       throw new NinepError("answer the job first: write done, retry, fail or release", Errno.EINVAL);
     }
-    this.#request = parseWorkRequest(text);
-    await this.#leave();
-    if (isTurnOver()) await yieldToEventLoop();
-    await this.#join();
+    this.#request = parseWorkRequest(line);
+    const left = this.#leave();
+    const session = this.#join();
+    try {
+      await Promise.all([left, session.ready]);
+    } catch (error) {
+      if (session === this.#session) await this.#leave();
+      throw error;
+    }
   }
 
-  async #answerJob(action: JobAction): Promise<void> {
-    const job = this.#job;
-    if (job === undefined) throw new NinepError("there is no job to answer: read one first", Errno.EINVAL);
-    try {
-      if (isLost(job)) throw new Error("the group has taken it back");
-      await answerJob(job, action);
-    } catch (error) {
-      // Unless the job is lost, the client can answer again.
-      if (!isLost(job)) throw error;
-      this.#forget(job);
-      throw new NinepError(`${LOST_JOB}${formatPublicError(error)}`, Errno.EIO, { cause: error });
-    }
-    if (isAnswer(action)) this.#forget(job);
-    else if (job.signal.aborted && !isLost(job)) throw new NinepError(CANCELLED_JOB, Errno.EIO);
+  #join(): JobSession {
+    const { bus, group } = this.#options;
+    return this.#session ??= new JobSession(bus, { ...this.#request, group }, { name: "9P client" });
+  }
+
+  async #leave(how: "close" | "abandon" = "close"): Promise<void> {
+    const session = this.#session;
+    this.#session = undefined;
+    await session?.[how]();
+  }
+
+  async #settle(action: JobAction): Promise<void> {
+    const taken = this.#taken;
+    if (taken === undefined) throw new NinepError("there is no job to answer: read one first", Errno.EINVAL);
+    const standing = await this.#session?.settle(taken.name, action);
+    if (taken === this.#taken && (standing === "lost" || isAnswer(action))) this.#forgetJob();
+    if (standing === "lost") throw new NinepError("lost job: the group has taken it back", Errno.EIO);
+    if (standing === "cancelled") throw new NinepError("cancelled job: stop it, then write release", Errno.EIO);
   }
 
   /** Lets the next read take another job. */
-  #forget(job: Job): void {
-    if (this.#job !== job) return;
-    this.#job = this.#content = this.#start = undefined;
+  #forgetJob(): void {
+    this.#taken = this.#content = this.#start = undefined;
     this.#options.memory.give(this);
   }
-}
-
-function closed(): NinepError {
-  return new NinepError("the file was closed", Errno.EBADF);
 }

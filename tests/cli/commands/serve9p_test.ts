@@ -325,7 +325,7 @@ Deno.test("ollie work, ollie jobs and the file groups name another way at a 9P s
   await using _ = running;
   await Promise.all(([
     [["work", "-g", "g", address, "--", "cat"], /use the directory or a hub, or read the jobs from its file work\/g/],
-    [["jobs", address], /use a directory, a hub or a stream of NATS/],
+    [["jobs", address], /this bus has no work groups; use a directory/],
     [["9p", "read", "groups"], /use ollie jobs with the directory or a hub/],
   ] as const).map(async ([args, remedy]) => {
     const { code, stderr } = await ollie(args, { env: { OLLIE_9P: address } });

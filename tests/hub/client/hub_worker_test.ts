@@ -29,7 +29,7 @@ Deno.test("a worker whose network is cut aborts its job while the hub still keep
   await using network = new Switchboard(Number(new URL(hub.url).port));
   const transport = transportTo(parseHubAddress(`ws://127.0.0.1:${network.port}`));
   await using client = new HubBus({ ...transport, idleMs: 500 });
-  await using jobs = client.work("g");
+  await using jobs = client.work("g", ">", { backoffMs: [1, 1] });
   await jobs.ready;
   await bus.publish("a", "x");
   const job = await takeJob(jobs);
@@ -38,5 +38,5 @@ Deno.test("a worker whose network is cut aborts its job while the hub still keep
   assert.equal((await bus.groups.job("g", job.id))?.state, "running");
   network.disconnect();
   const again = await takeJob(jobs);
-  assert.deepEqual([again.id, again.attempt], [job.id, 1]);
+  assert.deepEqual([again.id, again.attempt], [job.id, 2]);
 });

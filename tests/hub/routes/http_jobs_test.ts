@@ -1,8 +1,8 @@
 /** Work groups for clients that have only HTTP: jobs with a lease, and the counters of the groups. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../lib/bus/event/event.ts";
 import { createHubHandler, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { formatLeaseToken, parseLeaseToken } from "../../../lib/hub/protocol/lease_token.ts";
 import { type Job, type Jobs, MemoryBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -38,7 +38,7 @@ Deno.test("POST returns a job as a line of JSON on request", async () => {
   const { headers, text } = await hub.ask("POST", "/g?format=ndjson");
   assert.equal(headers.get("content-type"), "application/x-ndjson");
   const { job, time, ...line } = JSON.parse(text);
-  assert.match(job, /^[0-9a-f]{32}$/);
+  assert.match(job, /^[\w-]{32,}$/);
   assert.match(time, /Z$/);
   assert.deepEqual(line, {
     id: "1",
@@ -89,7 +89,7 @@ Deno.test("an HTTP client logs output, and learns of a cancel when it logs or ex
   assert.equal((await hub.ask("POST", "/g/cancel", { body: "1\n" })).text, '{"jobs":1}\n');
   await until("the cancel", async () => (await hub.ask("POST", `/g/${job}/extend`)).status === 410);
   const { status, text } = await hub.ask("POST", `/g/${job}/log`, { body: "two\n" });
-  assert.deepEqual([status, text], [410, "the job was cancelled or taken back: stop it, then release it\n"]);
+  assert.deepEqual([status, text], [410, "the job was cancelled: stop it, then release it\n"]);
   assert.equal((await hub.ask("POST", `/g/${job}/release`)).status, 204);
   const { state, attempts } = JSON.parse((await hub.ask("GET", "/g/job?id=1")).text);
   assert.deepEqual([state, attempts[0].output], ["cancelled", "one\ntwo\n"]);
@@ -139,7 +139,7 @@ Deno.test("a job that an HTTP client does not answer in time counts as failed, a
   const job = await hub.take("/g?lease=1ms");
   await until("the end of the lease", async () => (await hub.bus.groups.jobs("g"))[0].state === "retrying");
   const [{ failures, reason }] = await hub.bus.groups.jobs("g");
-  assert.deepEqual([failures, reason], [1, "the HTTP client did not answer within 0.001 s"]);
+  assert.deepEqual([failures, reason], [1, "the worker did not answer within 0.001 s"]);
   const { status, text } = await hub.ask("DELETE", `/g/${job}`);
   assert.deepEqual([status, text], [
     404,
@@ -149,17 +149,25 @@ Deno.test("a job that an HTTP client does not answer in time counts as failed, a
   assert.equal((await next(jobs)).attempt, 2);
 });
 
-Deno.test("a hub that closes returns the jobs of HTTP clients without counting the attempt", async () => {
-  const bus = new MemoryBus();
-  await using _ = bus;
-  const hub = await serveHub(bus, { port: 0, dashboard: false });
-  await using jobs = bus.work("g");
-  await jobs.ready;
-  await bus.publish("a", "x");
-  assert.equal(await (await fetch(`${hub.url}/work/g`, { method: "POST" })).text(), "x");
-  await hub.close();
-  const job = await next(jobs);
-  assert.deepEqual([job.text(), job.attempt], ["x", 1]);
+Deno.test("a token settles a job only for a client that may read its event", async () => {
+  const tokens = await Tokens.parse("image bob sub=image.> work=*\ntext carol sub=text work=*\n");
+  await using hub = await Served.start({ tokens });
+  await hub.publishTo("g", "x");
+  await hub.publishTo("other");
+  const job = (await hub.ask("POST", "/g?filter=image.*", { token: "image" })).headers.get("ollie-job") ?? "";
+  const lease = parseLeaseToken(job) ?? assert.fail();
+  for (
+    const [token, path] of [
+      ["text", `/g/${job}`],
+      ["text", `/g/${formatLeaseToken({ ...lease, topic: "text" })}`],
+      ["image", `/g/${formatLeaseToken({ ...lease, secret: "guessed" })}`],
+      ["image", `/other/${job}`],
+      ["image", "/g/nonsense"],
+    ]
+  ) {
+    assert.equal((await hub.ask("DELETE", path, { token })).status, 404, `${token} ${path}`);
+  }
+  assert.equal((await hub.ask("POST", `/g/${job}/done`, { token: "image" })).status, 204);
 });
 
 Deno.test("a client that stops waiting takes no job", async () => {
@@ -174,28 +182,6 @@ Deno.test("a client that stops waiting takes no job", async () => {
   await jobs.ready;
   await hub.bus.publish("a", "x");
   assert.equal((await next(jobs)).text(), "x");
-});
-
-Deno.test("if many clients wait for large jobs, some get them until the hub may keep no more, and the others get an error", async () => {
-  await using hub = await Served.start(
-    { maxMessageBytes: MAX_PAYLOAD_BYTES },
-    new MemoryBus({ maxQueueBytes: 4 * MAX_PAYLOAD_BYTES }),
-  );
-  const statuses: number[] = [];
-  const answers = Array.from({ length: 30 }, async () => {
-    const response = await fetch(`${hub.url}/work/g`, { method: "POST" });
-    await response.body?.cancel();
-    statuses.push(response.status);
-  });
-  await until("the workers", async () => (await hub.bus.groups.list())[0]?.workers === answers.length);
-  const payload = new Uint8Array(MAX_PAYLOAD_BYTES);
-  while (statuses.length < answers.length) {
-    const { length } = statuses;
-    await hub.bus.publish("a", payload);
-    await until("an answer", () => statuses.length > length);
-  }
-  // The hub keeps 256 MiB, and the last job may exceed that.
-  assert.deepEqual([200, 503].map((status) => statuses.filter((one) => one === status).length), [26, 4]);
 });
 
 Deno.test("requests for the same list share it", async () => {
@@ -253,12 +239,12 @@ Deno.test("a wrong request for a group is answered with the reason", async () =>
       ["POST", "/g?wait=0", 400, /wait= takes a number of seconds from 1 to 300/],
       ["POST", "/g?topic=a", 400, /unknown parameter "topic"; use filter=/],
       ["GET", "/g?state=old", 400, /state= takes waiting, running, retrying, dead/],
-      ["POST", "/g?limit=2", 400, /unknown parameter "limit"/],
+      ["POST", "/g?limit=0", 400, /limit= takes a whole number from 1, or none, not "0"/],
       ["GET", "/g/job", 400, /add \?id=ID/],
       ["GET", "/none/job?id=1", 409, /there is no work group "none"/],
       ["POST", "/g/cancel", 400, /no job to cancel: send the ids of jobs, one a line$/m],
       ["PUT", "/g", 405, /this path takes GET or POST or DELETE, not PUT/],
-      ["POST", "/g/x/ack", 404, /its answers are retry, fail, release, extend/],
+      ["POST", "/g/x/ack", 404, /its answers are done, retry, fail, release, extend/],
       ["GET", "/g/x/y/z", 404, /a job is \/work\/GROUP\/JOB/],
     ] as const
   ) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { BusError, Job, type Jobs, MemoryBus, reply, type WorkOptions } from "../../../mod.ts";
 import { type Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { isLost, withoutPayload } from "../../../lib/bus/job.ts";
+import { isLost } from "../../../lib/bus/job.ts";
 import { until, within } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
@@ -120,7 +120,7 @@ Deno.test("a client gets as many jobs at once as it asks for, and another one af
 Deno.test("a client answers that a job has failed, is dead, or was not tried", async () => {
   await using hub = await Served.start();
   const peer = await hub.connect();
-  await join(peer, { retries: 1, backoff_ms: [1, 1] });
+  await join(peer, { retries: 1, backoff: "1ms" });
   const answer = async (type: string, members: Heard = {}) => {
     const { payload } = await peer.hear();
     await peer.say({ type, payload: { job: payload.job, ...members }, ref: type });
@@ -129,28 +129,43 @@ Deno.test("a client answers that a job has failed, is dead, or was not tried", a
   };
   await hub.publish("x");
   assert.equal(await answer("__release"), 1);
-  assert.equal(await answer("__retry", { reason: "no disk", delay_ms: 1 }), 1);
+  assert.equal(await answer("__retry", { reason: "no disk", delay: "1ms" }), 1);
   assert.equal(await answer("__fail", { reason: "never" }), 2);
   const [{ state, failures, reason }] = await hub.bus.groups.jobs("g");
   assert.deepEqual([state, failures, reason], ["dead", 2, "never"]);
 });
 
-Deno.test("a closed connection returns its jobs without counting the attempt", async () => {
+Deno.test("the attempt of a job fails when its connection is lost", async () => {
   await using hub = await Served.start();
   const first = await hub.connect();
-  await join(first, {});
+  await join(first, { backoff: 0 });
   await hub.publish("x");
   const { job } = (await first.hear()).payload;
   const second = await hub.connect();
   await join(second, {});
   first[Symbol.dispose]();
   const again = (await second.hear()).payload;
-  assert.deepEqual([again.event.payload, again.attempt], ["x", 1]);
+  assert.deepEqual([again.event.payload, again.attempt], ["x", 2]);
   // The name of a job is valid only on the connection that received it.
   await second.say({ type: "__done", payload: { job }, ref: 1 });
   const { type, payload } = await second.hear();
   assert.deepEqual([type, payload.ref, payload.refused], ["__error", 1, true]);
   assert.match(payload.reason, /this connection does not have it/);
+});
+
+Deno.test("an attempt does not count when its connection closes while the hub stops", async () => {
+  await using served = await Served.start();
+  const frames: string[] = [];
+  const socket = { send: (text: string) => void frames.push(text), close() {}, addEventListener() {} };
+  served.hub.addConnection(socket);
+  served.hub.receive(socket, JSON.stringify({ type: "__work", payload: { group: "g", retries: 0 }, ref: 1 }));
+  await until("the group", () => frames.length === 1);
+  await served.publish("x");
+  await until("the job", () => frames.length === 2);
+  const closed = served.hub.close();
+  served.hub.removeConnection(socket);
+  await closed;
+  assert.deepEqual(await served.counts(), { waiting: 1, running: 0, retrying: 0, dead: 0, done: 0 });
 });
 
 Deno.test("a client that leaves a group is notified once its jobs have been returned", async () => {
@@ -171,17 +186,17 @@ Deno.test("a wrong request for work is refused with the reason", async () => {
     const [payload, reason] of [
       [{}, 'its payload needs a "group", which is a string'],
       [{ group: "a b" }, '"a b" is not the name of a work group: use 1 to 64 letters, digits, "-" and "_"'],
-      [{ group: "g", jobs: 1.5 }, '"jobs" takes a whole number from 0 to 1000'],
-      [{ group: "g", jobs: "1" }, '"jobs" takes a whole number from 0 to 1000'],
-      [{ group: "g", backoff_ms: [1] }, '"backoff_ms" takes a list of two numbers'],
-      [{ group: "g", order: "id" }, '"order" takes "none" or "topic"'],
-      [{ group: "g", limit: 0 }, /^"limit" takes a whole number from 1 to/],
-      [{ group: "g", history: -1 }, /^"history" takes a whole number from 0 to/],
-      [{ group: "g", rate: "10/m" }, '"rate.period_ms" takes a number of milliseconds'],
-      [{ group: "g", rate: { jobs: 1, period_ms: 0 } }, '"rate.period_ms" takes more than 0 milliseconds'],
-      [{ group: "g", rate: { jobs: 0, period_ms: 1 } }, /^"rate.jobs" takes a whole number from 1 to/],
-      [{ group: "g", announce: "yes" }, '"announce" takes true or false'],
-      [{ group: "g", grace_ms: -1 }, '"grace_ms" takes a number of milliseconds'],
+      [{ group: "g", jobs: 1.5 }, '"jobs" takes a whole number from 0 to 1000, not "1.5"'],
+      [{ group: "g", jobs: 1001 }, '"jobs" takes a whole number from 0 to 1000, not "1001"'],
+      [{ group: "g", backoff: [1] }, '"backoff" takes a string, a number or a boolean'],
+      [{ group: "g", order: "id" }, '"order" takes none or topic, not "id"'],
+      [{ group: "g", limit: 0 }, '"limit" takes a whole number from 1, or none, not "0"'],
+      [{ group: "g", history: -1 }, '"history" takes a whole number from 0, not "-1"'],
+      [{ group: "g", rate: 10 }, /^"rate" takes a rate such as/],
+      [{ group: "g", rate: "1/0s" }, /^"rate" takes a rate such as/],
+      [{ group: "g", rate: "0/s" }, /^"rate" takes a rate such as/],
+      [{ group: "g", announce: 1 }, '"announce" takes yes or no, not "1"'],
+      [{ group: "g", grace: -1 }, '"grace" takes a time such as 500ms, 10s or 2m, not "-1"'],
       [{ group: "g", topic: "a..b" }, /empty segment/],
     ] as const
   ) {
@@ -254,7 +269,7 @@ Deno.test("a worker joins its group again after a lost connection, and its jobs 
   await using hub = await Served.start();
   await using way = new Switchboard(hub.port);
   await using client = new HubBus(`ws://127.0.0.1:${way.port}`);
-  await using jobs = client.work("g");
+  await using jobs = client.work("g", ">", { backoffMs: [1, 1] });
   await jobs.ready;
   await hub.publish("1");
   const job = await take(jobs);
@@ -263,7 +278,7 @@ Deno.test("a worker joins its group again after a lost connection, and its jobs 
   await within(new Promise((resolve) => job.signal.addEventListener("abort", resolve)), "the end of the job");
   await assert.rejects(job.ack(), /has closed, and the hub has given the job back/);
   const { value: again } = await within(next, "the job again");
-  assert.deepEqual([again?.text(), again?.attempt], ["1", 1]);
+  assert.deepEqual([again?.text(), again?.attempt], ["1", 2]);
   await again?.ack();
   assert.equal((await hub.counts())?.done, 1);
 });
@@ -362,7 +377,7 @@ Deno.test("a client can have any number of large jobs, since the hub does not ke
     answer: ({ type }) => Promise.reject(new BusError(type)),
     extend: () => Promise.resolve(),
   });
-  const sent = withoutPayload(job);
+  const sent = job.withoutPayload();
   assert.deepEqual([sent.payload.length, sent.attempt], [0, 2]);
   await assert.rejects(sent.ack(), /^BusError: done$/);
 });
@@ -460,8 +475,8 @@ Deno.test("each event of a directory goes to one of the workers at a hub", async
   assert.deepEqual(handled.map(Number).sort((a, b) => a - b), Array.from({ length: 300 }, (_, n) => n));
 });
 
-for (const [signal, how, attempt] of [["SIGTERM", "stopped", 1], ["SIGKILL", "killed", 2]] as const) {
-  Deno.test(`a worker gets its job again as attempt ${attempt} after the hub was ${how}`, async () => {
+for (const [signal, how] of [["SIGTERM", "stopped"], ["SIGKILL", "killed"]] as const) {
+  Deno.test(`a worker gets its job again as attempt 1 after the hub was ${how}`, async () => {
     using directory = temporaryDirectory();
     await using bus = new DirectoryBus(directory.path);
     const port = await freePort();
@@ -481,7 +496,7 @@ for (const [signal, how, attempt] of [["SIGTERM", "stopped", 1], ["SIGKILL", "ki
     hub = await startHub(directory.path, { port });
     await using _ = hub;
     const { value: again } = await within(next, "the job again");
-    assert.deepEqual([again?.id, again?.attempt], [job.id, attempt]);
+    assert.deepEqual([again?.id, again?.attempt], [job.id, 1]);
     await again?.ack();
     assert(job.signal.aborted);
     // The other worker may still be stopping its job.

@@ -119,7 +119,7 @@ const script = (options: string) => `
 
   echo "== work"
   exec 3<>/mnt/work/resize
-  echo 'image.* from=now backoff=1..1' >&3; echo "status $?"
+  echo 'image.* from=now backoff=1ms' >&3; echo "status $?"
   printf 'image.a one\nimage.b two words\nimage.b three\n' > /mnt/pub
   for answer in done 'retry 0 no disk' done; do read -r topic payload <&3; echo "$topic: $payload"; echo "$answer" >&3; done
   echo "== a job in pieces"

@@ -18,7 +18,7 @@ import { isDiskFull } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { openPlain } from "../../../internal/files/plain_file.ts";
 import { createFile, createLockFile, inheritPermissions } from "../../../internal/files/writer.ts";
-import type { EventPage, GroupHost, GroupListener, GroupPlace, Lease } from "../../../work/group_host.ts";
+import type { EventPage, GroupHost, GroupListener, GroupPlace, ProcessLock } from "../../../work/group_host.ts";
 import { type Follower, PAGE } from "../follower.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { checkPart, makePart } from "../layout.ts";
@@ -31,7 +31,7 @@ const PARTS = ["work", "work/workers"] as const;
 /** Time between two listings while the index has stalled, and so reports no events, in milliseconds. */
 const STALLED_MS = 1000;
 
-/** Age at which the file of a lease is touched, in milliseconds. Programs that clean `/tmp` remove old files. */
+/** Age at which the file of a lock is touched, in milliseconds. Programs that clean `/tmp` remove old files. */
 const TOUCH_MS = 3_600_000;
 
 /** The methods of a bus that its groups need. */
@@ -173,11 +173,11 @@ export class DirectoryHost implements GroupHost {
 
   // The processes. The system unlocks a file when its process ends, however it ends. A stopped process keeps its jobs.
 
-  lease(): Lease {
+  lockProcess(): ProcessLock {
     const key = crypto.randomUUID();
-    const path = this.#leasePath(key);
+    const path = this.#lockPath(key);
     const database = this.#database;
-    const file = this.#createLease(path);
+    const file = this.#createLock(path);
     file.lockSync(true);
     this.#ownKeys.add(key);
     return {
@@ -190,14 +190,14 @@ export class DirectoryHost implements GroupHost {
       [Symbol.dispose]: () => {
         file.close();
         this.#ownKeys.delete(key);
-        unlessMissing(() => Deno.removeSync(this.#leasePath(key)));
+        unlessMissing(() => Deno.removeSync(this.#lockPath(key)));
         this.#keepSpare();
       },
     };
   }
 
   /** Without a worker, prune would keep all events of a disk that has no inode left. */
-  #createLease(path: string): Deno.FsFile {
+  #createLock(path: string): Deno.FsFile {
     try {
       const file = createFile(path, "", inheritPermissions(checkPart(this.name, "work/workers"), "writers' file"));
       this.#keepSpare();
@@ -220,20 +220,20 @@ export class DirectoryHost implements GroupHost {
     }
   }
 
-  /** Also removes the file of a lease that has ended. */
+  /** Also removes the file of a lock that has ended. */
   isAlive(key: string): boolean {
     if (this.#ownKeys.has(key)) return true;
     // Another user may have written any text into the database. It could lead out of the directory.
     if (!/^[\w-]+$/.test(key)) return false;
     return unlessMissing(() => {
-      const path = this.#leasePath(key);
+      const path = this.#lockPath(key);
       using file = openPlain(path);
       if (!file.tryLockSync(false)) return true;
       Deno.removeSync(path);
     }) ?? false;
   }
 
-  #leasePath(key: string): string {
+  #lockPath(key: string): string {
     for (const part of PARTS) checkPart(this.name, part);
     return `${this.name}/work/workers/${key}`;
   }

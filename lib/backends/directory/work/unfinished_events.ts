@@ -5,8 +5,8 @@
  * @module
  */
 import { messageOf } from "../../../internal/errors.ts";
-import { selectorOf } from "../../../work/end_events.ts";
-import { groupsIn, hasFinished, unfinishedIds } from "../../../work/job_store.ts";
+import { compileSelector } from "../../../work/end_events.ts";
+import { hasFinished, listGroups, unfinishedIds } from "../../../work/job_store.ts";
 import type { EventIndex } from "../index/event_index.ts";
 import { topicOfName } from "../name.ts";
 import { DirectoryGroupDatabase } from "./group_database.ts";
@@ -30,8 +30,12 @@ export async function unfinishedEvents(index: EventIndex): Promise<UnfinishedEve
   try {
     const { sql } = opened.use(await DirectoryGroupDatabase.open(index.bus));
     // Read the positions first. An event that becomes a job meanwhile is after them.
-    const groups = groupsIn(sql).map((group) => {
-      return { group: group.name, isSelected: selectorOf(group), position: new GroupPosition(index, group.position) };
+    const groups = listGroups(sql).map((group) => {
+      return {
+        group: group.name,
+        isSelected: compileSelector(group),
+        position: new GroupPosition(index, group.position),
+      };
     });
     const unfinished = unfinishedIds(sql);
     const has = (name: string) => {

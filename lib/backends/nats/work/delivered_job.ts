@@ -8,10 +8,10 @@
  */
 import type { BusEvent } from "../../../bus/event/event.ts";
 import type { JobAnswer, JobOwner } from "../../../bus/job.ts";
-import { delayAfterFailure, type WorkOptions } from "../../../bus/work.ts";
+import type { WorkOptions } from "../../../bus/work.ts";
 import { lostJob } from "./errors.ts";
-import { type GroupConsumer, NEVER_MS } from "./group_consumer.ts";
-import type { JobRecord, JobRecords } from "./job_records.ts";
+import type { GroupConsumer } from "./group_consumer.ts";
+import { applyAnswer, type AttemptedJob, type JobRecord, type JobRecords, toRecord } from "./job_records.ts";
 
 /** Time after a reconnection until JetStream should answer, in milliseconds. */
 const RETURN_MS = 10_000;
@@ -117,7 +117,7 @@ export class DeliveredJob implements JobOwner {
 
   /** Records that the job is dead, without a further attempt. */
   async bury(reason: string | undefined): Promise<void> {
-    await this.#putBack({ failures: this.delivery.failures, delayMs: undefined, reason });
+    await this.#putBack(toRecord({ ...this.#job, reason }, undefined));
   }
 
   /** Takes the job from the worker, because another one may have it. */
@@ -137,24 +137,13 @@ export class DeliveredJob implements JobOwner {
     await answering;
   }
 
-  async #answer(answer: JobAnswer): Promise<void> {
-    const { failures, record } = this.delivery;
-    switch (answer.type) {
-      case "done":
-        return await this.#acknowledge();
-      case "release":
-        return await this.#putBack({ failures, delayMs: answer.delayMs ?? 0, reason: record?.reason });
-      case "retry": {
-        const delayMs = delayAfterFailure(failures + 1, this.#options);
-        return await this.#putBack({
-          failures: failures + 1,
-          delayMs: delayMs === undefined ? undefined : answer.delayMs ?? delayMs,
-          reason: answer.reason,
-        });
-      }
-      case "fail":
-        return await this.#putBack({ failures: failures + 1, delayMs: undefined, reason: answer.reason });
-    }
+  get #job(): AttemptedJob {
+    const { event: { id, time, topic }, deliveries, failures, record } = this.delivery;
+    return { id, time, topic, deliveries, failures, reason: record?.reason };
+  }
+
+  #answer(answer: JobAnswer): Promise<void> {
+    return answer.type === "done" ? this.#acknowledge() : this.#putBack(applyAnswer(this.#job, answer, this.#options));
   }
 
   async #acknowledge(): Promise<void> {
@@ -167,26 +156,9 @@ export class DeliveredJob implements JobOwner {
     if (!isRemoved) await removeRecord();
   }
 
-  /** Records the failures, then gives the job back. It is dead if `delayMs` is `undefined`. */
-  async #putBack(
-    { failures, delayMs, reason }: { failures: number; delayMs: number | undefined; reason: string | undefined },
-  ): Promise<void> {
-    const { event: { id, time, topic }, deliveries } = this.delivery;
-    const since = Date.now();
-    const isDead = delayMs === undefined;
-    // A dead job stays with the consumer, so that an operator can have it delivered again.
-    const waitMs = Math.min(delayMs ?? NEVER_MS, NEVER_MS);
-    const record: JobRecord = {
-      id,
-      time,
-      topic,
-      state: isDead ? "dead" : failures > 0 || delayMs > 0 ? "retrying" : "waiting",
-      deliveries,
-      failures,
-      ...reason ? { reason } : {},
-      since,
-      due: since + waitMs,
-    };
+  /** Writes the record, then gives the job back until it is due. */
+  async #putBack(record: JobRecord): Promise<void> {
+    const waitMs = record.due - (record.lease?.since ?? record.since);
     const { group, records } = this.#place;
     await Promise.all([records.write(this.group, record), records.unhandled(this.group).add(1)]);
     // The record is enough: without the message below, JetStream gives the job to a worker after the ack-wait. A late

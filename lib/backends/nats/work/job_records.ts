@@ -4,17 +4,22 @@
  *
  * The records of a bus are in a separate stream, with one message for each job. A group whose jobs succeed needs none.
  *
+ * The record of a job under a lease describes the failure that its expiry would be, and JetStream delays the job
+ * accordingly. So no process has to notice the expiry. Until then, the holder of the lease can replace the record.
+ *
  * @module
  */
 import type { BusEvent } from "../../../bus/event/event.ts";
-import type { OpenJobState } from "../../../bus/work.ts";
-import { VANISHED } from "../../../work/worker_jobs.ts";
+import type { JobAnswer } from "../../../bus/job.ts";
+import type { OpenJobState, WorkOptions } from "../../../bus/work.ts";
+import { findDelay, formatFiniteJson, toExpiry, VANISHED } from "../../../work/outcomes.ts";
 import { parseEventId } from "../event_id.ts";
 import { asHeaders } from "../headers.ts";
 import { storedEvent, type StreamMessage } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import { SideStream } from "../stream/side_stream.ts";
 import type { Stream } from "../stream/stream.ts";
+import { NEVER_MS } from "./group_consumer.ts";
 
 /** A job that workers have tried. */
 export interface JobRecord {
@@ -36,6 +41,55 @@ export interface JobRecord {
   readonly since: number;
   /** When a worker may have the job again, in milliseconds since 1970. */
   readonly due: number;
+  /** The lease of the job. It may have expired. */
+  readonly lease?: RecordedLease;
+}
+
+/** The lease in a record. Times are in milliseconds. */
+export interface RecordedLease {
+  readonly secret: string;
+  readonly leaseMs: number;
+  readonly since: number;
+  readonly expires: number;
+  /** The options of the worker that took the job. */
+  readonly options: Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker">;
+  /** Why the attempt before this one has failed. */
+  readonly lastReason?: string;
+}
+
+/** A job at the start of an attempt. */
+export type AttemptedJob = Pick<JobRecord, "id" | "time" | "topic" | "deliveries" | "failures" | "reason">;
+
+/** Returns the lease of a job, unless it has expired. */
+export function findLease(record: JobRecord | undefined): RecordedLease | undefined {
+  return record?.lease !== undefined && record.lease.expires > Date.now() ? record.lease : undefined;
+}
+
+/** Returns the record of a job that waits for `delayMs`. Without a delay, the job is dead. */
+export function toRecord(job: AttemptedJob, delayMs: number | undefined, since = Date.now()): JobRecord {
+  const { id, time, topic, deliveries, failures, reason } = job;
+  const state = delayMs === undefined ? "dead" : failures > 0 || delayMs > 0 ? "retrying" : "waiting";
+  // A dead job stays with the consumer, so that an operator can have it delivered again.
+  const due = since + Math.min(delayMs ?? NEVER_MS, NEVER_MS);
+  return { id, time, topic, state, deliveries, failures, reason: reason || undefined, since, due };
+}
+
+/** Returns the record of a job after an answer at the time `now`. */
+export function applyAnswer(
+  job: AttemptedJob,
+  answer: Exclude<JobAnswer, { readonly type: "done" }>,
+  options: RecordedLease["options"],
+  now = Date.now(),
+): JobRecord {
+  if (answer.type === "lease") {
+    const { secret, leaseMs } = answer;
+    const { retries, backoffMs, graceMs, worker } = options;
+    const kept = { retries, backoffMs, graceMs, worker };
+    const lease = { secret, leaseMs, since: now, expires: now + leaseMs, options: kept, lastReason: job.reason };
+    return { ...applyAnswer(job, toExpiry(leaseMs), options, lease.expires), lease };
+  }
+  const ended = answer.type === "release" ? job : { ...job, failures: job.failures + 1, reason: answer.reason };
+  return toRecord(ended, findDelay(answer, ended.failures, options), now);
 }
 
 /** The records of all groups of a bus. */
@@ -50,18 +104,34 @@ export class JobRecords {
     this.#side = new SideStream(stream, "work");
   }
 
-  /** Returns the record of a job, if it has one. */
-  async read(group: string, sequence: number): Promise<JobRecord | undefined> {
+  /**
+   * Changes the record of a job, if it has one. If another process changes it meanwhile, this begins again.
+   *
+   * @param change returns the new record; `undefined` leaves the old one
+   * @returns the record as `change` has last seen it, and as it is now
+   */
+  async update(
+    group: string,
+    sequence: number,
+    change: (record: JobRecord) => JobRecord | undefined,
+  ): Promise<{ readonly before?: JobRecord; readonly after?: JobRecord }> {
+    const subject = this.#subject(group, sequence);
     const records = await this.#side.open(false);
-    const event = records && await storedEvent(records.stream, { last_by_subj: this.#subject(group, sequence) });
-    return event && this.#recordIn(event);
+    for (;;) {
+      const event = records && await storedEvent(records.stream, { last_by_subj: subject });
+      const before = event && this.#recordIn(event);
+      const after = before && change(before);
+      if (records === undefined || event === undefined || after === undefined) return { before, after: before };
+      const revision = parseEventId(event.id).sequence;
+      if (await replaceMessage(records.stream, subject, revision, formatFiniteJson(after))) return { before, after };
+    }
   }
 
   /** Writes the record of a job, in place of the last one. */
   async write(group: string, record: JobRecord): Promise<void> {
     const records = await this.#side.open(true);
     const subject = this.#subject(group, parseEventId(record.id).sequence);
-    await records?.publisher.publish(subject, new TextEncoder().encode(JSON.stringify(record)));
+    await records?.publisher.publish(subject, new TextEncoder().encode(formatFiniteJson(record)));
   }
 
   /**
@@ -78,9 +148,7 @@ export class JobRecords {
     failures: number,
     vanished: number,
   ): Promise<JobRecord> {
-    const now = Date.now();
-    const tried = { deliveries: deliveries - 1, failures, reason: VANISHED };
-    const record: JobRecord = { id, time, topic, state: "retrying", ...tried, since: now, due: now };
+    const record = toRecord({ id, time, topic, deliveries: deliveries - 1, failures, reason: VANISHED }, 0);
     await Promise.all([this.write(group, record), this.unhandled(group).add(vanished)]);
     return record;
   }
@@ -152,10 +220,22 @@ export class JobRecords {
   }
 }
 
-/** JetStream's error code for a count that another worker has changed meanwhile. */
-const CHANGED = 10_071;
+/** JetStream's error codes for a subject that another worker has written to meanwhile. */
+const CHANGED = [10_071, 10_164];
 /** Maximum time for an answer, in milliseconds. */
 const TIMEOUT_MS = 5000;
+
+/** Stores a message, if the last one of its subject still has the sequence `revision`. Returns whether it has. */
+async function replaceMessage(stream: Stream, subject: string, revision: number, text: string): Promise<boolean> {
+  const condition = `NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: ${revision}\r\n\r\n`;
+  const answer = await stream.connection.nats.request(subject, text, {
+    timeout: TIMEOUT_MS,
+    headers: asHeaders(new TextEncoder().encode(condition)),
+  });
+  const { error }: { readonly error?: { readonly err_code: number; readonly description: string } } = answer.json();
+  if (error !== undefined && !CHANGED.includes(error.err_code)) throw new Error(error.description);
+  return error === undefined;
+}
 
 /**
  * Counts the deliveries of a work group that ended without the job being done. JetStream counts all deliveries. The
@@ -195,7 +275,7 @@ class UnhandledCount {
   async #store(): Promise<void> {
     try {
       const stream = await this.#open(true);
-      while (stream !== undefined && this.#waiting > 0) await this.#storeWaiting(stream);
+      while (stream !== undefined && this.#waiting !== 0) await this.#storeWaiting(stream);
     } catch {
       // The next message includes these deliveries.
     } finally {
@@ -207,14 +287,7 @@ class UnhandledCount {
   async #storeWaiting(stream: Stream): Promise<void> {
     const added = this.#waiting;
     const { sequence, count } = await this.#last(stream);
-    const condition = `NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: ${sequence}\r\n\r\n`;
-    const answer = await stream.connection.nats.request(this.#subject, `${count + added}`, {
-      timeout: TIMEOUT_MS,
-      headers: asHeaders(new TextEncoder().encode(condition)),
-    });
-    const { error }: { readonly error?: { readonly err_code: number; readonly description: string } } = answer.json();
-    if (error === undefined) this.#waiting -= added;
-    else if (error.err_code !== CHANGED) throw new Error(error.description);
+    if (await replaceMessage(stream, this.#subject, sequence, `${count + added}`)) this.#waiting -= added;
   }
 
   async #last({ manager, name }: Stream): Promise<{ readonly sequence: number; readonly count: number }> {

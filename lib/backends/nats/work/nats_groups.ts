@@ -7,6 +7,7 @@
 import { BusError, groupInUse, missingGroup } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
 import { timeAt } from "../../../bus/event/time.ts";
+import type { JobLease, JobStanding, LeaseAction } from "../../../bus/job.ts";
 import {
   compareJobs,
   type GroupStatus,
@@ -25,7 +26,7 @@ import { StreamReplay } from "../stream/replay.ts";
 import { notNow, type Workplace } from "./delivered_job.ts";
 import { noHistory } from "./errors.ts";
 import { consumerInfo, GroupConsumer, NEVER_MS } from "./group_consumer.ts";
-import type { JobRecord, JobRecords } from "./job_records.ts";
+import { applyAnswer, findLease, type JobRecord, type JobRecords, type RecordedLease } from "./job_records.ts";
 import { askWorkers, type WorkerReport } from "./worker_reports.ts";
 
 /** The parts of a bus that its groups use. */
@@ -68,7 +69,7 @@ export class NatsGroups implements WorkGroups {
       throw noHistory(`list the ${finished} jobs of the group ${name}`);
     }
     const group = await this.#find(name);
-    const jobs = await triedJobs(group, await askWorkers(group.group));
+    const jobs = await triedJobs(group, await findWorkers(group));
     if (states.includes("waiting")) jobs.push(...await waitingJobs(group));
     return jobs.filter(({ state }) => states.includes(state)).sort(compareJobs);
   }
@@ -83,9 +84,31 @@ export class NatsGroups implements WorkGroups {
     return await findJob(group, id) && (await eventOf(group, id))?.payload;
   }
 
+  async settle(name: string, lease: JobLease, action: LeaseAction): Promise<JobStanding> {
+    const group = await this.#find(name);
+    const { records } = group;
+    const sequence = sequenceOf(group, lease.id);
+    if (sequence === undefined) return "lost";
+    let held: RecordedLease | undefined;
+    const { before, after } = await records.update(name, sequence, (record) => {
+      held = record.lease?.secret === lease.secret && record.topic === lease.topic ? findLease(record) : undefined;
+      return held && applyLeaseAction(record, held, action);
+    });
+    if (held === undefined || before === undefined || after === undefined) return "lost";
+    if (action.type === "done") {
+      // The record goes last, so that the holder can repeat an acknowledgement that has failed.
+      await answer(group, sequence, "+ACK");
+      await Promise.all([records.remove(name, sequence), records.unhandled(name).add(-1)]);
+    } else if (after.lease === undefined || after.due < before.due) {
+      // For a longer lease, a worker delays the job again. A message from here could overtake the holder's answer.
+      await answer(group, sequence, notNow(after.due - Date.now()));
+    }
+    return "ok";
+  }
+
   async cancel(name: string, ids: readonly string[]): Promise<number> {
     const group = await this.#find(name);
-    const reports = await askWorkers(group.group);
+    const reports = await findWorkers(group);
     const running = new Set(reports.flat().map(({ id }) => id));
     for (const id of ids) {
       if (!running.has(id) && await unreadJob(group, id) === undefined) continue;
@@ -111,8 +134,8 @@ export class NatsGroups implements WorkGroups {
   async retry(name: string, ids?: readonly string[]): Promise<number> {
     const group = await this.#find(name);
     const { records, group: { group: own } } = group;
-    const chosen = await idleJobs(group, await askWorkers(group.group), ids);
-    for (const [sequence, { reason: _, ...record }] of chosen) {
+    const chosen = await idleJobs(group, await findWorkers(group), ids);
+    for (const [sequence, { reason: _, lease: _expired, ...record }] of chosen) {
       await records.write(own, { ...record, state: "waiting", failures: 0, since: Date.now(), due: Date.now() });
       await answer(group, sequence, notNow(0));
     }
@@ -121,12 +144,13 @@ export class NatsGroups implements WorkGroups {
 
   async drop(name: string, ids?: readonly string[]): Promise<number> {
     const group = await this.#find(name);
-    return await terminate(group, await idleJobs(group, await askWorkers(group.group), ids));
+    return await terminate(group, await idleJobs(group, await findWorkers(group), ids));
   }
 
   async delete(name: string): Promise<void> {
-    const { group, records } = await this.#find(name);
-    const { length } = await askWorkers(group);
+    const found = await this.#find(name);
+    const { group, records } = found;
+    const { length } = await findWorkers(found);
     if (length > 0) throw groupInUse(name, length);
     const { manager, name: stream } = group.stream;
     await manager.consumers.delete(stream, group.name);
@@ -152,6 +176,33 @@ export class NatsGroups implements WorkGroups {
   }
 }
 
+/** Returns the record after an action under a lease; `undefined` if the action leaves it as it is. */
+function applyLeaseAction(record: JobRecord, lease: RecordedLease, action: LeaseAction): JobRecord | undefined {
+  if (action.type === "done" || action.type === "log") return undefined;
+  const { secret, since, options, lastReason } = lease;
+  const job = { ...record, failures: record.failures - 1, reason: lastReason };
+  if (action.type !== "extend") return applyAnswer(job, action, options);
+  const extended = applyAnswer(job, { type: "lease", secret, leaseMs: action.leaseMs ?? lease.leaseMs }, options);
+  return { ...extended, lease: extended.lease && { ...extended.lease, since } };
+}
+
+/** Returns the jobs of each worker. The holder of a lease counts as a worker. */
+async function findWorkers(group: Group): Promise<WorkerReport[]> {
+  const [reports, leased] = await Promise.all([askWorkers(group.group), leasedJobs(group)]);
+  return [...reports, ...leased.map((job) => [job])];
+}
+
+async function leasedJobs(group: Group): Promise<JobStatus[]> {
+  return [...(await currentRecords(group)).values()].flatMap((record) => {
+    const lease = findLease(record);
+    if (lease === undefined) return [];
+    const { id, time, topic, failures } = record;
+    const { options: { worker }, since, lastReason: reason } = lease;
+    const running = { state: "running", failures: failures - 1, worker, since: timeAt(since) } as const;
+    return [{ id, time, topic, ...running, ...reason === undefined ? {} : { reason } }];
+  });
+}
+
 /** Answers the last delivery of a job in place of the worker that has given it back. */
 async function answer({ group, info }: Group, sequence: number, text: string): Promise<void> {
   // JetStream accepts the number of any later delivery.
@@ -174,7 +225,7 @@ async function terminate(group: Group, jobs: readonly [number, JobRecord][]): Pr
  * @throws {BusError} If the group has delivered the job, and neither a worker nor a record has it.
  */
 async function findJob(group: Group, id: string): Promise<JobStatus | undefined> {
-  const tried = await triedJobs(group, await askWorkers(group.group));
+  const tried = await triedJobs(group, await findWorkers(group));
   const job = tried.find((job) => job.id === id) ?? await unreadJob(group, id);
   if (job !== undefined) return job;
   if ((sequenceOf(group, id) ?? Infinity) > group.info.delivered.stream_seq) return undefined;
@@ -240,7 +291,7 @@ async function triedJobs(group: Group, reports: readonly WorkerReport[]): Promis
   return [...running, ...records.map(statusIn)];
 }
 
-function statusIn({ deliveries: _, state, since, due, ...job }: JobRecord): JobStatus {
+function statusIn({ deliveries: _, lease: _expired, state, since, due, ...job }: JobRecord): JobStatus {
   return {
     ...job,
     state,
@@ -263,8 +314,8 @@ async function waitingJobs({ group: { stream, filters, matches }, info }: Group)
 
 async function statusOf(group: Group): Promise<GroupStatus> {
   const { group: own, records, info } = group;
-  const reports = await askWorkers(own);
-  const tried = await triedJobs(group, reports);
+  const [reports, leased] = await Promise.all([askWorkers(own), leasedJobs(group)]);
+  const tried = await triedJobs(group, [...reports, leased]);
   const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
   for (const state of OPEN_JOB_STATES) jobs[state] = tried.filter((job) => job.state === state).length;
   // The jobs of a worker that has vanished are pending, and no worker reports them.
@@ -273,14 +324,16 @@ async function statusOf(group: Group): Promise<GroupStatus> {
   const times = tried.filter(({ state }) => state !== "dead").map(({ time }) => time);
   if (info.num_pending > 0) times.push(...await firstTimes(group));
   const [oldest] = times.sort();
+  // The count of unhandled deliveries includes those of leased jobs.
+  const notDone = await records.unhandled(own.group).read() + jobs.running - leased.length;
   return {
     name: own.group,
     filters: own.filters,
     order: "none",
     paused: info.paused ?? false,
-    workers: reports.length,
+    workers: reports.length + leased.length,
     jobs,
-    done: Math.max(0, info.delivered.consumer_seq - await records.unhandled(own.group).read() - jobs.running),
+    done: Math.max(0, info.delivered.consumer_seq - notDone),
     ...oldest === undefined ? {} : { oldest },
   };
 }

@@ -11,16 +11,18 @@ import { Job } from "../../../bus/job.ts";
 import { warn } from "../../../bus/subscription/subscription.ts";
 import { delayAfterFailure, type WorkOptions } from "../../../bus/work.ts";
 import { waitAtMost } from "../../../internal/async/timers.ts";
-import { LEAVE_MS, VANISHED, WorkerJobs } from "../../../work/worker_jobs.ts";
+import { VANISHED } from "../../../work/outcomes.ts";
+import { LEAVE_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
-import { DeliveredJob, type Delivery, type Workplace } from "./delivered_job.ts";
+import { DeliveredJob, type Delivery, notNow, type Workplace } from "./delivered_job.ts";
 import { GroupConsumer } from "./group_consumer.ts";
+import { findLease, type JobRecord } from "./job_records.ts";
 import { reportWorker } from "./worker_reports.ts";
 
-/** Number of signs that a worker gives within the group's ack-wait, less its time to stop. */
-const SIGNS = 6;
+/** Number of times that a worker renews its jobs within the group's ack-wait, less its time to stop. */
+const RENEWALS = 6;
 /** Time until a worker asks again after the server has refused its request, in milliseconds. */
 const RETRY_MS = 250;
 
@@ -88,16 +90,16 @@ export class NatsWorker implements ConnectionListener, RequestListener {
     if (this.#hasLeft) return;
     place.group.stream.connection.add(this);
     this.#unreport = reportWorker(place.group, this.#options.worker ?? "", () => this.#held);
-    this.#settleIn(place);
+    this.#useGroup(place);
     this.#ask();
   }
 
-  #settleIn(place: Workplace): void {
+  #useGroup(place: Workplace): void {
     this.#place = place;
     this.#heard = Date.now();
-    const signMs = (place.group.ackWaitMs - (this.#options.graceMs ?? 0)) / SIGNS;
+    const renewalMs = (place.group.ackWaitMs - (this.#options.graceMs ?? 0)) / RENEWALS;
     clearInterval(this.#timer);
-    this.#timer = setInterval(() => this.#look(signMs), signMs);
+    this.#timer = setInterval(() => this.#renewJobs(renewalMs), renewalMs);
   }
 
   async #leave(): Promise<void> {
@@ -183,8 +185,8 @@ export class NatsWorker implements ConnectionListener, RequestListener {
     if (!isWanted()) return;
     this.#dropRequests();
     for (const job of this.#held) job.lose();
-    for (let looks = 0; !await stream.insist(() => stream.reopen(), isWanted); looks++) {
-      if (looks === 0) {
+    for (let polls = 0; !await stream.insist(() => stream.reopen(), isWanted); polls++) {
+      if (polls === 0) {
         warn({ message: `the stream ${JSON.stringify(stream.name)} is gone; the group ${name} waits for it` });
       }
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
@@ -192,17 +194,17 @@ export class NatsWorker implements ConnectionListener, RequestListener {
     }
     const options = { ...this.#options, from: "start" } as const;
     const group = await stream.insist(() => GroupConsumer.join(stream, name, filters, options), isWanted);
-    if (isWanted()) this.#settleIn({ group, records });
+    if (isWanted()) this.#useGroup({ group, records });
   }
 
   /** Tells the server that the worker still handles its jobs, and finds out which ones it has lost. */
-  #look(signMs: number): void {
+  #renewJobs(renewalMs: number): void {
     const now = Date.now();
     // The process was stopped for long. What is on its way may be another worker's by now.
-    if (now - this.#heard > signMs * SIGNS / 2) this.#dropRequests();
+    if (now - this.#heard > renewalMs * RENEWALS / 2) this.#dropRequests();
     this.#heard = now;
     for (const job of this.#held) {
-      if (job.mustStopBy(now + signMs)) job.lose();
+      if (job.mustStopBy(now + renewalMs)) job.lose();
       else job.extend().catch(() => {});
     }
     const lost = [...this.#requests].filter((request) => request.isLost);
@@ -239,19 +241,32 @@ export class NatsWorker implements ConnectionListener, RequestListener {
     }
   }
 
-  /** Delivers a job that was delivered before, unless it is dead. */
+  /** Delivers a job that was delivered before, unless it is leased or dead. */
   async #readRecord(place: Workplace, read: StreamMessage, subject: string): Promise<void> {
     const { group, records } = place;
-    const last = await group.stream.insist(() => records.read(group.group, read.sequence), () => !this.#hasLeft);
+    // Removing an expired lease keeps its holder from answering at the same moment.
+    const checkLease = (record: JobRecord) => {
+      if (findLease(record) !== undefined) return { ...record, deliveries: read.deliveries };
+      return record.lease && { ...record, lease: undefined };
+    };
+    const update = () => records.update(group.group, read.sequence, checkLease);
+    const { after: last } = await group.stream.insist(update, () => !this.#hasLeft);
+    if (last?.lease !== undefined) {
+      // The lease was extended, or the server has forgotten the delay. If this message is lost, the job comes again.
+      await group.answer(subject, notNow(last.due - Date.now())).catch(() => {});
+      return await records.unhandled(group.group).add(1);
+    }
     if (last?.state === "dead") {
       // Its last worker or the server has stopped before the job could be put aside.
       return await this.#newJob(place, { ...read, subject, failures: last.failures, record: last }).bury(last.reason);
     }
     const vanished = Math.max(0, read.deliveries - 1 - (last?.deliveries ?? 0));
-    const failures = (last?.failures ?? 0) + vanished;
+    // JetStream does not tell which worker has vanished. A hub assumes that it was a hub, which no job can kill.
+    const failed = this.#options.proxy ? 0 : vanished;
+    const failures = (last?.failures ?? 0) + failed;
     const record = vanished === 0 ? last : await records.writeVanished(group.group, read, failures, vanished);
     const delivery: Delivery = { ...read, subject, failures, record };
-    if (vanished > 0 && delayAfterFailure(failures, this.#options) === undefined) {
+    if (failed > 0 && delayAfterFailure(failures, this.#options) === undefined) {
       await this.#newJob(place, delivery).bury(VANISHED);
     } else this.#deliver(place, delivery);
   }

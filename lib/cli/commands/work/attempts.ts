@@ -26,7 +26,7 @@ const TERM_MS = 5000;
 export const END_MS = TERM_MS + 1000;
 
 /** First and longest time between two checks whether processes have exited, in milliseconds. */
-const LOOK_MS = [5, 250] as const;
+const POLL_INTERVAL_MS = [5, 250] as const;
 
 /** The descriptors of the lock and the payload in a command. Shell scripts use those up to 9 for themselves. */
 const LOCK = 10;
@@ -229,17 +229,17 @@ function tryLock(socket: Descriptor, name: string): boolean {
  */
 async function endProcesses(find: () => number[] | undefined | Promise<number[] | undefined>): Promise<boolean> {
   const start = performance.now();
-  const [firstMs, longestMs] = LOOK_MS;
-  for (let looks = 0, isKilled = false;; looks++) {
+  const [firstMs, longestMs] = POLL_INTERVAL_MS;
+  for (let polls = 0, isKilled = false;; polls++) {
     const found = await find();
     if (found === undefined) return true;
     const elapsed = performance.now() - start;
     if (isKilled && elapsed > END_MS) return false;
     isKilled = elapsed > TERM_MS;
     // A process that appears later may be a part of another one's cleanup.
-    const signals: Deno.Signal[] = isKilled ? ["SIGKILL"] : looks === 0 ? ["SIGTERM", "SIGCONT"] : [];
+    const signals: Deno.Signal[] = isKilled ? ["SIGKILL"] : polls === 0 ? ["SIGTERM", "SIGCONT"] : [];
     for (const signal of signals) for (const pid of found) send(pid, signal);
-    await new Promise((resolve) => setTimeout(resolve, Math.min(longestMs, firstMs * 2 ** looks)));
+    await new Promise((resolve) => setTimeout(resolve, Math.min(longestMs, firstMs * 2 ** polls)));
   }
 }
 

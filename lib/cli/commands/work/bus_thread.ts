@@ -9,11 +9,11 @@ import type { Bus } from "../../../bus/bus.ts";
 import { BusError } from "../../../bus/errors.ts";
 import type { EventHeaders } from "../../../bus/event/event.ts";
 import { identityOf } from "../../../bus/identity.ts";
-import { answerJob, isLost, type Job, type JobAnswer, type JobOutput } from "../../../bus/job.ts";
+import type { Job, JobOutcome, JobOutput } from "../../../bus/job.ts";
 import { reply } from "../../../bus/request.ts";
 import { TopicError } from "../../../bus/event/topic.ts";
-import type { Jobs } from "../../../bus/work.ts";
 import { oncePerMinute } from "../../../internal/network/accept.ts";
+import { JobSession, type TakenJob } from "../../../serving/job_session.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
 import { Drain } from "./drain.ts";
@@ -28,7 +28,7 @@ const IDENTITY_MS = 1000;
 /** A job for the other thread. */
 export interface ReceivedJob {
   /** Identifies this attempt. */
-  readonly number: number;
+  readonly name: string;
   /** Identifies the job among those of all buses and groups, at whichever address a worker reaches its bus. */
   readonly key: string;
   readonly id: string;
@@ -40,7 +40,7 @@ export interface ReceivedJob {
 
 /** A handled job. */
 export interface Handled {
-  readonly answer: JobAnswer;
+  readonly answer: JobOutcome;
   /** The answer to a request, or the reason why there is none. */
   readonly reply?: { readonly payload: Uint8Array | string; readonly error?: string };
 }
@@ -52,7 +52,7 @@ export interface NewWorker {
 }
 
 /** A message of the other thread to a worker: a request to take no more jobs, or the output or result of a job. */
-export type WorkerMessage = "stop" | ({ readonly number: number } & (Handled | { readonly output: JobOutput }));
+export type WorkerMessage = "stop" | ({ readonly name: string } & (Handled | { readonly output: JobOutput }));
 
 /** A message of a worker to the other thread. */
 export type WorkerReport =
@@ -60,136 +60,106 @@ export type WorkerReport =
   | { readonly type: "ready" }
   | { readonly type: "job"; readonly job: ReceivedJob }
   /** A job is cancelled, or is not this worker's any more. The worker still waits for its result. */
-  | { readonly type: "aborted"; readonly number: number }
+  | { readonly type: "aborted"; readonly name: string }
   /** The worker has ended: with an error, or with the number of jobs that have died if it has drained its group. */
   | { readonly type: "ended"; readonly error?: string; readonly died?: number };
 
-/** A worker whose jobs the other thread handles. */
-class RemoteWorker {
+/** Passes the jobs of one session to the other thread, and their results back. */
+class JobRelay {
   readonly #bus: Bus;
   readonly #port: MessagePort;
-  readonly #jobs: Jobs;
-  /** The jobs that the other thread has, by their numbers. */
-  readonly #handling = new Map<number, { readonly job: Job; readonly resolve: (handled: Handled) => void }>();
+  readonly #session: JobSession;
+  /** Aborted when the worker should take no more jobs. */
+  readonly #stopping = new AbortController();
+  /** Receives the result of each job that the other thread has, by name. */
+  readonly #pending = new Map<string, (handled: Handled) => void>();
   readonly #warn = oncePerMinute((message) => logLine("ollie work", message, { level: "warning" }));
-  #count = 0;
-  #isStopping = false;
-  #died: number | undefined;
+  /** Number of jobs so far. */
+  #taken = 0;
 
-  constructor(bus: Bus, { settings, port }: NewWorker, drain: Drain | undefined) {
-    const { group, filters, options, concurrency } = settings;
+  constructor(bus: Bus, { settings, port }: NewWorker) {
     this.#bus = bus;
     this.#port = port;
-    this.#jobs = bus.work(group, filters, options);
+    this.#session = new JobSession(bus, settings);
     port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => this.#receive(data);
-    this.#jobs.ready.then(async () => {
-      this.#report({ type: "ready" });
-      if (drain !== undefined) await this.#stopWhenDrained(drain);
-    }, () => {
-      // A failure reaches the calls of next().
-    });
-    this.#run(concurrency);
+  }
+
+  /**
+   * Relays jobs until the worker is stopped, or has drained its group.
+   *
+   * @returns the number of jobs that have died, if it has drained its group
+   * @throws {BusError} If the worker cannot continue.
+   */
+  async run(concurrency: number, drain: Drain | undefined): Promise<number | undefined> {
+    try {
+      this.#session.ready.then(() => report(this.#port, { type: "ready" }), () => {
+        // A failure reaches take(), too.
+      });
+      const loops = Array.from({ length: concurrency }, () => this.#relayJobs());
+      const [died] = await Promise.all([drain && this.#stopWhenDrained(drain), ...loops]);
+      return died;
+    } finally {
+      this.#stopping.abort();
+      await this.#session.close();
+    }
   }
 
   #receive(message: WorkerMessage): void {
-    if (message === "stop") return this.#stop();
-    const handling = this.#handling.get(message.number);
-    if (handling === undefined) return;
-    if ("output" in message) answerJob(handling.job, { type: "log", ...message.output });
-    else handling.resolve(message);
+    if (message === "stop") this.#stopping.abort();
+    else if ("output" in message) this.#session.settle(message.name, { type: "log", ...message.output });
+    else this.#pending.get(message.name)?.(message);
   }
 
   /** Asks the group only while this worker is idle, since counting its jobs takes a while. */
-  async #stopWhenDrained(drain: Drain): Promise<void> {
+  async #stopWhenDrained(drain: Drain): Promise<number | undefined> {
+    await this.#session.ready;
     const [firstMs, longestMs] = DRAIN_MS;
-    for (let looks = 0; !this.#isStopping;) {
-      const count = this.#count;
-      await new Promise((resolve) => setTimeout(resolve, Math.min(longestMs, firstMs * 2 ** looks++)));
-      if (this.#count !== count) looks = 0;
-      if (this.#count !== count || this.#handling.size > 0) continue;
-      const died = await drain.result();
+    for (let delayMs: number = firstMs; !this.#stopping.signal.aborted;) {
+      const taken = this.#taken;
+      await new Promise((resolve) => setTimeout(resolve, delayMs));
+      const isIdle = () => this.#taken === taken && this.#session.size === 0;
+      const died = isIdle() ? await drain.result() : undefined;
       // A job that has arrived meanwhile is not a part of the result.
-      if (died === undefined || this.#count !== count) continue;
-      this.#died = died;
-      this.#stop();
-    }
-  }
-
-  #report(report: WorkerReport, ...transferred: Transferable[]): void {
-    this.#port.postMessage(report, transferred);
-  }
-
-  async #run(concurrency: number): Promise<void> {
-    let error: string | undefined;
-    const fail = (thrown: unknown) => {
-      if (!(thrown instanceof BusError)) throw thrown;
-      error ??= thrown.message;
-    };
-    await Promise.all(Array.from({ length: concurrency }, () => this.#handleJobs())).catch(fail);
-    this.#isStopping = true;
-    await this.#jobs.return().catch(fail);
-    this.#report({ type: "ended", error, died: this.#died });
-    this.#port.close();
-  }
-
-  /** Handles one job after another. */
-  async #handleJobs(): Promise<void> {
-    while (!this.#isStopping) {
-      const { value: job } = await this.#jobs.next();
-      if (job === undefined) return;
-      if (this.#isStopping) await job.release();
-      else await this.#handle(job);
-      if (this.#isStopping) this.#stop();
-    }
-  }
-
-  /** Takes no more jobs, and leaves the group once there are none. */
-  #stop(): void {
-    this.#isStopping = true;
-    // This ends the calls of next() that wait. A failure reaches #run(), too.
-    if (this.#handling.size === 0) this.#jobs.return().catch(() => {});
-  }
-
-  async #handle(job: Job): Promise<void> {
-    const number = ++this.#count;
-    const { promise, resolve } = Promise.withResolvers<Handled>();
-    const abort = () => this.#report({ type: "aborted", number });
-    job.signal.addEventListener("abort", abort);
-    this.#handling.set(number, { job, resolve });
-    try {
-      const key = await this.#keyOf(job);
-      if (key instanceof BusError) {
-        this.#warn("identity", `cannot run the jobs of the group ${job.group}: ${key.message}; trying again`);
-        return await job.release(IDENTITY_MS, key.message);
+      if (died !== undefined && isIdle()) {
+        this.#stopping.abort();
+        return died;
       }
-      if (job.signal.aborted) return await job.release();
-      // The bus may still need its own copy.
-      const payload = job.payload.slice();
-      const { id, topic, attempt, headers } = job;
-      this.#report({ type: "job", job: { number, key, id, topic, attempt, payload, headers } }, payload.buffer);
-      const handled = await promise;
-      if (!isLost(job)) await answerJob(job, await this.#reply(job, handled));
-    } catch (error) {
-      // If another worker has the job now, this one need not answer it. A cancelled job can be lost, too.
-      if (!job.signal.aborted) throw error;
-    } finally {
-      job.signal.removeEventListener("abort", abort);
-      this.#handling.delete(number);
+      delayMs = this.#taken === taken ? Math.min(2 * delayMs, longestMs) : firstMs;
     }
   }
 
-  /** Asks for the identity each time, since a server may have restarted with another bus. */
-  async #keyOf({ group, id }: Job): Promise<string | BusError> {
-    try {
-      return await identityOf(`${await this.#bus.identity()} ${group} ${id}`);
-    } catch (error) {
-      if (error instanceof BusError) return error;
-      throw error;
+  /** Relays one job after another. */
+  async #relayJobs(): Promise<void> {
+    for (let taken; (taken = await this.#session.take(this.#stopping.signal)) !== undefined;) {
+      this.#taken++;
+      await this.#session.settle(taken.name, await this.#relay(taken));
     }
+  }
+
+  /** Lets the other thread handle a job, and returns the answer. */
+  async #relay({ name, job }: TakenJob): Promise<JobOutcome> {
+    const { group, id, topic, attempt, headers, signal } = job;
+    let key;
+    try {
+      // A server may have restarted with another bus, so ask each time.
+      key = await identityOf(`${await this.#bus.identity()} ${group} ${id}`);
+    } catch (error) {
+      if (!(error instanceof BusError)) throw error;
+      this.#warn("identity", `cannot run the jobs of the group ${group}: ${error.message}; trying again`);
+      return { type: "release", delayMs: IDENTITY_MS, reason: error.message };
+    }
+    if (signal.aborted) return { type: "release" };
+    signal.addEventListener("abort", () => report(this.#port, { type: "aborted", name }));
+    // The bus may still need its own copy.
+    const payload = job.payload.slice();
+    report(this.#port, { type: "job", job: { name, key, id, topic, attempt, payload, headers } }, payload.buffer);
+    const handled = await new Promise<Handled>((resolve) => this.#pending.set(name, resolve));
+    this.#pending.delete(name);
+    return this.#session.has(name) ? await this.#reply(job, handled) : handled.answer;
   }
 
   /** Answers a request. If the bus does not take the answer, the job has failed. */
-  async #reply(job: Job, { answer, reply: answered }: Handled): Promise<JobAnswer> {
+  async #reply(job: Job, { answer, reply: answered }: Handled): Promise<JobOutcome> {
     if (answered === undefined) return answer;
     try {
       await reply(this.#bus, job, answered.payload, answered.error);
@@ -203,25 +173,29 @@ class RemoteWorker {
   }
 }
 
-/** Begins a worker. If the bus refuses it, reports that it has ended. */
-async function begin(bus: Bus, worker: NewWorker): Promise<void> {
-  const { drains, group } = worker.settings;
+function report(port: MessagePort, message: WorkerReport, ...transferred: Transferable[]): void {
+  port.postMessage(message, transferred);
+}
+
+/** Runs a worker, and reports its end. */
+async function runWorker(bus: Bus, worker: NewWorker): Promise<void> {
+  const { port, settings: { drains, group, concurrency } } = worker;
   try {
     // Each job needs the identity. A server may be back in a moment, but a directory stays as it is.
     if (bus instanceof DirectoryBus) await bus.identity();
-    new RemoteWorker(bus, worker, drains ? await Drain.begin(bus, group) : undefined);
+    const drain = drains ? await Drain.begin(bus, group) : undefined;
+    report(port, { type: "ended", died: await new JobRelay(bus, worker).run(concurrency, drain) });
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
-    const report: WorkerReport = { type: "ended", error: error.message };
-    worker.port.postMessage(report);
-    worker.port.close();
+    report(port, { type: "ended", error: error.message });
   }
+  port.close();
 }
 
 serveSandboxed<MessagePort>(async (port, supervisor) => {
   const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (bus === undefined) return;
-  port.onmessage = ({ data }: MessageEvent<NewWorker>) => begin(bus, data);
+  port.onmessage = ({ data }: MessageEvent<NewWorker>) => runWorker(bus, data);
   supervisor.ready();
   await supervisor.stopped;
   port.close();

@@ -28,8 +28,8 @@ export class GroupWorker {
   readonly #port: MessagePort;
   readonly #handle: HandleJob;
   readonly #cancelled: AbortSignal;
-  /** The jobs that are handled now, by their numbers. */
-  readonly #handling = new Map<number, { readonly controller: AbortController; readonly ended: Promise<void> }>();
+  /** The jobs that are handled now, by their names. */
+  readonly #handling = new Map<string, { readonly controller: AbortController; readonly ended: Promise<void> }>();
   readonly #ready = Promise.withResolvers<void>();
   readonly #ended = Promise.withResolvers<number | undefined>();
   #failure: unknown;
@@ -81,7 +81,7 @@ export class GroupWorker {
       case "job":
         return this.#begin(report.job);
       case "aborted":
-        return this.#handling.get(report.number)?.controller.abort();
+        return this.#handling.get(report.name)?.controller.abort();
       case "ended":
         return void this.#end(report.error, report.died);
     }
@@ -99,9 +99,9 @@ export class GroupWorker {
 
   #begin(job: ReceivedJob): void {
     // The job may have been in flight when the user cancelled the commands.
-    if (this.#cancelled.aborted) return this.#send({ number: job.number, answer: { type: "release" } });
+    if (this.#cancelled.aborted) return this.#send({ name: job.name, answer: { type: "release" } });
     const controller = new AbortController();
-    this.#handling.set(job.number, { controller, ended: this.#answer(job, controller.signal) });
+    this.#handling.set(job.name, { controller, ended: this.#answer(job, controller.signal) });
   }
 
   async #answer(job: ReceivedJob, signal: AbortSignal): Promise<void> {
@@ -109,12 +109,12 @@ export class GroupWorker {
     let timer: Timer | undefined;
     const flush = () => {
       clearTimeout(timer);
-      if (output !== NO_OUTPUT) this.#send({ number: job.number, output });
+      if (output !== NO_OUTPUT) this.#send({ name: job.name, output });
       [output, timer] = [NO_OUTPUT, undefined];
     };
     const log = (text: string) => {
       // A program that the command has left in the background may print more.
-      if (!this.#handling.has(job.number)) return;
+      if (!this.#handling.has(job.name)) return;
       output = joinOutput(output, { text, skipped: 0 });
       timer ??= setTimeout(flush, OUTPUT_MS);
     };
@@ -126,8 +126,8 @@ export class GroupWorker {
       this.#failure ??= error;
       this.stop();
     }
-    this.#handling.delete(job.number);
+    this.#handling.delete(job.name);
     flush();
-    this.#send({ number: job.number, ...handled });
+    this.#send({ name: job.name, ...handled });
   }
 }

@@ -4,17 +4,13 @@
  *
  * @module
  */
-import { checkGroupName, HISTORY, type Rate, type WorkOptions, type WorkOrder } from "../../../bus/work.ts";
+import { checkGroupName, HISTORY, type WorkOptions } from "../../../bus/work.ts";
 import { messageOf } from "../../../internal/errors.ts";
-import { parseDuration as parseDurationText } from "../../../internal/text/duration.ts";
-import { parseWord } from "../../options/args.ts";
+import { parseWorkOptions } from "../../../work/fields.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../../options/filters.ts";
 import { UsageError } from "../../errors.ts";
-import { parseCount, parseDuration, parseTimeout } from "../../options/quantity.ts";
-
-/** Both values of `--order`. */
-const ORDERS: Readonly<Record<WorkOrder, string>> = { none: "", topic: "" };
+import { parseCount, parseTimeout } from "../../options/quantity.ts";
 
 /** Highest exit status of a command. */
 const MAX_STATUS = 255;
@@ -31,7 +27,7 @@ export const HANDLER_OPTIONS = {
   "dead-on": { value: "STATUS", many: true, help: "do not try again after this exit status" },
   order: {
     value: "ORDER",
-    suggestions: Object.keys(ORDERS),
+    suggestions: ["none", "topic"],
     help: "topic: handle one event of each topic at a time; in order",
   },
   rate: { value: "N/PERIOD", help: "limit the attempts of the whole group, such as 10/m; also 5/30s, or none" },
@@ -89,6 +85,17 @@ export function readHandler(
   } catch (error) {
     throw new UsageError(messageOf(error));
   }
+  const fields: Readonly<Record<string, string | undefined>> = {
+    retries,
+    backoff,
+    order,
+    rate,
+    limit,
+    history,
+    from: values.new ? "now" : undefined,
+    announce: announce ? "yes" : values["no-announce"] ? "no" : undefined,
+    sync: values["no-sync"] ? "no" : undefined,
+  };
   return {
     command,
     group,
@@ -97,17 +104,10 @@ export function readHandler(
     timeoutMs: timeout === undefined ? undefined : parseTimeout(timeout, "--timeout"),
     deadOn: values["dead-on"].map(parseStatus),
     replies: reply,
-    options: {
-      ...values.new ? { from: "now" } : {},
-      ...retries === undefined ? {} : { retries: parseCount(retries, "--retries", 0) },
-      ...backoff === undefined ? {} : { backoffMs: parseBackoff(backoff) },
-      ...order === undefined ? {} : { order: parseWord(ORDERS, order, "--order") },
-      ...rate === undefined ? {} : { rate: rate === "none" ? null : parseRate(rate) },
-      ...limit === undefined ? {} : { limit: limit === "none" ? null : parseCount(limit, "--limit") },
-      ...announce || values["no-announce"] ? { announce } : {},
-      ...history === undefined ? {} : { history: parseCount(history, "--history", 0) },
-      ...values["no-sync"] ? { sync: false } : {},
-    },
+    options: parseWorkOptions({
+      get: (name) => fields[name],
+      refuse: (name, problem) => new UsageError(`--${name} ${problem}`),
+    }),
   };
 }
 
@@ -115,19 +115,4 @@ function parseStatus(text: string): number {
   const status = parseCount(text, "--dead-on");
   if (status > MAX_STATUS) throw new UsageError(`--dead-on takes an exit status up to ${MAX_STATUS}, not ${status}`);
   return status;
-}
-
-/** Reads a number of attempts and a period, whose number may be missing: `10/m` is `10/1m`. */
-function parseRate(text: string): Rate {
-  const [, jobs, length, unit] = /^(\d{1,9})\/([\d.]*)([a-z]+)$/.exec(text) ?? [];
-  const periodMs = Math.round(parseDurationText(`${length || 1}${unit}`)?.milliseconds ?? 0);
-  if (Number(jobs) > 0 && periodMs > 0 && Number.isSafeInteger(periodMs)) return { jobs: Number(jobs), periodMs };
-  throw new UsageError(`--rate takes a rate such as 10/s, 10/m or 5/30s, or none, not ${JSON.stringify(text)}`);
-}
-
-/** Reads the first and the longest time between two tries, or one for both. */
-function parseBackoff(text: string): [first: number, longest: number] {
-  const [first, longest = first] = text.split("..").map((part) => parseDuration(part, "--backoff"));
-  if (longest < first) throw new UsageError(`--backoff takes the shorter time first, not ${JSON.stringify(text)}`);
-  return [first, longest];
 }

@@ -20,8 +20,8 @@ import type { GroupWorker } from "./group_worker.ts";
 import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
 import { libc } from "./system.ts";
 
-/** Time between two looks at the directory, in milliseconds. */
-const LOOK_MS = 1000;
+/** Time between two reads of the directory, in milliseconds. */
+const POLL_INTERVAL_MS = 1000;
 
 /** Time to wait before restarting a handler that has stopped with an error, in milliseconds. */
 const RESTART_MS = 10_000;
@@ -86,13 +86,13 @@ export function resolveHandlerDirectory(directory: string, bus: string | undefin
  */
 export async function runHandlerFiles(directory: string, start: StartHandler, stopped: AbortSignal): Promise<void> {
   const files = new HandlerFiles(directory, libc().getuid(), start);
-  files.look();
-  const looking = setInterval(() => files.look(), LOOK_MS);
+  files.poll();
+  const polling = setInterval(() => files.poll(), POLL_INTERVAL_MS);
   await new Promise<void>((resolve) => {
     if (stopped.aborted) resolve();
     stopped.addEventListener("abort", () => resolve());
   });
-  clearInterval(looking);
+  clearInterval(polling);
   await files.stop();
 }
 
@@ -113,7 +113,7 @@ class HandlerFiles {
   }
 
   /** Begins the handlers of new files, and ends those of files that are gone. */
-  look(): void {
+  poll(): void {
     const found = this.#read();
     for (const [path, { worker, options }] of this.#running) {
       const handler = found.get(path);

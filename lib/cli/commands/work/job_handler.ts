@@ -15,7 +15,7 @@
  */
 import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
 import { wordOfTopic } from "../../../bus/event/topic.ts";
-import type { JobAnswer } from "../../../bus/job.ts";
+import type { JobOutcome } from "../../../bus/job.ts";
 import { delayAfterFailure } from "../../../bus/work.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { awaitFiles } from "../../../internal/files/await_files.ts";
@@ -130,13 +130,13 @@ export class JobHandler {
     return stopped.aborted;
   }
 
-  #postpone(job: ReceivedJob): JobAnswer {
+  #postpone(job: ReceivedJob): JobOutcome {
     const reason = "a process of an earlier attempt still runs, and cannot be ended";
     this.#log(job, `must wait: ${reason}`);
     return { type: "release", delayMs: this.#nextDelay(job.id), reason };
   }
 
-  #answerTo({ id }: ReceivedJob, { status, endedBy, errors, output }: CommandEnd): JobAnswer {
+  #answerTo({ id }: ReceivedJob, { status, endedBy, errors, output }: CommandEnd): JobOutcome {
     const { timeoutMs = 0, deadOn, replies } = this.#handler;
     const because = (why: string) => ({ reason: errors === "" ? why : `${why}\n${errors}` });
     if (endedBy === "timeout") return { type: "retry", ...because(`it took more than ${timeoutMs / 1000} s`) };

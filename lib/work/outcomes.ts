@@ -1,0 +1,36 @@
+/**
+ * What follows the end of an attempt. Groups in SQLite and on NATS share these rules.
+ *
+ * @module
+ */
+import type { JobOutcome } from "../bus/job.ts";
+import { delayAfterFailure, type WorkOptions } from "../bus/work.ts";
+
+/** The reason that is recorded for an attempt whose worker has vanished. */
+export const VANISHED = "the worker vanished";
+
+/** Returns the outcome of an attempt whose lease has expired. */
+export function toExpiry(leaseMs: number): JobOutcome & { readonly type: "abandon" } {
+  return { type: "abandon", reason: `the worker did not answer within ${leaseMs / 1000} s` };
+}
+
+/**
+ * Returns the time until the next attempt in milliseconds; `undefined` if the job is dead.
+ *
+ * @param failures number of failed attempts, including this one
+ */
+export function findDelay(
+  outcome: Exclude<JobOutcome, { readonly type: "done" }>,
+  failures: number,
+  options: WorkOptions,
+): number | undefined {
+  if (outcome.type === "release") return outcome.delayMs ?? 0;
+  const backoff = delayAfterFailure(failures, options);
+  if (outcome.type === "fail" || backoff === undefined) return undefined;
+  return outcome.type === "retry" ? outcome.delayMs ?? backoff : Math.max(backoff, options.graceMs ?? 0);
+}
+
+/** Formats a record with the options of a worker. JSON has no `Infinity`. */
+export function formatFiniteJson(value: unknown): string {
+  return JSON.stringify(value, (_, part) => part === Infinity ? Number.MAX_SAFE_INTEGER : part);
+}
