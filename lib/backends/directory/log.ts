@@ -7,7 +7,8 @@
 import { GapError } from "../../bus/errors.ts";
 import { formatTime, systemClock } from "../../bus/event/time.ts";
 import type { Position } from "../../bus/position/position.ts";
-import type { Log, LogQuery, Page, Start } from "../../bus/subscription/log.ts";
+import type { Log, LogQuery, Start } from "../../bus/subscription/log.ts";
+import type { Page } from "../../bus/subscription/page.ts";
 import type { Tails } from "../../bus/subscription/tail.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { isOutOfFiles } from "../../internal/errors.ts";

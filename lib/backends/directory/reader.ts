@@ -5,7 +5,8 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import type { Entry, EventReference, LogQuery } from "../../bus/subscription/log.ts";
+import type { LogQuery } from "../../bus/subscription/log.ts";
+import type { Entry, EventReference } from "../../bus/subscription/page.ts";
 import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { RETRY_MS, sleep } from "../../internal/async/timers.ts";

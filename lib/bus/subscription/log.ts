@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { GapError } from "../errors.ts";
-import type { BusEvent, EventKey } from "../event/event.ts";
+import type { BusEvent } from "../event/event.ts";
 import type { Position, StartPosition } from "../position/position.ts";
-import type { Tails } from "./tail.ts";
+import type { Page } from "./page.ts";
+import type { OffsetOrder, Tails } from "./tail.ts";
 
 /** The events that one subscription wants. */
 export interface LogQuery {
@@ -29,14 +29,11 @@ export interface LogQuery {
  *
  * @typeParam Offset a point between two events
  */
-export interface Log<Offset> {
+export interface Log<Offset> extends OffsetOrder<Offset> {
   /** The address of the bus, for errors. */
   readonly name: string;
   /** The source of live events, which all subscriptions of the bus share. */
   readonly tails: Tails<Offset>;
-
-  /** Returns a negative number if `a` is before `b`, 0 if they are the same point, and a positive number otherwise. */
-  compare(a: Offset, b: Offset): number;
 
   /** Returns the position at which a subscriber can resume; `undefined` if this subscriber cannot. */
   format(offset: Offset): Position | undefined;
@@ -58,7 +55,7 @@ export interface Log<Offset> {
   scan(after: Offset, end: Offset): AsyncIterable<Page<Offset>>;
 
   /**
-   * Reads the event of an {@linkcode EventReference}, when the subscriber asks for it.
+   * Reads the event of an `EventReference`, when the subscriber asks for it.
    *
    * @returns `"gone"` if it was removed; `"none"` if it is not an event; `"later"` if another call may succeed
    * @throws {UnreadableEventError} If it cannot be read.
@@ -81,26 +78,4 @@ export interface Snapshot<Offset> {
   /** The offset before the first of them. */
   readonly before?: Offset;
   readonly pages: Iterable<Page<Offset | undefined>> | AsyncIterable<Page<Offset | undefined>>;
-}
-
-/** Consecutive entries of a log. */
-export interface Page<Offset> {
-  readonly entries: readonly Entry<Offset>[];
-  /** The offset up to which the log has been searched. */
-  readonly reached: Offset;
-}
-
-/** One item of a log. */
-export interface Entry<Offset> {
-  /** The offset after it. */
-  readonly offset: Offset;
-  /** `undefined` for something that another program has stored, and that is not an event. */
-  readonly content: BusEvent | EventReference | GapError | undefined;
-}
-
-/** An event that {@linkcode Log.load} reads, or its tombstone. Consecutive removed events are reported as one gap. */
-export interface EventReference extends EventKey {
-  /** `undefined` for a tombstone that stands for all topics. */
-  readonly topic: string | undefined;
-  readonly isRemoved: boolean;
 }

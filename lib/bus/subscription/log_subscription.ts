@@ -13,7 +13,8 @@ import { GapError, UnreadableEventError } from "../errors.ts";
 import { BusEvent } from "../event/event.ts";
 import { withinLimit } from "../event/payload.ts";
 import type { Position } from "../position/position.ts";
-import type { EventReference, Log, LogQuery, Page, Snapshot } from "./log.ts";
+import type { Log, LogQuery, Snapshot } from "./log.ts";
+import type { EventReference, Page } from "./page.ts";
 import { type Arrival, PulledSubscription } from "./subscription.ts";
 import type { QueuedEntry, TailReader } from "./tail.ts";
 

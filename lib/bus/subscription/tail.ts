@@ -10,7 +10,7 @@ import { Queue } from "../../internal/async/queue.ts";
 import type { BudgetedQueue, SharedItem } from "../../internal/memory.ts";
 import { GapError } from "../errors.ts";
 import { BusEvent } from "../event/event.ts";
-import type { Entry, Log, Page } from "./log.ts";
+import type { Entry, Page } from "./page.ts";
 import { Backlog } from "./queued.ts";
 import { MAX_COMPARED_FILTERS, SharedReaders } from "./shared_readers.ts";
 import { EVENT_BYTES, queuedBytes } from "./subscription.ts";
@@ -39,6 +39,12 @@ export type Follow<Offset> = (
   signal: AbortSignal,
   filters: readonly string[],
 ) => Promise<void>;
+
+/** The order of a log's offsets. */
+export interface OffsetOrder<Offset> {
+  /** Returns a negative number if `a` is before `b`, 0 if they are the same point, and a positive number otherwise. */
+  compare(a: Offset, b: Offset): number;
+}
 
 /** An entry in a queue. */
 export interface QueuedEntry<Offset> {
@@ -75,7 +81,7 @@ export class Tails<Offset> {
   }
 
   /** Adds a reader to a tail that has all events for some filters. */
-  join(subscriber: TailSubscriber, filters: readonly string[], log: Log<Offset>): TailReader<Offset> {
+  join(subscriber: TailSubscriber, filters: readonly string[], log: OffsetOrder<Offset>): TailReader<Offset> {
     const tail = this.#running.values().find(({ readers }) => readers.covers(filters)) ?? this.#start(filters);
     return new TailReader({ tail, subscriber, filters, log, backlog: this.#backlog });
   }
@@ -149,7 +155,7 @@ interface TailReaderParts<Offset> {
   readonly tail: Tail<Offset>;
   readonly subscriber: TailSubscriber;
   readonly filters: readonly string[];
-  readonly log: Pick<Log<Offset>, "compare">;
+  readonly log: OffsetOrder<Offset>;
   readonly backlog: Backlog;
 }
 

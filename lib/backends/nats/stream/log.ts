@@ -11,7 +11,8 @@ import type { GapError } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
 import { millisecondsOf, timeAt } from "../../../bus/event/time.ts";
 import type { Position } from "../../../bus/position/position.ts";
-import type { Log, LogQuery, Page, Start } from "../../../bus/subscription/log.ts";
+import type { Log, LogQuery, Start } from "../../../bus/subscription/log.ts";
+import type { Page } from "../../../bus/subscription/page.ts";
 import type { Tails } from "../../../bus/subscription/tail.ts";
 import {
   formatEventId,

@@ -5,7 +5,8 @@
  * @module
  */
 import type { Position } from "../../../bus/position/position.ts";
-import type { Entry, Log, LogQuery, Page, Start } from "../../../bus/subscription/log.ts";
+import type { Log, LogQuery, Start } from "../../../bus/subscription/log.ts";
+import type { Entry, Page } from "../../../bus/subscription/page.ts";
 import type { TailListener, Tails } from "../../../bus/subscription/tail.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { BEFORE_FIRST, idAtTime, isAfterId, LAST_ID } from "./id.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { GapError } from "../../../bus/errors.ts";
-import type { Entry } from "../../../bus/subscription/log.ts";
+import type { Entry } from "../../../bus/subscription/page.ts";
 import { parseEntries, type StreamEntry } from "./entry.ts";
 import { type Argument, countInAttempt, type RedisServer } from "../redis_server.ts";
 import { itemsOf, type Reply, textOf } from "../reply.ts";
