@@ -13,11 +13,12 @@
  * 3. `session.ts` is one client. It drops events that the client has received or may not receive, and queues the
  *    others.
  * 4. `scheduler.ts` decides when the queues are flushed to the sockets, and pauses the hub for clients that are behind.
- * 5. `replay.ts` reads the stored events that a client asks for. It ends once the client has the same events as the
- *    hub.
+ * 5. `replay.ts` reads the stored events that a client asks for. It joins the fan-out once it has reached one of the
+ *    hub's recent positions.
  *
  * What a client sends is handled by `requests.ts`. `publisher.ts` publishes its events. `subscriptions.ts` adds and
- * cancels its filters, and `replays.ts` runs its replays. `jobs.ts` gives it the jobs of the work groups that it joins.
+ * cancels its filters, and `replays.ts` queues its replays. `jobs.ts` gives it the jobs of the work groups that it
+ * joins.
  *
  * @module
  */
@@ -293,10 +294,10 @@ export class Hub {
     let queuedBytes = 0;
     let maxQueuedBytes = 0;
     let subscriptions = 0;
-    for (const { session } of this.#clients.values()) {
+    for (const { session, filters } of this.#clients.values()) {
       queuedBytes += session.queuedBytes;
       maxQueuedBytes = Math.max(maxQueuedBytes, session.queuedBytes);
-      subscriptions += session.subscriptions.size;
+      subscriptions += filters;
     }
     const { counters, lateness } = this.#shared;
     return { connections: this.#clients.size, subscriptions, ...counters, queuedBytes, maxQueuedBytes, lateness };

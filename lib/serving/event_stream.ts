@@ -45,8 +45,8 @@ const MAX_STALLED = 4;
 const CHUNK_BYTES = 16 * 1024;
 
 /**
- * Stands for the first position on a bus that keeps no events. A client that reconnects with it learns that it cannot
- * resume.
+ * Stands for the first position on a bus that keeps no events, and for that of a retained event. A client that
+ * reconnects with it learns that it cannot resume.
  */
 const NO_POSITION = "__none";
 
@@ -328,7 +328,9 @@ class EventTexts {
           this.#time = value.time;
           // Do not measure how late a copy is sent, since its link has delayed it.
           if (value.via === undefined) this.#firstTime ??= value.time;
-          return this.#options.format.event(value, this.#takePosition() ?? value.id);
+          // To resume after the id of a retained event would replay all that was published since.
+          const substitute = this.#options.from === "retained" ? NO_POSITION : value.id;
+          return this.#options.format.event(value, this.#takePosition() ?? substitute);
         }
       } catch (error) {
         if (!this.#isSecret(error)) {

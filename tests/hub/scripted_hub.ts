@@ -146,8 +146,8 @@ export class Peer {
 
   /** Refuses a `__subscribe`. */
   async refuse(reason: string, topic?: string): Promise<unknown> {
-    const { payload } = await this.expect("__subscribe");
-    this.send({ type: "__error", payload: { reason, topic: topic ?? topicOf(payload) } });
+    const { payload, ref } = await this.expect("__subscribe");
+    this.send({ type: "__error", payload: { reason, topic: topic ?? topicOf(payload), ref } });
     return payload;
   }
 

@@ -12,7 +12,6 @@ import { ExactJson } from "../../internal/text/json.ts";
 import { payloadOf } from "../protocol/envelope.ts";
 import { foundingEnvelopeOf } from "../protocol/founding.ts";
 import { membersOf, type Received, receivedIn } from "./received.ts";
-import type { ReplayRange } from "./replay_range.ts";
 
 const utf8 = new TextEncoder();
 
@@ -31,9 +30,9 @@ export function lacks(extension: string, remedy?: string): string {
 }
 
 /** Returns why a client cannot subscribe to a filter; `undefined` if it can. */
-export function filterRefusal(filter: string, range: ReplayRange): string | undefined {
+export function filterRefusal(filter: string, isFromNow: boolean): string | undefined {
   const failure = `cannot subscribe to ${JSON.stringify(filter)}`;
-  if (!range.isLive) return `${failure}: ${lacks("stored events or end times", "subscribe to new events only")}`;
+  if (!isFromNow) return `${failure}: ${lacks("stored events or end times", "subscribe to new events only")}`;
   if (filter.startsWith(RESERVED_PREFIX)) return `${failure}: ${lacks("presence")}`;
   return isLiteral(filter) ? undefined : `${failure}: ${lacks("wildcards", "name each topic")}`;
 }

@@ -200,7 +200,6 @@ export class HubBus extends AbstractBus {
   #connectPublisher(): HubClient {
     let isKnown = false;
     const client: HubClient = new HubClient(this.#transport, {
-      event() {},
       opened: () => isKnown = true,
       ended: async (ending) => {
         if (isKnown && !isForbidden(ending)) return;

@@ -19,11 +19,9 @@ import { bareFrameOf, lacks, readBareEvent } from "./bare_server.ts";
 import { revokedError } from "./connect_error.ts";
 import { ClientConnection, type Ending } from "./connection.ts";
 import { type ClientTiming, type HubClientHandlers, type HubClientOptions, TIMING } from "./options.ts";
-import { ClientPositions } from "./positions.ts";
 import { PublishQueue } from "./publish_queue.ts";
 import { type Answer, readAnswer, readReceived, type Received } from "./received.ts";
-import { ReplayRange } from "./replay_range.ts";
-import { ClientSubscriptions } from "./subscriptions.ts";
+import { ClientSubscriptions, type Member, SUBSCRIBE_REF } from "./subscriptions.ts";
 import type { Transport } from "./transport.ts";
 
 const MAX_QUEUE_BYTES = 1024 * 1024;
@@ -46,8 +44,6 @@ export class HubClient {
   readonly #handlers: HubClientHandlers;
   readonly #parse: (text: string) => unknown;
   readonly #timing: ClientTiming;
-  readonly #range: ReplayRange;
-  readonly #positions = new ClientPositions();
   readonly #subscriptions: ClientSubscriptions;
   readonly #queue: PublishQueue;
   readonly #identification = new Identification((envelope) => this.#connection?.send(envelope));
@@ -73,9 +69,13 @@ export class HubClient {
     this.#parse = options.parse ?? ((text) => JSON.parse(text));
     this.#timing = { ...TIMING, idleMs: transport.idleMs ?? TIMING.idleMs, ...options.timing };
     this.#queue = new PublishQueue(transport.name, options.maxQueueBytes ?? MAX_QUEUE_BYTES);
-    this.#range = new ReplayRange(options);
-    this.#subscriptions = this.#subscriptionsOf(options);
+    this.#subscriptions = new ClientSubscriptions(this, handlers, options);
     this.#connect();
+  }
+
+  /** Name of the hub in errors. */
+  get name(): string {
+    return this.#transport.name;
   }
 
   /** Whether it has been closed, or has failed. */
@@ -93,25 +93,25 @@ export class HubClient {
     return this.#connection?.isBare ?? false;
   }
 
-  /** Subscribes to a filter, unless the client is subscribed to it. */
-  add(filter: string): void {
-    if (this.#closing === undefined) this.#subscriptions.add(filter);
+  /** Adds a subscriber, or a filter for the client's handlers, unless the client has it. */
+  add(member: Member): void {
+    if (this.#closing === undefined) this.#subscriptions.add(member);
   }
 
-  /** Unsubscribes from a filter. */
-  remove(filter: string): void {
-    this.#subscriptions.remove(filter);
+  /** Removes a subscriber or a filter. */
+  remove(member: Member): void {
+    this.#subscriptions.remove(member);
   }
 
   /**
    * Waits until the client is connected and filters are in force.
    *
-   * @param filters some of the client's filters; all, if not given
+   * @param members by default, all that have no start position of their own
    * @throws {BusError} If the hub refuses one of them, or the client is closed.
    */
-  async settled(filters?: readonly string[]): Promise<void> {
+  async settled(members?: readonly Member[]): Promise<void> {
     if (this.#closing !== undefined) throw this.#closedError();
-    await this.#subscriptions.settled(filters);
+    await this.#subscriptions.settled(members);
   }
 
   /** Whether all filters of the client are in force, so that each event is received when it is published. */
@@ -139,7 +139,7 @@ export class HubClient {
   publish(topic: string, envelope: string): Promise<Published> {
     if (this.#closing !== undefined) throw this.#closedError();
     const published = this.#queue.add(topic, envelope);
-    this.#send();
+    this.flush();
     return published;
   }
 
@@ -202,7 +202,8 @@ export class HubClient {
 
   async #drainAndLeave(): Promise<void> {
     this.#subscriptions.fail(this.#closedError());
-    this.#subscriptions.clear();
+    // A relay does not learn that a port has closed, so unsubscribe first.
+    this.#subscriptions.sync();
     if (this.#queue.size > 0 && !this.#paused) await waitAtMost(this.#timing.drainMs, this.#queue.drained);
     await this.#end(this.#closedError());
   }
@@ -293,45 +294,21 @@ export class HubClient {
   }
 
   /**
-   * Sends published events, once every filter has been asked for: a program that subscribes and then publishes receives
-   * its own event.
+   * Sends the published events, once every filter has been asked for: a program that subscribes and then publishes
+   * receives its own event.
    */
-  #send(): void {
+  flush(): void {
     const connection = this.#connection;
-    if (!connection?.isOpen || !this.#subscriptions.isAsked) return;
+    if (!connection?.isOpen || !this.#subscriptions.areRequested) return;
     if (!connection.isBare) return this.#queue.flush((frame) => connection.send(frame));
     this.#queue.flush((envelope, topic, ref) => {
       const frame = bareFrameOf(this.#transport.name, topic, envelope);
       if (typeof frame === "string") connection.send(frame);
       connection.whenSent(() => {
         this.#queue.answered(ref, typeof frame === "string" ? { id: "", time: "" } : frame);
-        this.#send();
+        this.flush();
       });
     });
-  }
-
-  #subscriptionsOf(options: HubClientOptions): ClientSubscriptions {
-    const isOpen = () => this.isOpen;
-    const isBare = () => this.isBare;
-    return new ClientSubscriptions(
-      {
-        hub: this.#transport.name,
-        get isOpen() {
-          return isOpen();
-        },
-        get isBare() {
-          return isBare();
-        },
-        tell: (type, payload, ref) => this.tell(type, payload, ref),
-        settled: () => this.#send(),
-        began: () => this.#handlers.began?.(),
-        refused: (filters, reason) => this.#handlers.refused?.(filters, reason),
-        missed: (reason) => this.#handlers.missed?.(reason),
-      },
-      this.#range,
-      this.#positions,
-      options,
-    );
   }
 
   // Received messages.
@@ -340,7 +317,7 @@ export class HubClient {
     const received = readReceived(text, this.#parse);
     if (received === undefined) {
       // This server has answered as a hub, so it is one. Reconnecting would not help: it may send the same again.
-      if (this.#isHub) return this.#handlers.error?.("the hub sent a frame that is not an envelope");
+      if (this.#isHub) return this.#error(readAnswer({ reason: "the hub sent a frame that is not an envelope" }));
       return this.#connection?.fail("it sent a frame that is not an envelope, so it is not a hub");
     }
     if (received.type !== "__error") this.#attempts = 0;
@@ -350,26 +327,29 @@ export class HubClient {
 
   #receiveBare(text: string): void {
     const event = readBareEvent(text, this.#parse);
-    if (event === undefined) return this.#handlers.error?.("the server sent a frame that is not an envelope");
+    if (event === undefined) {
+      return this.#error(readAnswer({ reason: "the server sent a frame that is not an envelope" }));
+    }
     const { topic, received } = event;
-    if (this.#closing === undefined && !isControl(received)) this.#handlers.event(topic, received, text);
+    if (this.#closing === undefined && !isControl(received)) this.#subscriptions.deliver(topic, received, text);
   }
 
   #control({ type, payload }: Received): void {
     this.#isHub = true;
     const answer = readAnswer(payload);
+    // The position of a gap holds only once the subscriber has read the gap.
+    if (answer.position !== undefined && type !== "__gap") this.#handlers.moved?.(answer.position);
     if (type === "__subscribed") {
-      if (answer.position !== undefined) this.#handlers.moved?.(answer.position);
       this.#subscriptions.accepted(answer);
     } else if (type === "__position") {
-      this.#moved(answer);
+      this.#subscriptions.moved(answer);
+      this.#handlers.began?.();
     } else if (type === "__live") {
-      this.#positions.wentLive(answer.ref, answer.position);
-      if (answer.position !== undefined) this.#handlers.moved?.(answer.position);
+      this.#subscriptions.wentLive(answer);
     } else if (type === "__published") {
       const { at: id = "", time = "" } = answer;
       this.#queue.answered(answer.ref, { id, time });
-      this.#send();
+      this.flush();
     } else if (type === "__identity") {
       this.#identification.answered(answer.identity);
     } else if (type === "__ended") {
@@ -383,29 +363,27 @@ export class HubClient {
     }
   }
 
-  #moved({ ref, position, time }: Answer): void {
-    this.#positions.move(ref, position);
-    if (position !== undefined) this.#handlers.moved?.(position);
-    // Only the first message of a replay has a time.
-    if (time === undefined) return;
-    this.#range.began(time);
-    this.#handlers.began?.();
-  }
-
-  #gap({ ref, position, after, at: id, time = "", topics, reason }: Answer): void {
-    if (id === undefined) return;
-    this.#positions.move(ref, position);
-    if (this.#closing === undefined) this.#handlers.gap?.({ after, until: { id, time }, topics, position, reason });
+  #gap(answer: Answer): void {
+    const { position, after, at: id, time = "", topics, reason } = answer;
+    if (id === undefined || this.#closing !== undefined) return;
+    this.#subscriptions.moved(answer);
+    this.#subscriptions.reportGap(answer);
+    this.#handlers.gap?.({ after, until: { id, time }, topics, position, reason });
   }
 
   #error(answer: Answer): void {
-    if (this.#subscriptions.rejected(answer)) return;
-    const failure = new (answer.refused ? RefusedEventError : BusError)(`${this.#transport.name}: ${answer.reason}`);
-    if (this.#queue.answered(answer.ref, failure)) return this.#send();
-    if (this.#identification.rejected(answer.ref, failure)) return;
-    // The hub can no longer serve a filter that is in force. Reconnecting shows whether that has passed.
-    if (this.#subscriptions.concerns(answer)) this.#connection?.fail(answer.reason);
-    else this.#handlers.error?.(answer.reason, answer.ref, answer.refused);
+    const { ref, topic, reason, refused } = answer;
+    const failure = new (refused ? RefusedEventError : BusError)(`${this.name}: ${reason}`);
+    if (this.#queue.answered(ref, failure)) return this.flush();
+    if (this.#identification.rejected(ref, failure)) return;
+    if (topic !== undefined && String(ref).startsWith(SUBSCRIBE_REF)) {
+      // If a replay has failed, reconnecting shows whether the cause has passed.
+      if (this.#subscriptions.rejected(answer)) this.#connection?.fail(reason);
+      return;
+    }
+    // A hub reports an event that it cannot read. A relay also reports each reconnect, after which it resumes.
+    if (this.#transport.canReconnect || ref !== undefined) this.#subscriptions.reportGap(answer);
+    this.#handlers.error?.(reason, ref, refused);
   }
 
   #event(received: Received, text: string): void {
@@ -416,10 +394,7 @@ export class HubClient {
       if (!(error instanceof TopicError)) throw error;
       return this.#connection?.fail(`it sent an envelope without a topic: ${error.message}`);
     }
-    const { ref, position } = received;
-    this.#positions.move(ref, position);
-    if (this.#closing !== undefined) return;
-    if (this.#positions.isNew(received)) this.#handlers.event(topic, received, text);
+    if (this.#closing === undefined) this.#subscriptions.deliver(topic, received, text);
   }
 }
 

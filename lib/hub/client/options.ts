@@ -5,16 +5,41 @@
  */
 import { MAX_RETRY_MS, RETRY_MS } from "../../internal/async/timers.ts";
 import type { SubscribeOptions } from "../../bus/bus.ts";
+import type { BusError } from "../../bus/errors.ts";
 import type { EventKey } from "../../bus/event/event.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { ANSWER_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
 import type { ConnectionTiming, Ending } from "./connection.ts";
 import type { Received } from "./received.ts";
 
+/** A filter with callbacks of its own. It receives its events once and in order, whatever else the client receives. */
+export interface Subscriber {
+  /** A valid filter. */
+  readonly filter: string;
+  /**
+   * Where it begins.
+   *
+   * @default that of the client
+   */
+  readonly from?: SubscribeOptions["from"];
+  /**
+   * Whether it begins again at `from` after a reconnect, instead of resuming.
+   *
+   * @default {false}
+   */
+  readonly restarts?: boolean;
+  /** An event has been received. `text` is its envelope as the hub sent it. */
+  event(topic: string, received: Received, text: string): void;
+  /** Events were removed, could not be read, or may have been missed. */
+  gap?(reason: string): void;
+  /** The hub has refused the filter, or the client has closed. */
+  fail?(error: BusError): void;
+}
+
 /** Callbacks of a client. */
 export interface HubClientHandlers {
   /** An event has been received. `text` is its envelope as the hub sent it. */
-  event(topic: string, received: Received, text: string): void;
+  event?(topic: string, received: Received, text: string): void;
   /** A connection has opened. */
   opened?(): unknown;
   /** Filters that the client has asked for cannot miss an event any more. Their stored events may follow. */
@@ -80,12 +105,6 @@ export interface HubClientOptions {
   readonly until?: SubscribeOptions["until"];
   /** Texts that an event must contain. They need an `until`. */
   readonly texts?: readonly string[];
-  /**
-   * Whether the subscriptions begin again at `from` after a reconnect, instead of resuming.
-   *
-   * @default {false}
-   */
-  readonly beginsAnew?: boolean;
   /**
    * Whether the hub sends `via` with each event.
    *

@@ -48,6 +48,8 @@ export interface Answer {
   readonly topics: readonly string[] | undefined;
   /** A position, if the hub reports one. */
   readonly position: Position | undefined;
+  /** The end of the stored events, if a replay needs it to resume. */
+  readonly end: Position | undefined;
   /** A time, whose meaning depends on the type of the envelope. */
   readonly time: string | undefined;
 }
@@ -90,7 +92,7 @@ export function receivedIn(said: unknown): Received | undefined {
     payload_base64,
     at,
     time,
-    ref,
+    ref: ref ?? undefined,
     ...typeof position === "string" ? { position } : {},
     ...typeof original_time === "string" ? { original_time } : {},
     ...isVia(via) ? { via } : {},
@@ -134,7 +136,7 @@ export function eventPartsOf(hub: string, topic: string, received: Received): Ev
  * @param payload a JSON value
  */
 export function readAnswer(payload: unknown): Answer {
-  const { topic, ref, reason, refused, identity, after, at, topics, position, time } = membersOf(payload);
+  const { topic, ref, reason, refused, identity, after, at, topics, position, end, time } = membersOf(payload);
   return {
     topic,
     ref,
@@ -145,6 +147,7 @@ export function readAnswer(payload: unknown): Answer {
     at: typeof at === "string" ? at : undefined,
     topics: Array.isArray(topics) && topics.every((topic) => typeof topic === "string") ? topics : undefined,
     position: typeof position === "string" ? position : undefined,
+    end: typeof end === "string" ? end : undefined,
     time: timeIn(time),
   };
 }

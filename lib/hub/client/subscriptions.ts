@@ -1,363 +1,452 @@
 /**
  * The subscriptions of a client, which outlive its connections.
  *
- * Filters that are added in one turn of the event loop share one `__subscribe`, and one `__subscribe` is in flight at a
- * time. After a reconnect the client resumes after each of its positions: no event is missed, and none is received
- * twice. If the hub cannot resume, the subscriptions begin again from now, and the client reports that events may have
- * been missed.
+ * Each subscriber is on a track. The subscribers of a track share one request, and then one position. The hub marks the
+ * events of a replay with the `ref` of its request, so any number of tracks share one connection. When the hub makes
+ * their filters live, the subscribers change to the live track.
  *
- * A bare server takes one topic in a request, and does not answer. There a filter counts as in force once it is sent.
+ * After a reconnect, each track resumes after its position: no event is missed, and none is received twice. If the hub
+ * cannot resume, the track begins again from now, and the client reports that events may have been missed.
+ *
+ * A bare server takes one topic in a request, and does not answer. There a filter is live once it is sent.
  *
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
-import type { Position } from "../../bus/position/position.ts";
-import { isLiteral } from "../../filter/filter.ts";
+import type { Position, StartPosition } from "../../bus/position/position.ts";
+import { FilterTree, isLiteral } from "../../filter/filter.ts";
 import { joinedOf } from "../protocol/founding.ts";
 import { filterRefusal } from "./bare_server.ts";
-import type { HubClientOptions } from "./options.ts";
-import type { ClientPositions } from "./positions.ts";
-import type { Answer } from "./received.ts";
-import type { Beginning, ReplayRange } from "./replay_range.ts";
+import type { HubClientHandlers, HubClientOptions, Subscriber } from "./options.ts";
+import type { Answer, Received } from "./received.ts";
 
 /** The client as its {@linkcode ClientSubscriptions} see it. */
 export interface SubscriptionsClient {
   /** Name of the hub in errors. */
-  readonly hub: string;
+  readonly name: string;
   /** Whether the client is connected. */
   readonly isOpen: boolean;
   /** Whether it is connected to a bare server. */
   readonly isBare: boolean;
   /** Sends a control envelope. */
   tell(type: string, payload: unknown, ref?: string): void;
-  /**
-   * The client has asked for all filters that it can. It may now send the events that it has published since it added
-   * them.
-   */
-  settled(): void;
-  /** As {@linkcode HubClientHandlers.began}. */
-  began(): void;
-  /** As {@linkcode HubClientHandlers.refused}. */
-  refused(filters: readonly string[], reason: string): void;
-  /** As {@linkcode HubClientHandlers.missed}. */
-  missed(reason: string): void;
+  /** Sends the published events that have waited until their client's filters were requested. */
+  flush(): void;
 }
 
-/** A `__subscribe` in flight. */
-interface Ask {
-  readonly ref: string;
+/** A subscriber with callbacks, or a filter whose events go to the handlers of the client. */
+export type Member = Subscriber | string;
+
+/** Subscribers whose events come in one order. */
+interface Track {
+  state: "unsent" | "sent" | "answered" | "live" | "refused";
+  /** Where it begins while it has no position. */
+  readonly from: StartPosition;
+  /** The position after its last event. */
+  position?: Position;
+  /** The end of the stored events when it began, if the hub has reported it. */
+  end?: Position;
+  /** The retained events that it has received. They have no positions, so they come again after a reconnect. */
+  retained?: Set<string>;
+  /** Why it could not resume, or why the hub has refused it. */
+  readonly reason?: string;
+}
+
+/** A `__subscribe` whose filters are not live yet. */
+interface Request {
+  readonly track: Track;
   readonly filters: readonly string[];
-  /** The filters as a set. */
-  readonly has: ReadonlySet<string>;
-  /**
-   * `first`: from the client's start position; `again`: after a position; `anew`: from now, since the hub cannot
-   * resume.
-   */
-  readonly kind: "first" | "again" | "anew";
-  /** Whether its filters are live at once, without a replay. */
-  readonly isLive: boolean;
-  /** The position, for `again`. */
-  readonly position?: Position;
-  /** Why the hub cannot resume, for `anew`. */
-  readonly reason: string;
+  readonly isResumed: boolean;
 }
 
-/** The filters of one client. */
+/** A caller of {@linkcode ClientSubscriptions.settled}. */
+interface Waiter {
+  readonly members: readonly Member[];
+  resolve(): void;
+  reject(error: BusError): void;
+}
+
+/** The beginning of the `ref` of each `__subscribe`. */
+export const SUBSCRIBE_REF = "subscribe ";
+
+const NO_POSITIONS = "the hub reports no positions, since its bus keeps no events";
+
+/** Number of events that a client recognises at least, if they come again. At most, there are twice as many. */
+const REMEMBERED = 5000;
+
+/** The subscriptions of one client. */
 export class ClientSubscriptions {
   readonly #client: SubscriptionsClient;
-  readonly #range: ReplayRange;
-  readonly #via: boolean;
-  readonly #texts: readonly string[] | undefined;
-  readonly #beginsAnew: boolean;
-  readonly #positions: ClientPositions;
-  readonly #wanted = new Set<string>();
-  /** The filters in force on this connection. */
-  readonly #held = new Set<string>();
-  /** The filters that the hub has refused on this connection, with its reasons. */
-  readonly #refused = new Map<string, string>();
-  readonly #waiters = new FilterWaiters();
-  #ask: Ask | undefined;
-  /** Number of requests on this connection. */
-  #asked = 0;
-  #syncIsDue = false;
-  /** Whether filters have to wait for the answer to the `__subscribe` in flight. */
-  #hasMoreToAsk = false;
+  readonly #handlers: HubClientHandlers;
+  readonly #options: HubClientOptions;
+  readonly #tracks = new Map<Member, Track>();
+  readonly #subscribers = new FilterTree<Subscriber>();
+  readonly #waiters = new Set<Waiter>();
+  /** The requests on this connection, by their `ref`. */
+  readonly #requests = new Map<unknown, Request>();
+  /** The filters that have been requested on this connection, each with whether it is live. */
+  readonly #requested = new Map<string, boolean>();
+  #live: Track = { state: "live", from: "now" };
+  /** The track of the members that have been added since the last request. */
+  #added: Track | undefined;
+  /** Keys of the last events and of those before them, while an event can come for several tracks. */
+  #seen: [Set<string>, Set<string>] | undefined;
+  #lastRef = 0;
+  #isSyncDue = false;
+  #hasUnsent = false;
 
   /**
    * @param client the client
-   * @param range where the first subscriptions begin, and where all end
-   * @param positions where the filters are
-   * @param options whether the hub sends `via` with each event, whether the subscriptions begin again after a
-   * reconnect, and the texts that an event must contain
+   * @param handlers its callbacks
+   * @param options which events it asks for
    */
-  constructor(
-    client: SubscriptionsClient,
-    range: ReplayRange,
-    positions: ClientPositions,
-    { via = false, beginsAnew = false, texts }: Pick<HubClientOptions, "via" | "beginsAnew" | "texts">,
-  ) {
+  constructor(client: SubscriptionsClient, handlers: HubClientHandlers, options: HubClientOptions) {
     this.#client = client;
-    this.#range = range;
-    this.#via = via;
-    this.#texts = texts;
-    this.#beginsAnew = beginsAnew;
-    this.#positions = positions;
+    this.#handlers = handlers;
+    this.#options = options;
   }
 
-  /** Whether every filter has been asked for, so that events published from now on match them. */
-  get isAsked(): boolean {
-    return !this.#syncIsDue && !this.#hasMoreToAsk;
+  /** Whether every filter has been requested, so that events published from now on match them. */
+  get areRequested(): boolean {
+    return !this.#isSyncDue && !this.#hasUnsent;
   }
 
   /** Whether every filter is in force. */
   get areInForce(): boolean {
-    return this.#held.size === this.#wanted.size;
+    return [...this.#tracks.values()].every(isInForce);
   }
 
   /** Whether the hub has refused a filter on this connection. */
   hasRefused(filter: string): boolean {
-    return this.#refused.has(filter);
+    return this.#tracks.get(filter)?.state === "refused";
   }
 
-  // The filters.
+  // The members.
 
-  /** Subscribes to a filter, unless it is subscribed to. */
-  add(filter: string): void {
-    if (this.#wanted.has(filter)) return;
-    this.#wanted.add(filter);
+  /** Subscribes, unless the member is there already. Members that are added in one turn share a request. */
+  add(member: Member): void {
+    if (this.#tracks.has(member)) return;
+    if (typeof member !== "string") this.#subscribers.add(member.filter, member);
+    this.#restart(member);
     this.#syncSoon();
   }
 
-  /** Unsubscribes from a filter. */
-  remove(filter: string): void {
-    this.#refused.delete(filter);
-    if (this.#wanted.delete(filter)) this.#syncSoon();
-  }
-
-  /** Unsubscribes from all filters. */
-  clear(): void {
-    this.#wanted.clear();
-    this.sync();
+  /** Unsubscribes. */
+  remove(member: Member): void {
+    if (typeof member !== "string") this.#subscribers.delete(member.filter, member);
+    if (this.#tracks.delete(member)) this.#syncSoon();
   }
 
   /**
-   * Waits until the client is connected and filters are in force.
+   * Waits until the client is connected and members are in force.
    *
-   * @param filters some of the filters; all, if not given
+   * @param members by default, all that have no start position of their own
    * @throws {BusError} If the hub refuses one of them, or {@linkcode fail} is called.
    */
-  settled(filters: readonly string[] = [...this.#wanted]): Promise<void> {
-    for (const filter of filters) {
-      const reason = this.#refused.get(filter);
-      if (reason !== undefined) return Promise.reject(this.#refusal(reason));
-    }
+  settled(members: readonly Member[] = [...this.#tracks.keys()].filter((member) => !hasStart(member))): Promise<void> {
     this.#syncSoon();
-    return this.#waiters.add(filters);
+    return new Promise((resolve, reject) => this.#waiters.add({ members, resolve, reject }));
   }
 
-  /** Rejects the promises of {@linkcode settled}. */
+  /** Unsubscribes all members, and reports an error to them and to the callers of {@linkcode settled}. */
   fail(error: BusError): void {
-    this.#waiters.fail(error);
+    for (const { reject } of this.#waiters) reject(error);
+    this.#waiters.clear();
+    for (const member of this.#tracks.keys()) {
+      this.remove(member);
+      if (typeof member !== "string") member.fail?.(error);
+    }
   }
 
-  /** The connection has closed. */
+  /** Puts a member on a track that begins at its start position. */
+  #restart(member: Member): void {
+    if (hasStart(member)) return void this.#tracks.set(member, { state: "unsent", from: member.from });
+    if (this.#added?.state !== "unsent") this.#added = { state: "unsent", from: this.#options.from ?? "now" };
+    this.#tracks.set(member, this.#added);
+  }
+
+  #listMembers(track: Track): Member[] {
+    return [...this.#tracks.keys()].filter((member) => this.#tracks.get(member) === track);
+  }
+
+  #move(members: readonly Member[], track: Track): void {
+    for (const member of members) this.#tracks.set(member, track);
+  }
+
+  /** Whether a track receives the live events, or will without a replay. */
+  #isFromNow({ state, from, position }: Track): boolean {
+    if (state === "live" || state === "refused") return state === "live";
+    return from === "now" && position === undefined && this.#options.until === undefined;
+  }
+
+  /** Whether a track can ask for its retained events again, and miss no live event. */
+  #resumesRetained({ from, end }: Track): boolean {
+    return from === "retained" && (end !== undefined || this.#options.until === "now");
+  }
+
+  // The connection.
+
+  /** Prepares the tracks to resume, once the connection has closed. */
   disconnected(): void {
-    this.#positions.disconnected();
-    if (this.#beginsAnew) this.#positions.keep(() => false);
-    this.#asked = 0;
-    this.#held.clear();
-    this.#refused.clear();
-    this.#ask = undefined;
+    const { position } = this.#live;
+    const reason = position === undefined ? NO_POSITIONS : undefined;
+    this.#move(this.#listMembers(this.#live), { state: "unsent", from: "now", position, reason });
+    this.#live.position = this.#added = undefined;
+    for (const { track } of this.#requests.values()) {
+      const isLost = track.state === "answered" && track.from === "retained" && !this.#resumesRetained(track);
+      track.state = "unsent";
+      if (isLost) this.#move(this.#listMembers(track), { state: "unsent", from: "now", reason: NO_POSITIONS });
+    }
+    for (const [member, { state }] of this.#tracks) {
+      if (state === "refused" || (hasStart(member) && member.restarts)) this.#restart(member);
+    }
+    this.#requests.clear();
+    this.#requested.clear();
   }
 
-  /** The server that was taken for a bare one is a hub. Asks it again for all filters, now with positions. */
+  /** Requests all filters again, now with positions: the server that was taken for a bare one is a hub. */
   agreedLate(): void {
-    for (const filter of this.#held) {
+    for (const filter of this.#requested.keys()) {
       // The hub may have taken an id such as * for a wildcard.
       if (!isLiteral(joinedOf(filter))) this.#client.tell("__unsubscribe", { topic: joinedOf(filter) });
-      if (this.#wanted.has(filter)) this.#held.delete(filter);
+      this.#requested.set(filter, false);
     }
-    this.#refused.clear();
+    for (const member of this.#tracks.keys()) this.#restart(member);
     this.sync();
   }
 
   #syncSoon(): void {
-    if (this.#syncIsDue) return;
-    this.#syncIsDue = true;
+    if (this.#isSyncDue) return;
+    this.#isSyncDue = true;
     queueMicrotask(() => {
-      this.#syncIsDue = false;
+      this.#isSyncDue = false;
       this.sync();
     });
   }
 
   /** Brings the subscriptions at the hub up to date. Called when a connection opens and after each change. */
   sync(): void {
-    // The hub sends events for a request in flight, whose filters may be added again before it answers.
-    this.#positions.keep((filter) => this.#wanted.has(filter) || this.#ask?.has.has(filter) === true);
     if (!this.#client.isOpen) return;
-    const dropped = [...this.#held].filter((filter) => !this.#wanted.has(filter));
-    if (this.#client.isBare) {
-      for (const filter of dropped) this.#client.tell("__unsubscribe", { topic: joinedOf(filter) });
-    } else if (dropped.length > 0) {
-      this.#client.tell("__unsubscribe", { topic: dropped });
+    const filtersByTrack = this.#groupFilters();
+    this.#cancelUnwanted(filtersByTrack);
+    this.#seen = filtersByTrack.size > 1 ? this.#seen ?? [new Set(), new Set()] : undefined;
+    this.#hasUnsent = false;
+    for (const [track, filters] of filtersByTrack) {
+      if (track.state === "unsent" && this.#client.isBare) this.#requestAtBareServer(track, filters);
+      else if (track.state === "unsent") this.#request(track, [...filters]);
+      if (track.state !== "sent" && track.state !== "answered") continue;
+      for (const filter of filters) this.#requested.set(filter, this.#requested.get(filter) ?? false);
     }
-    for (const filter of dropped) this.#held.delete(filter);
-    const missing = [...this.#wanted].filter((filter) => !this.#held.has(filter) && !this.#refused.has(filter));
-    const { isBare } = this.#client;
-    if (isBare) this.#subscribeAtBareServer(missing);
-    else if (this.#ask === undefined && missing.length > 0) this.#askFor(missing);
-    this.#hasMoreToAsk = !isBare && missing.some((filter) => !this.#ask?.has.has(filter));
-    this.#waiters.resolve((filter) => this.#held.has(filter) || !this.#wanted.has(filter));
-    this.#client.settled();
+    this.#answerWaiters();
+    this.#client.flush();
   }
 
-  // Subscribing.
-
-  #askFor(missing: readonly string[]): void {
-    const { interrupted } = this.#positions;
-    if (interrupted === undefined) return this.#subscribe({ filters: missing, kind: "first" }, this.#range.beginning);
-    const { position } = interrupted;
-    const filters = [...interrupted.filters];
-    if (position === undefined) this.#askAnew(filters, "the hub reports no positions, since its bus keeps no events");
-    else this.#subscribe({ filters, kind: "again", position }, { after: position });
-  }
-
-  #subscribeAtBareServer(missing: readonly string[]): void {
-    const sent: string[] = [];
-    for (const filter of missing) {
-      // The callback for a refusal may have removed filters.
-      if (!this.#wanted.has(filter)) continue;
-      const reason = filterRefusal(filter, this.#range);
-      if (reason !== undefined) {
-        this.#refuse([filter], reason);
-      } else {
-        this.#client.tell("__subscribe", { topic: joinedOf(filter) });
-        this.#held.add(filter);
-        sent.push(filter);
-      }
+  /** Returns the filters of each track. A new member whose filter is live needs no request, and is live at once. */
+  #groupFilters(): Map<Track, Set<string>> {
+    const filtersByTrack = new Map<Track, Set<string>>();
+    for (let [member, track] of this.#tracks) {
+      const filter = toFilter(member);
+      const isNew = track === this.#added && track.state === "unsent" && this.#isFromNow(track);
+      if (isNew && this.#requested.get(filter)) this.#tracks.set(member, track = this.#live);
+      if (track.state === "refused") continue;
+      filtersByTrack.set(track, (filtersByTrack.get(track) ?? new Set<string>()).add(filter));
     }
-    if (sent.length === 0) return;
-    const wasInterrupted = this.#positions.interrupted !== undefined;
-    this.#positions.live(sent, undefined);
-    if (wasInterrupted) this.#client.missed("the server keeps no events");
-    this.#client.began();
+    return filtersByTrack;
   }
 
-  /** Subscribes from now, since the hub cannot resume. */
-  #askAnew(filters: readonly string[], reason: string): void {
-    this.#subscribe({ filters, kind: "anew", reason }, { replay: 0 });
+  #cancelUnwanted(filtersByTrack: ReadonlyMap<Track, ReadonlySet<string>>): void {
+    const wanted = new Set([...filtersByTrack.values()].flatMap((filters) => [...filters]));
+    const unwanted = [...this.#requested.keys()].filter((filter) => !wanted.has(filter));
+    for (const filter of unwanted) this.#requested.delete(filter);
+    const topics = this.#client.isBare ? unwanted.map(joinedOf) : unwanted.length > 0 ? [unwanted] : [];
+    for (const topic of topics) this.#client.tell("__unsubscribe", { topic });
+    for (const [request, { track, filters }] of this.#requests) {
+      if (filtersByTrack.has(track)) continue;
+      this.#requests.delete(request);
+      // Other members keep the filter, so only this replay ends.
+      if (filters.some((filter) => wanted.has(filter))) this.#client.tell("__unsubscribe", { topic: filters, request });
+    }
   }
 
-  #subscribe(
-    ask: Pick<Ask, "filters" | "kind" | "position"> & { readonly reason?: string },
-    beginning: Beginning,
+  #request(track: Track, filters: readonly string[]): void {
+    // One request for live events is in flight at a time, so that many new filters take few requests.
+    if (this.#isFromNow(track) && [...this.#requests.values()].some((other) => this.#isFromNow(other.track))) {
+      this.#hasUnsent = true;
+      return;
+    }
+    const { from, position, end } = track;
+    const { until, via, texts } = this.#options;
+    const ref = `${SUBSCRIBE_REF}${++this.#lastRef}`;
+    track.state = "sent";
+    this.#requests.set(ref, { track, filters, isResumed: position !== undefined });
+    this.#client.tell("__subscribe", {
+      topic: filters,
+      ...position === undefined ? formatStart(from) : { after: position },
+      end,
+      via,
+      until: typeof until === "object" ? until.before : until,
+      text: texts,
+    }, ref);
+  }
+
+  #requestAtBareServer(track: Track, filters: ReadonlySet<string>): void {
+    for (const filter of filters) {
+      const reason = filterRefusal(filter, this.#isFromNow(track));
+      if (reason !== undefined) this.#refuse(track, [filter], reason);
+      else this.#client.tell("__subscribe", { topic: joinedOf(filter) });
+    }
+    if (this.#listMembers(track).length === 0) return;
+    if (track.reason !== undefined) this.#reportMissed(track, "the server keeps no events");
+    this.#makeLive(track, undefined);
+    this.#handlers.began?.();
+  }
+
+  #answerWaiters(): void {
+    for (const waiter of this.#waiters) {
+      const tracks = waiter.members.flatMap((member) => this.#tracks.get(member) ?? []);
+      const refused = tracks.find(({ state }) => state === "refused");
+      if (refused !== undefined) waiter.reject(new BusError(`${this.#client.name}: ${refused.reason}`));
+      else if (tracks.every(isInForce)) waiter.resolve();
+      else continue;
+      this.#waiters.delete(waiter);
+    }
+  }
+
+  // Messages of the hub.
+
+  /** Handles `__subscribed`. */
+  accepted({ ref, position }: Answer): void {
+    const track = this.#requests.get(ref)?.track;
+    if (track === undefined) return;
+    track.state = "answered";
+    if (track.reason !== undefined) this.#reportMissed(track, track.reason);
+    this.#handlers.began?.();
+    if (this.#isFromNow(track)) this.wentLive({ ref, position });
+    else this.sync();
+  }
+
+  /** Handles `__live`. */
+  wentLive({ ref, position }: Pick<Answer, "ref" | "position">): void {
+    const track = this.#requests.get(ref)?.track;
+    if (track === undefined) return;
+    this.#requests.delete(ref);
+    this.#makeLive(track, position);
+    this.sync();
+  }
+
+  #makeLive(track: Track, position: Position | undefined): void {
+    const members = this.#listMembers(track);
+    for (const member of members) this.#requested.set(toFilter(member), true);
+    this.#move(members, this.#live);
+    this.#live.position = position;
+  }
+
+  /** Records the position in a message: that of a replay, or without a `ref`, that of the live track. */
+  moved(
+    { ref, position, end }: { readonly ref?: unknown; readonly position?: Position; readonly end?: Position },
   ): void {
-    const ref = `subscribe ${++this.#asked}`;
-    const until = this.#range.until();
-    const isLive = "replay" in beginning && beginning.replay === 0 && until === undefined;
-    this.#ask = { reason: "", ...ask, has: new Set(ask.filters), ref, isLive };
-    if (!isLive) this.#positions.replay(ref, ask.filters, ask.position);
-    const via = this.#via ? { via: true } : {};
-    this.#client.tell("__subscribe", { topic: ask.filters, ...beginning, ...via, until, text: this.#texts }, ref);
+    const track = ref === undefined ? this.#live : this.#requests.get(ref)?.track;
+    if (track === undefined) return;
+    track.position = position ?? track.position;
+    track.end = end ?? track.end;
   }
 
-  /** The hub has sent `__subscribed`. */
-  accepted({ position }: Answer): void {
-    const ask = this.#ask;
-    if (ask === undefined) return;
-    this.#ask = undefined;
-    if (ask.isLive) this.#positions.live(ask.filters, position);
-    for (const filter of ask.filters) this.#held.add(filter);
-    if (ask.kind === "anew") this.#client.missed(ask.reason);
-    this.#client.began();
-    this.sync();
-  }
-
-  /**
-   * The hub has sent `__error`.
-   *
-   * @returns whether it answers the `__subscribe` in flight
-   */
-  rejected(answer: Answer): boolean {
-    const ask = this.#ask;
-    if (ask === undefined || !isAbout(ask, answer)) return false;
-    this.#ask = undefined;
-    this.#positions.refused(ask.ref);
-    const [culprit] = ask.filters.length > 1 ? ask.filters.filter((filter) => filter === answer.topic) : [];
-    if (culprit !== undefined) {
-      this.#refuse([culprit], answer.reason);
-    } else if (ask.kind === "again") {
-      this.#askAnew(ask.filters, answer.reason);
-      return true;
-    } else {
-      this.#refuse(ask.filters, answer.reason);
+  /** Passes an event on to the subscribers that it is for, and once to the handler of the client. */
+  deliver(topic: string, received: Received, text: string): void {
+    this.moved(received);
+    const track = this.#requests.get(received.ref)?.track;
+    if (received.position === undefined && track !== undefined && this.#resumesRetained(track)) {
+      if (track.retained?.has(toKey(received))) return;
+      (track.retained ??= new Set()).add(toKey(received));
     }
-    this.sync();
+    for (const subscriber of this.#subscribers.match(topic)) {
+      if (this.#isFor(subscriber, received.ref)) subscriber.event(topic, received, text);
+    }
+    if (this.#handlers.event !== undefined && this.#isNew(received)) this.#handlers.event(topic, received, text);
+  }
+
+  /** Reports lost events to the subscribers that would have received them. */
+  reportGap({ ref, topics, reason }: Pick<Answer, "ref" | "topics" | "reason">): void {
+    const matching = topics?.flatMap((topic) => [...this.#subscribers.match(topic)]) ?? this.#tracks.keys();
+    for (const member of new Set<Member>(matching)) {
+      if (typeof member !== "string" && this.#isFor(member, ref)) member.gap?.(reason);
+    }
+  }
+
+  #isFor(subscriber: Subscriber, ref: unknown): boolean {
+    const track = this.#tracks.get(subscriber);
+    if (track === undefined) return false;
+    return ref === undefined ? this.#isFromNow(track) : track === this.#requests.get(ref)?.track;
+  }
+
+  #isNew(received: Received): boolean {
+    if (this.#seen === undefined || received.position === undefined) return true;
+    const key = toKey(received);
+    if (this.#seen.some((keys) => keys.has(key))) return false;
+    const [recent] = this.#seen;
+    if (recent.add(key).size === REMEMBERED) this.#seen = [new Set(), recent];
     return true;
   }
 
-  /** Whether an `__error` concerns a filter that is in force. */
-  concerns({ topic }: Answer): boolean {
-    const topics: readonly unknown[] = Array.isArray(topic) ? topic : [topic];
-    return topics.some((topic) => typeof topic === "string" && this.#held.has(topic));
+  /**
+   * Handles an `__error` about the filters of a request.
+   *
+   * @returns whether the hub had accepted the request before, so that a replay has failed
+   */
+  rejected({ ref, topic, reason }: Answer): boolean {
+    const request = this.#requests.get(ref);
+    if (request?.track.state !== "sent") return request !== undefined;
+    const { track, filters, isResumed } = request;
+    this.#requests.delete(ref);
+    track.state = "unsent";
+    for (const filter of filters) if (!this.#requested.get(filter)) this.#requested.delete(filter);
+    const culprits = filters.length > 1 ? filters.filter((filter) => filter === topic) : [];
+    if (culprits.length > 0) this.#refuse(track, culprits, reason);
+    else if (isResumed) this.#move(this.#listMembers(track), { state: "unsent", from: "now", reason });
+    else this.#refuse(track, filters, reason);
+    this.sync();
+    return false;
   }
 
-  #refuse(filters: readonly string[], reason: string): void {
-    for (const filter of filters) this.#refused.set(filter, reason);
-    this.#positions.keep((filter) => !this.#refused.has(filter));
-    this.#waiters.reject(new Set(filters), this.#refusal(reason));
-    this.#client.refused(filters, reason);
+  #refuse(track: Track, filters: readonly string[], reason: string): void {
+    const refused = new Set(filters);
+    const members = this.#listMembers(track).filter((member) => refused.has(toFilter(member)));
+    this.#move(members, { state: "refused", from: "now", reason });
+    // The callbacks may remove the members, after which their callers would wait for nothing.
+    this.#answerWaiters();
+    const error = new BusError(`${this.#client.name}: ${reason}`);
+    for (const member of members) if (typeof member !== "string") member.fail?.(error);
+    this.#handlers.refused?.(filters, reason);
   }
 
-  #refusal(reason: string): BusError {
-    return new BusError(`${this.#client.hub}: ${reason}`);
+  #reportMissed(track: Track, reason: string): void {
+    for (const member of this.#listMembers(track)) if (typeof member !== "string") member.gap?.(reason);
+    this.#handlers.missed?.(reason);
   }
 }
 
-/** Whether an `__error` answers a `__subscribe`. */
-function isAbout(ask: Ask, { ref, topic }: Answer): boolean {
-  if (ref !== undefined) return ref === ask.ref;
-  if (typeof topic === "string") return ask.has.has(topic);
-  return JSON.stringify(topic) === JSON.stringify(ask.filters);
+/** The id alone would not do: a stream that is created anew counts its ids from the start. */
+function toKey({ at, time }: Received): string {
+  return `${at} ${time}`;
 }
 
-/** A caller. */
-interface Waiter {
-  readonly filters: readonly string[];
-  resolve(): void;
-  reject(error: BusError): void;
+function toFilter(member: Member): string {
+  return typeof member === "string" ? member : member.filter;
 }
 
-/** The callers that wait for filters of one client. */
-class FilterWaiters {
-  readonly #waiters = new Set<Waiter>();
+/** Whether a member begins with stored events of its own. */
+function hasStart(member: Member): member is Subscriber & { readonly from: StartPosition } {
+  return typeof member !== "string" && (member.from ?? "now") !== "now";
+}
 
-  /** Waits until all these filters are in force. */
-  add(filters: readonly string[]): Promise<void> {
-    return new Promise((resolve, reject) => this.#waiters.add({ filters, resolve, reject }));
-  }
+function isInForce({ state }: Track): boolean {
+  return state === "answered" || state === "live";
+}
 
-  /** Resolves the promises of the callers whose filters are all in force. */
-  resolve(isInForce: (filter: string) => boolean): void {
-    for (const { resolve } of this.#take(({ filters }) => filters.every(isInForce))) resolve();
-  }
-
-  /** Rejects the promises of the callers that wait for any of these filters. */
-  reject(filters: ReadonlySet<string>, error: BusError): void {
-    for (const { reject } of this.#take((waiter) => waiter.filters.some((filter) => filters.has(filter)))) {
-      reject(error);
-    }
-  }
-
-  /** Rejects all promises. */
-  fail(error: BusError): void {
-    for (const { reject } of this.#take(() => true)) reject(error);
-  }
-
-  /** Removes and returns some callers. */
-  #take(isTaken: (waiter: Waiter) => boolean): readonly Waiter[] {
-    const taken = [...this.#waiters].filter(isTaken);
-    for (const waiter of taken) this.#waiters.delete(waiter);
-    return taken;
-  }
+/** Returns the member of a `__subscribe` that selects the first event. */
+function formatStart(from: StartPosition): object {
+  if (from === "now") return { replay: 0 };
+  if (from === "start") return { replay: "all" };
+  if (typeof from === "string") return { replay: from };
+  return "last" in from ? { replay: from.last } : from;
 }

@@ -17,6 +17,7 @@ import type { HubContext } from "../context.ts";
 import { guarded } from "../guarded.ts";
 import type { ClientSession } from "../session/session.ts";
 import { DeliveryGroup } from "./frames.ts";
+import { RecentEvents } from "./recent_events.ts";
 import { SubscriptionIndex } from "./subscription_index.ts";
 
 /**
@@ -35,22 +36,20 @@ const MAX_UNTAKEN_BYTES = 1024 * 1024;
  * Time between two checks whether a subscription has caught up, in milliseconds. It can do so without a further event,
  * and does not report that.
  */
-const LOOK_MS = 100;
+const POLL_MS = 100;
+
+/** Maximum bytes of the recent events, counted likewise. A replay that joins queues them all at once. */
+const MAX_RECENT_BYTES = 256 * 1024;
 
 /** The events of a bus, for the sessions of a hub. */
 export class FanOut {
-  /** Callbacks that the hub calls once, when it has next received every event that the bus holds. */
-  readonly #onCaughtUp = new Set<() => void>();
-  /** Callbacks that the hub calls every {@linkcode LOOK_MS}. */
-  readonly #looks = new Set<() => void>();
-  #lookTimer: Timer | undefined;
+  /** The events that the hub has received last, by which a replay joins the live events. */
+  readonly recent: RecentEvents;
   readonly #shared: HubContext;
   #index = new SubscriptionIndex<ClientSession>();
   #subscription: Subscription | undefined;
   /** The same, if the hub reads only what its clients want. */
   #selection: Selection | undefined;
-  /** That of the subscription is ahead of this one while an event is on its way from there. */
-  #position: Position | undefined;
   /** Events that have yet to be delivered, and to whom. */
   #group: DeliveryGroup | undefined;
   #receivers: readonly ClientSession[] = [];
@@ -62,10 +61,13 @@ export class FanOut {
   #untakenBytes = 0;
   /** Resolves when publishers should look for {@linkcode room} again. Made when one waits. */
   #room: PromiseWithResolvers<void> | undefined;
+  /** Exists while a call of {@linkcode catchUp} waits. */
+  #catchingUp: (PromiseWithResolvers<void> & { readonly pollTimer: Timer }) | undefined;
 
   /** @param shared parts of the hub */
   constructor(shared: HubContext) {
     this.#shared = shared;
+    this.recent = new RecentEvents(Math.min(MAX_RECENT_BYTES, shared.limits.maxQueueBytes / 4));
   }
 
   /** Whether the hub has received every event that the bus holds: {@linkcode Subscription.caughtUp}. */
@@ -77,65 +79,34 @@ export class FanOut {
    * Waits until the hub has received every event that the bus holds. While clients publish without a pause, that is so
    * only for an instant now and then.
    */
-  async #catchUp(): Promise<void> {
+  async catchUp(): Promise<void> {
     if (this.caughtUp !== false) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const look = () => {
-      if (this.caughtUp !== false) resolve();
-    };
-    this.whenCaughtUp(look);
-    this.look(look);
-    await promise;
-    this.forget(look);
-  }
-
-  /**
-   * Calls a function once, when the hub has next received an event and then every one that the bus holds. Thousands of
-   * clients may have replays, so do not ask for a call at each event.
-   */
-  whenCaughtUp(callback: () => void): void {
-    this.#onCaughtUp.add(callback);
-  }
-
-  /** Calls a function every {@linkcode LOOK_MS}, to check whether a subscription has caught up. */
-  look(callback: () => void): void {
-    this.#looks.add(callback);
-    this.#lookLater();
-  }
-
-  /** Does not call a function any more. */
-  forget(callback: () => void): void {
-    this.#onCaughtUp.delete(callback);
-    this.#looks.delete(callback);
-  }
-
-  #lookLater(): void {
-    this.#lookTimer ??= setTimeout(() => {
-      this.#lookTimer = undefined;
-      for (const callback of this.#looks) callback();
-      if (this.#looks.size > 0) this.#lookLater();
-    }, LOOK_MS);
+    const poll = () => this.caughtUp !== false && this.#reportCaughtUp();
+    this.#catchingUp ??= { ...Promise.withResolvers<void>(), pollTimer: setInterval(poll, POLL_MS) };
+    await this.#catchingUp.promise;
   }
 
   /** The position after all events that the hub has received; `undefined` if the bus keeps no events. */
   get position(): Position | undefined {
-    return this.#position;
+    return this.recent.head;
   }
 
   /**
-   * Subscribes a session to a filter that it does not have yet.
+   * Makes a filter of a session live.
    *
    * @returns a promise that resolves once the session receives each new event, or a gap in its place; `undefined` if it
    * does already
    * @throws {BusError} If the server of the bus refuses the filter. The session still has it.
    */
   subscribe(filter: string, session: ClientSession): Promise<void> | undefined {
+    session.liveFilters.add(filter);
     this.#index.add(filter, session);
     return this.#selection?.add(filter);
   }
 
-  /** Unsubscribes a session from a filter. */
+  /** Cancels a live filter of a session. */
   unsubscribe(filter: string, session: ClientSession): void {
+    if (!session.liveFilters.delete(filter)) return;
     if (this.#index.delete(filter, session)) this.#selection?.delete(filter);
   }
 
@@ -161,7 +132,7 @@ export class FanOut {
     this.#selection = bus.select?.(options);
     const subscription = this.#subscription = this.#selection ?? bus.subscribe(">", { ...options, resumable: true });
     await subscription.ready;
-    this.#position = subscription.position;
+    this.recent.reset(subscription.position);
     return subscription;
   }
 
@@ -178,7 +149,7 @@ export class FanOut {
       if (done) throw new Error("the bus has closed");
       // The hub may have parsed the same large event in this turn.
       if (value.payload.length > LONG_BYTES && isTurnOver()) await this.#shared.scheduler.turn();
-      this.#position = subscription.position;
+      this.recent.add(value, subscription.position);
       const bytes = this.#gather(value);
       const pause = this.#shared.scheduler.pause(bytes);
       if (pause !== undefined) await pause;
@@ -196,7 +167,7 @@ export class FanOut {
       this.#group = new DeliveryGroup(event.topic);
       this.#receivers = receivers;
     }
-    this.#group.events.push({ encoded, position: this.#position });
+    this.#group.events.push({ encoded, position: this.position });
     this.#shared.scheduler.gather();
     return encoded.plain.bytes;
   }
@@ -222,7 +193,8 @@ export class FanOut {
    */
   skip(topics: readonly string[]): ReadonlyMap<ClientSession, readonly string[]> {
     this.distribute();
-    this.#position = this.#subscription?.position;
+    // A replay that is behind reports these events itself.
+    this.recent.reset(this.#subscription?.position);
     const receivers = new Map<ClientSession, string[]>();
     for (const topic of topics) {
       for (const session of this.#index.match(topic)) {
@@ -238,23 +210,16 @@ export class FanOut {
   async close(): Promise<void> {
     const subscription = this.#subscription;
     this.#subscription = undefined;
-    this.#callBack();
-    clearTimeout(this.#lookTimer);
+    this.#reportCaughtUp();
     await subscription?.return();
   }
 
   #reportCaughtUp(): void {
     this.letPublish();
-    if (this.#onCaughtUp.size === 0) return;
-    // From here on, replays return the live events that match them.
-    this.distribute();
-    this.#callBack();
-  }
-
-  #callBack(): void {
-    const callbacks = [...this.#onCaughtUp];
-    this.#onCaughtUp.clear();
-    for (const callback of callbacks) callback();
+    if (this.#catchingUp === undefined) return;
+    clearInterval(this.#catchingUp.pollTimer);
+    this.#catchingUp.resolve();
+    this.#catchingUp = undefined;
   }
 
   // To the bus.
@@ -293,7 +258,7 @@ export class FanOut {
       if (this.#untakenBytes <= MAX_UNTAKEN_BYTES / 2) this.#wakePublishers();
       // All other publishers may wait for the hub, which can catch up without a further event.
       if (this.#untakenBytes === 0 && this.#aheadBytes >= MAX_AHEAD_BYTES) {
-        this.#catchUp().then(() => this.letPublish());
+        this.catchUp().then(() => this.letPublish());
       }
     }
   }

@@ -5,14 +5,15 @@
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import { topicOf, topicOfJoined } from "../../bus/event/type_and_id.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
 import { checkFilter, FilterError, isLiteral } from "../../filter/filter.ts";
 import type { Work } from "../../internal/async/event_loop.ts";
 import { type Envelope, EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS } from "./envelope.ts";
 
 /**
- * Maximum characters of an `after`, as JSON. The hub keeps it until the replay is done, and a client may send
- * 10,000 requests meanwhile.
+ * Maximum characters of an `after` or an `end`, as JSON. The hub keeps it until the replay is done, and a client
+ * may send 10,000 requests meanwhile.
  */
 const MAX_KEPT_CHARACTERS = 1000;
 
@@ -28,6 +29,8 @@ export interface SubscribeRequest {
   readonly from: SubscribeOptions["from"];
   /** Where the subscription ends, if it does. */
   readonly until?: SubscribeOptions["until"];
+  /** The end of the stored events when the subscription began, if the client resumes it. */
+  readonly end?: Position;
   /** The texts that an event must contain, if there are some. Only a subscription with an end has them. */
   readonly texts?: readonly string[];
   /** Whether to send the buses that an event has been on. */
@@ -35,8 +38,7 @@ export interface SubscribeRequest {
 }
 
 /**
- * Reads the payload of a `__subscribe`:
- * `{ "topic": FILTER or [FILTER...], "after"?: POSITION, ID or null, "replay"?: "all", "latest", "retained" or N, "since"?: TIME, "until"?: "now" or TIME, "text"?: TEXT or [TEXT...], "via"?: true }`.
+ * Reads the payload of a `__subscribe`, as docs/reference/hub-protocol.md describes it.
  *
  * @param payload a JSON value
  * @param ref the `ref` of the envelope
@@ -45,7 +47,7 @@ export interface SubscribeRequest {
  */
 export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = false): Work<SubscribeRequest> {
   const filters = yield* parseTopic(payload, isFounding);
-  const { topic, after, replay, since, until, text, via = false } = membersOf(payload);
+  const { topic, after, replay, since, until, end, text, via = false } = membersOf(payload);
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
   // A list may name a filter a hundred thousand times.
   const named = typeof topic === "string" ? topic : filters;
@@ -55,6 +57,7 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = fal
     filters,
     via,
     until: until === undefined ? undefined : untilIn(until),
+    end: end === undefined ? undefined : parsePosition("end", end),
     texts: text === undefined ? undefined : textsIn(text),
   };
   if (asked.texts !== undefined && asked.until === undefined) throw new EnvelopeError('"text" needs an "until"');
@@ -64,16 +67,16 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = fal
       `"after" and "${replay === undefined ? "since" : "replay"}" both say where to begin; use one of them`,
     );
   }
-  return { ...asked, from: afterIn(after) };
+  return { ...asked, from: after === null ? "start" : { after: parsePosition("after", after) } };
 }
 
-function afterIn(after: unknown): SubscribeOptions["from"] {
-  if (after === null) return "start";
-  if (typeof after !== "string") {
-    throw new EnvelopeError('"after" takes a position or the id of an event as a string, or null');
+function parsePosition(member: "after" | "end", value: unknown): Position {
+  if (typeof value !== "string") {
+    const others = member === "after" ? " or the id of an event as a string, or null" : "";
+    throw new EnvelopeError(`"${member}" takes a position${others}`);
   }
-  if (JSON.stringify(after).length <= MAX_KEPT_CHARACTERS) return { after };
-  throw new EnvelopeError(`"after" has more than ${MAX_KEPT_CHARACTERS} characters`);
+  if (JSON.stringify(value).length <= MAX_KEPT_CHARACTERS) return value;
+  throw new EnvelopeError(`"${member}" has more than ${MAX_KEPT_CHARACTERS} characters`);
 }
 
 /** Whether a `__subscribe` or an `__unsubscribe` has exactly the form of the founding protocol. */

@@ -96,9 +96,12 @@ export async function streamResponse(
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
     if (lastId === undefined) throw new HttpError(400, formatPublicError(error));
-    // An EventSource does not reconnect after a refusal. So begin with the live events, and report that some may be
+    // An EventSource does not reconnect after a refusal. So begin anew, and report that some may be
     // missing.
-    return await open("now", `events may have been missed: ${formatPublicError(error)}`);
+    return await open(
+      asked.from === "retained" ? "retained" : "now",
+      `events may have been missed: ${formatPublicError(error)}`,
+    );
   }
 }
 

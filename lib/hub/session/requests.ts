@@ -33,7 +33,7 @@ import { frameOf } from "../delivery/frames.ts";
 import { type Envelope, EnvelopeError, isControl, parseEnvelope, payloadOf } from "../protocol/envelope.ts";
 import { AGREEMENT, OFFER } from "../protocol/founding.ts";
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
-import { hasFoundingForm, parseSubscribe, parseTopic } from "../protocol/subscribe_request.ts";
+import { hasFoundingForm, membersOf, parseSubscribe, parseTopic } from "../protocol/subscribe_request.ts";
 import { SessionJobs } from "./jobs.ts";
 import { ClientPublisher } from "./publisher.ts";
 import type { ClientSession } from "./session.ts";
@@ -283,8 +283,10 @@ export class ClientRequests implements FilterOwner {
       switch (type) {
         case "__subscribe":
           return yield* this.#subscribe(payload, ref, this.#isFounding(envelope));
-        case "__unsubscribe":
-          return yield* this.#subscriptions.cancel(yield* parseTopic(payload, this.#isFounding(envelope)));
+        case "__unsubscribe": {
+          const filters = yield* parseTopic(payload, this.#isFounding(envelope));
+          return yield* this.#subscriptions.cancel(filters, membersOf(payload).request);
+        }
         case "__work":
           return yield* this.#jobs.work(payload, ref);
         case "__done":

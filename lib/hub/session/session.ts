@@ -26,7 +26,7 @@ import { guarded } from "../guarded.ts";
 import type { HubConnection } from "../options.ts";
 import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
 import type { HubSocket, SocketAdapter } from "../transports/socket.ts";
-import { ActiveReplays, PendingReplays, type Replay } from "./replay.ts";
+import type { SentEvents } from "./sent_events.ts";
 
 /** Options of a {@linkcode ClientSession}. */
 export interface ClientSessionOptions {
@@ -73,12 +73,12 @@ export class ClientSession implements HubConnection {
    * thousands of filters.
    */
   isChecked = true;
-  /** The filters, each with the replay that returns its events. Without one they are live. */
-  readonly subscriptions = new Map<string, Replay | undefined>();
-  /** The replays under way. */
-  readonly replays = new ActiveReplays();
-  /** The replays that have yet to begin. */
-  readonly pendingReplays = new PendingReplays();
+  /** The filters whose events the fan-out delivers. Only it changes them. */
+  readonly liveFilters = new Set<string>();
+  /** Lists the filters that are in replays. The subscriptions of the client set it. */
+  listReplayedFilters: () => Iterable<string> = () => [];
+  /** Exists while an event can come both live and from a replay without a `ref`. */
+  sent: SentEvents | undefined;
   /** What the client receives besides the events themselves. */
   details: Details = "none";
   /** Whether the handshake has selected one of Ollie's subprotocols. */
@@ -121,15 +121,7 @@ export class ClientSession implements HubConnection {
   }
 
   get filters(): Iterable<string> {
-    return this.subscriptions.keys();
-  }
-
-  /**
-   * Whether the client depends on the hub's own subscription. A replay reads the bus by itself, and has its own gaps.
-   */
-  get #hasLiveFilter(): boolean {
-    for (const replay of this.subscriptions.values()) if (replay === undefined) return true;
-    return false;
+    return new Set([...this.liveFilters, ...this.listReplayedFilters()]);
   }
 
   get queuedBytes(): number {
@@ -148,15 +140,14 @@ export class ClientSession implements HubConnection {
 
   // Events.
 
-  /** Sends live events, except those that the client has had or that a replay returns. */
+  /** Sends live events. */
   deliver(group: DeliveryGroup): void {
     if (!this.#isOpen) return;
     // If the topic does not allow all events, their payloads may allow some.
-    if (this.replays.size > 0 || !this.mayReceive(group)) {
-      for (const [index, { encoded, position }] of group.events.entries()) {
-        if (!this.mayReceive(encoded.event)) continue;
-        if (this.replays.takesLive(encoded.event)) this.#send(this.#counted(group.frames(this.details).list[index]));
-        else this.tellPosition(position);
+    if (this.sent !== undefined || !this.mayReceive(group)) {
+      for (const [index, { encoded: { event } }] of group.events.entries()) {
+        if (!this.mayReceive(event) || this.sent?.add(event.id, "live") === false) continue;
+        this.#send(this.#counted(group.frames(this.details).list[index]));
       }
       return;
     }
@@ -170,47 +161,34 @@ export class ClientSession implements HubConnection {
     }
   }
 
-  /** Sends the event that a replay has just returned, and that the client may receive. */
-  deliverStored(event: BusEvent, replay: Replay): void {
-    // Live events that have yet to be distributed come first, so that the client has them if it resumes after this one.
-    this.#shared.scheduler.distribute();
-    if (!this.#isOpen) return;
-    const { position, request: { ref } } = replay;
-    if (!this.replays.isNew(event.id, replay)) return this.tellPosition(position, ref);
-    // The replay returns events only while there is room, so they need no other limit.
-    this.#push(this.#counted(this.#shared.frames.event(event).frame(this.details, position, ref)));
+  /** Sends an event of a replay. The replay waits for {@linkcode room}, so its events need no other limit. */
+  deliverStored(event: BusEvent, position: Position | undefined, ref: unknown): void {
+    if (this.#isOpen) this.#push(this.#counted(this.#shared.frames.event(event).frame(this.details, position, ref)));
   }
 
-  /** Reports a live event that cannot be read, in its place, if the client would have received it. */
+  /** Reports a live event that cannot be read, in its place. */
   deliverUnreadable(error: UnreadableEventError, position: Position | undefined): void {
-    const { event } = error;
-    if (event === undefined ? this.#hasLiveFilter : this.replays.takesLive(event)) {
-      this.#tellUnreadable(error, position);
-    }
-  }
-
-  /** Reports a stored event that cannot be read, in the place where a replay would have returned it. */
-  deliverUnreadableStored(error: UnreadableEventError, replay: Replay): void {
-    if (error.event !== undefined && !this.replays.isNew(error.event.id, replay)) return;
-    this.#tellUnreadable(error, replay.position, replay.request.ref);
+    const isForClient = error.event === undefined
+      ? this.liveFilters.size > 0
+      : this.sent?.add(error.event.id, "live") ?? true;
+    if (isForClient) this.tellUnreadable(error, position);
   }
 
   /**
-   * Reports live events that were removed before the hub read them, unless a replay reports them.
+   * Reports live events that were removed before the hub read them. A replay reports its own gaps.
    *
    * @param gap of the hub's own subscription
    * @param topics those of the gap that the client's live filters match; `undefined` if they are unknown
    * @param position the position after the gap
    */
   deliverGap(gap: GapError, topics: readonly string[] | undefined, position: Position | undefined): void {
-    if (topics === undefined && !this.#hasLiveFilter) return;
-    this.#tellGap(gap, topics?.filter((topic) => !this.replays.ownsLive(topic)), { position });
+    if (this.liveFilters.size > 0) this.tellGap(gap, topics, { position });
   }
 
-  /** Reports removed events in the place where a replay would have returned them. */
-  deliverGapStored(gap: GapError, replay: Replay): void {
-    const { position, request: { topic, ref } } = replay;
-    this.#tellGap(gap, gap.topics, { position, topic, ref });
+  /** Reports a subscription to the caller of the hub. */
+  reportSubscribed(filter: string): void {
+    const { options } = this.#shared;
+    guarded(options, () => options.onSubscribe?.(this, filter));
   }
 
   /**
@@ -338,29 +316,21 @@ export class ClientSession implements HubConnection {
     this.#refusals.shift();
   }
 
-  #tellUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
+  /** Reports an event that cannot be read, in its place, if the client may receive it. */
+  tellUnreadable(error: UnreadableEventError, position: Position | undefined, ref?: unknown): void {
     const { event } = error;
     if (!this.#isOpen || (event !== undefined && !this.mayReceive({ topic: event.topic, payload: "lost" }))) return;
-    this.tellError(event === undefined && this.access !== undefined ? UNREADABLE : formatPublicError(error));
-    this.tellPosition(position, ref);
+    const reason = event === undefined && this.access !== undefined ? UNREADABLE : formatPublicError(error);
+    this.tellError(reason, undefined, ref);
+    if (position !== undefined && this.details !== "none") this.tell("__position", { ref, position });
   }
 
   /** Reports a gap, unless the client may receive none of its topics. */
-  #tellGap(gap: GapError, matched: readonly string[] | undefined, members: object): void {
+  tellGap(gap: GapError, matched: readonly string[] | undefined, members: object): void {
     const topics = matched?.filter((topic) => this.mayReceive({ topic, payload: "lost" }));
     if (topics?.length === 0) return;
     const listed = topics !== undefined && topics.length <= MAX_GAP_TOPICS ? topics : undefined;
     this.tell("__gap", { ...gapReport(gap, this.access !== undefined), topics: listed, ...members });
-  }
-
-  /**
-   * Reports a position that no event carries, if the client gets positions.
-   *
-   * @param position `undefined` if the bus has none
-   * @param ref `ref` of the request, if it is the position of a replay
-   */
-  tellPosition(position: Position | undefined, ref?: unknown): void {
-    if (position !== undefined && this.details !== "none") this.tell("__position", { ref, position });
   }
 
   /**

@@ -1,7 +1,7 @@
 /**
  * What one client has subscribed to. Filters that it asks for without stored events are live: the {@linkcode FanOut}
- * delivers their events. Others begin with a {@linkcode Replay}. Once the replay and the hub have received the same
- * events, its filters become live, and the replay ends.
+ * delivers their events. Others begin with a {@linkcode Replay}. Once that has reached the hub's position, its
+ * filters become live, too.
  *
  * @module
  */
@@ -12,6 +12,7 @@ import { EnvelopeError } from "../protocol/envelope.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import { type Work, workSlice } from "../../internal/async/event_loop.ts";
 import type { ClientSession } from "./session.ts";
+import { Replay } from "./replay.ts";
 import { SessionReplays } from "./replays.ts";
 import type { HubContext } from "../context.ts";
 import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
@@ -36,7 +37,8 @@ export class SessionSubscriptions {
     this.#session = session;
     this.#fanOut = fanOut;
     this.#shared = shared;
-    this.#replays = new SessionReplays(session, fanOut, shared);
+    this.#replays = new SessionReplays(session, fanOut);
+    session.listReplayedFilters = () => this.#replays.filters;
   }
 
   /**
@@ -47,9 +49,9 @@ export class SessionSubscriptions {
     return this.#starting;
   }
 
-  /** Number of filters, also of replays that have yet to begin. */
+  /** Number of filters. One that is live and in a replay, or in several replays, counts for each. */
   get count(): number {
-    return this.#replays.filters + this.#session.pendingReplays.filters;
+    return this.#session.liveFilters.size + this.#replays.filterCount;
   }
 
   /**
@@ -59,9 +61,12 @@ export class SessionSubscriptions {
    */
   *add(request: SubscribeRequest): Work {
     const session = this.#session;
+    const { liveFilters } = session;
+    const isLive = (request.from ?? "now") === "now" && request.until === undefined;
     const added: string[] = [];
     for (const filter of request.filters) {
-      if (request.until !== undefined || !session.subscriptions.has(filter)) added.push(filter);
+      const isKnown = request.until === undefined && (liveFilters.has(filter) || this.#replays.willBeLive(filter));
+      if (!isKnown) added.push(filter);
       yield;
     }
     const { maxSubscriptions } = this.#shared.limits;
@@ -71,16 +76,12 @@ export class SessionSubscriptions {
     this.#shared.filters.add(added.length);
     if (!session.isOpen) return;
     if (request.via) session.details = "via";
-    if (request.from !== undefined && request.from !== "now") {
-      return yield* this.#replays.add(request);
-    }
-    if (request.until !== undefined) return this.#replays.begin(request);
+    if (!isLive) return yield* this.#replays.add(new Replay(request, session, this.#fanOut, this.#shared));
     const starting: Promise<void>[] = [];
     for (const filter of added) {
-      session.subscriptions.set(filter, undefined);
       const started = this.#fanOut.subscribe(filter, session);
       if (started !== undefined) starting.push(started);
-      this.#replays.reportSubscribed(filter);
+      session.reportSubscribed(filter);
       // `onSubscribe` may have closed the connection, and with it the subscriptions so far.
       if (!session.isOpen) return;
       yield;
@@ -102,7 +103,7 @@ export class SessionSubscriptions {
       await Promise.race([Promise.all(starting), leaving]);
       if (!this.#isLeaving) this.#answer(request);
     } catch (error) {
-      await this.#shared.work.finish(this.cancel(added));
+      await this.#shared.work.finish(this.#cancelLive(added));
       this.#session.refuse(formatPublicError(error), request.topic, request.ref);
     }
     this.#starting = undefined;
@@ -123,18 +124,12 @@ export class SessionSubscriptions {
 
   /** Finds a filter that the client has and may not subscribe to. */
   *forbidden(access: Access): Work<string | undefined> {
-    const { subscriptions, replays, pendingReplays } = this.#session;
+    const { liveFilters } = this.#session;
     // Other filters can wait, since the session checks the topic of each event meanwhile.
-    if (subscriptions.has(PRESENCE_TOPIC) && !access.mayReadPresence) return PRESENCE_TOPIC;
-    // A waiting request can begin during this check. So the filters of waiting requests come first, and each list is
-    // made when its turn comes.
-    const lists = [
-      () => pendingReplays.names,
-      () => replays.bounded.flatMap(({ filters }) => [...filters]),
-      () => subscriptions.keys(),
-    ];
-    for (const filtersOf of lists) {
-      for (const filter of filtersOf()) {
+    if (liveFilters.has(PRESENCE_TOPIC) && !access.mayReadPresence) return PRESENCE_TOPIC;
+    // The filters of a replay can become live during this check, so they come first.
+    for (const filters of [this.#replays.filters, liveFilters]) {
+      for (const filter of filters) {
         if (!access.maySubscribe(filter)) return filter;
         yield;
       }
@@ -142,10 +137,16 @@ export class SessionSubscriptions {
     return undefined;
   }
 
-  /** Unsubscribes. */
-  *cancel(filters: readonly string[]): Work {
+  /**
+   * Unsubscribes.
+   *
+   * @param filters live or in replays
+   * @param ref if it is given, cancels the filters only in the replay of that request
+   */
+  *cancel(filters: readonly string[], ref: unknown): Work {
     for (const filter of filters) {
-      this.#replays.cancel(filter);
+      this.#replays.cancel(filter, ref);
+      if (ref === undefined) this.#fanOut.unsubscribe(filter, this.#session);
       yield;
     }
   }
@@ -155,15 +156,13 @@ export class SessionSubscriptions {
     this.leave();
     this.#replays.close();
     // A closed session ignores events, so the rest can wait.
-    const work = this.#cancelAll();
+    const work = this.#cancelLive(this.#session.liveFilters);
     if (!workSlice(work)) this.#shared.work.finish(work);
   }
 
-  *#cancelAll(): Work {
-    const { subscriptions } = this.#session;
-    for (const [filter, replay] of subscriptions) {
-      if (replay?.routed !== "none") this.#fanOut.unsubscribe(filter, this.#session);
-      subscriptions.delete(filter);
+  *#cancelLive(filters: Iterable<string>): Work {
+    for (const filter of filters) {
+      this.#fanOut.unsubscribe(filter, this.#session);
       yield;
     }
   }

@@ -4,11 +4,24 @@
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
+import { parseHubAddress } from "../client/address.ts";
 import { isForbidden } from "../client/connect_error.ts";
 import type { Ending } from "../client/connection.ts";
 import { HubClient } from "../client/hub_client.ts";
 import type { HubClientHandlers, HubClientOptions } from "../client/options.ts";
-import type { Transport } from "../client/transport.ts";
+import { type Transport, transportTo } from "../client/transport.ts";
+
+/**
+ * Returns the transport to a hub.
+ *
+ * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
+ */
+export function toTransport(
+  hub: string | URL | Transport,
+  { token, ca }: { readonly token?: string; readonly ca?: string },
+): Transport {
+  return typeof hub === "string" || hub instanceof URL ? transportTo(parseHubAddress(hub, token, ca)) : hub;
+}
 
 /**
  * Starts a client. If the hub refuses it, the client fails with the reason, and calls `ended` without a time to retry.

@@ -8,13 +8,11 @@ import { RefusedEventError } from "../../bus/errors.ts";
 import { topicOf } from "../../bus/event/type_and_id.ts";
 import { checkFilter, FilterTree } from "../../filter/filter.ts";
 import { messageOf } from "../../internal/errors.ts";
-import { EnvelopeError, isControl } from "../protocol/envelope.ts";
-import { parseHubAddress } from "../client/address.ts";
+import { EnvelopeError, isControl, withMembers } from "../protocol/envelope.ts";
 import type { HubClient } from "../client/hub_client.ts";
 import { membersOf, readReceived, type Received } from "../client/received.ts";
-import { connect } from "./connect.ts";
+import { connect, toTransport } from "./connect.ts";
 import type { SpokeOptions } from "./spoke.ts";
-import { transportTo } from "../client/transport.ts";
 
 /**
  * A connection to a hub that several {@linkcode Spoke}s share, each over a `MessagePort`. In a browser it belongs in a
@@ -74,9 +72,13 @@ export class SpokeRelay {
    * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
    */
   constructor(url: string | URL, options: SpokeOptions = {}) {
-    const transport = transportTo(parseHubAddress(url, options.token, options.ca));
+    const transport = toTransport(url, options);
     this.#client = connect(transport, {
-      event: (topic, _received, text) => this.#subscribers.match(topic).forEach((port) => port.postMessage(text)),
+      event: (topic, { ref }, text) => {
+        // To the clients, the events of the relay's own replays are live. JSON takes the last `ref` of two.
+        const live = ref === undefined ? text : withMembers(text, '{"ref":null}');
+        for (const port of this.#subscribers.match(topic)) port.postMessage(live);
+      },
       ended: ({ reason }) =>
         this.#tellAll("__error", { reason: `the connection to ${transport.name} ended: ${reason}` }),
       missed: (reason) => this.#tellAll("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
@@ -127,11 +129,13 @@ export class SpokeRelay {
     try {
       if (!isControl(received)) this.#publish(port, received, data);
       else if (type === "__subscribe") this.#subscribe(port, payload, ref);
-      else if (type === "__unsubscribe") this.#unsubscribe(port, filtersOf(payload));
-      else if (type === "__ping") tell(port, "__pong", payload);
+      else if (type === "__unsubscribe") {
+        this.#unsubscribe(port, "request" in membersOf(payload) ? [] : filtersOf(payload));
+      } else if (type === "__ping") tell(port, "__pong", payload);
       else throw new EnvelopeError(`a relay does not support ${type}`);
     } catch (error) {
-      tell(port, "__error", { reason: messageOf(error), ref });
+      const topic = type === "__subscribe" ? membersOf(payload).topic : undefined;
+      tell(port, "__error", { reason: messageOf(error), topic, ref });
     }
   }
 

@@ -23,24 +23,17 @@ import {
   type UndeclaredName,
 } from "../../bus/event/typed_events.ts";
 import { checkGroupName, type Jobs, type WorkOptions } from "../../bus/work.ts";
-import { filterList, FilterTree } from "../../filter/filter.ts";
-import { parseHubAddress } from "../client/address.ts";
+import { filterList } from "../../filter/filter.ts";
 import type { Ending } from "../client/connection.ts";
 import type { HubClient } from "../client/hub_client.ts";
 import { workAtHub } from "../client/hub_worker.ts";
-import type { Received } from "../client/received.ts";
+import type { Subscriber } from "../client/options.ts";
 import { envelopeWithJson } from "../protocol/founding.ts";
-import { connect } from "./connect.ts";
+import { connect, toTransport } from "./connect.ts";
 import { eventOf, SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
 import { SpokeState } from "./state.ts";
-import {
-  QueuedEvents,
-  replayingSource,
-  type Source,
-  type SpokeSubscribeOptions,
-  type SpokeSubscription,
-} from "./subscription.ts";
-import { type Transport, transportOver, transportTo } from "../client/transport.ts";
+import { QueuedEvents, type SpokeSubscribeOptions, type SpokeSubscription } from "./subscription.ts";
+import { type Transport, transportOver } from "../client/transport.ts";
 
 /**
  * What connects a {@linkcode Spoke} to its hub.
@@ -84,9 +77,6 @@ export type SpokeStatusType = "__connected" | "__disconnected" | "__missed" | "_
 
 /** A listener for events with any `detail`. */
 type AnyListener = SpokeListener<CustomEvent>;
-
-/** The name of some listeners, or a subscription. */
-type Receiver = string | QueuedEvents;
 
 /** A listener that has been added. */
 interface Registered {
@@ -169,12 +159,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   readonly #transport: Transport;
   readonly #client: HubClient;
   readonly #listeners = new Map<string, Registered[]>();
-  /** The receivers on the shared connection, by filters. Two names can have one filter: `color` and `color:`. */
-  readonly #receivers = new Map<string, Set<Receiver>>();
-  readonly #filters = new FilterTree<Receiver>();
-  /** All subscriptions, also those with a connection of their own. */
-  readonly #subscriptions = new Set<QueuedEvents>();
-  /** Closes the `SpokeState`s of this `Spoke`, and cancels its workers. */
+  /** The subscriber for the listeners of each name. Two names can have one filter: `color` and `color:`. */
+  readonly #subscribers = new Map<string, Subscriber>();
+  /** Cancels the subscriptions, states and workers of this `Spoke`. */
   readonly #closing = new AbortController();
 
   /**
@@ -190,18 +177,12 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     this.#transport = transportOf(transport, options);
     const { name } = this.#transport;
     this.#client = connect(this.#transport, {
-      event: (topic, received, text) => this.#deliver(topic, received, text.length),
       opened: () => this.#announce("__connected", { reason: `connected to ${name}` }),
-      ended: (ending, retryMs) => this.#disconnected(ending, retryMs),
-      refused: (filters, reason) => {
-        for (const events of this.#sharing(filters)) events.fail(new BusError(`${name}: ${reason}`));
-        for (const topic of filters) this.#announce("__error", { reason, topic });
-      },
-      missed: (reason) => this.#gap("__missed", reason),
-      gap: ({ reason, topics }) => this.#gap("__missed", reason, topics),
-      // A hub reports an event that it cannot read. A relay also reports each reconnect, after which it resumes.
-      error: (reason) =>
-        this.#transport.canReconnect ? this.#gap("__error", reason) : this.#announce("__error", { reason }),
+      ended: (ending) => this.#disconnected(ending),
+      refused: (filters, reason) => filters.forEach((topic) => this.#announce("__error", { reason, topic })),
+      missed: (reason) => this.#announce("__missed", { reason }),
+      gap: ({ reason }) => this.#announce("__missed", { reason }),
+      error: (reason) => this.#announce("__error", { reason }),
       control: (type, detail) => {
         if (type === PRESENCE_TOPIC) super.dispatchEvent(new SpokeEvent(type, { detail, topic: type }));
       },
@@ -302,7 +283,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
       others.push(registered);
     } else {
       this.#listeners.set(type, [registered]);
-      if (filter !== undefined) this.#addReceiver(filter, type);
+      if (filter !== undefined) this.#subscribeListeners(type, filter);
     }
     super.addEventListener(type, asListener(registered.inPlace), { capture, passive });
   }
@@ -330,7 +311,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
       return;
     }
     this.#listeners.delete(type);
-    if (!isOwn(type)) this.#removeReceiver(filterOfName(type), type);
+    const subscriber = this.#subscribers.get(type);
+    if (subscriber !== undefined) this.#client.remove(subscriber);
+    this.#subscribers.delete(type);
   }
 
   /**
@@ -377,13 +360,12 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   /**
-   * Subscribes to the events of a type and an id, for a `for await` loop. A subscription that begins with stored events
-   * has a connection of its own, which closes with the `Spoke`.
+   * Subscribes to the events of a type and an id, for a `for await` loop. All subscriptions share the connection of
+   * the `Spoke`. Those that begin with stored events receive them one subscription after another.
    *
    * @param type type of the events; a name or a filter if no id follows
    * @param args their id, if the type has one, and options such as `{ from: { last: 50 } }`
    * @throws {FilterError} If the filter is invalid.
-   * @throws {BusError} If it asks for stored events, and the `Spoke` cannot reconnect.
    */
   subscribe<Type extends keyof Events & string>(
     type: Type,
@@ -414,39 +396,18 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     ...args: [(string | number | SpokeSubscribeOptions)?, SpokeSubscribeOptions?]
   ): SpokeSubscription {
     const { filter, options = {} } = subscribeRequest(name, args);
-    const { from = "now" } = options;
-    if (from !== "now" && this.url === "") {
-      throw new BusError(
-        `cannot replay ${JSON.stringify(name)} over ${this.#transport.name}: it is a single connection; ` +
-          "make a Spoke with the URL of the hub",
-      );
-    }
-    return new QueuedEvents(name, options, (events) => {
-      // The shared connection of a closed `Spoke` reports why it is closed.
-      const source = from === "now" || this.#closing.signal.aborted
-        ? this.#sharedSource(filter, events)
-        : replayingSource(this.#transport, filter, from, events);
-      this.#subscriptions.add(events);
-      return { ...source, cancel: () => (this.#subscriptions.delete(events), source.cancel()) };
-    });
+    return new QueuedEvents(this.#client, this.#closing.signal, name, filter, options);
   }
 
   /**
-   * Follows the last event of each topic that matches a filter. The state has a connection of its own, which closes
-   * with the `Spoke`.
+   * Follows the last event of each topic that matches a filter. The state shares the connection of the `Spoke`, and
+   * closes with it.
    *
    * @param filter a name or a filter, such as `light.>`
    * @throws {FilterError} If it is neither.
-   * @throws {BusError} If the `Spoke` cannot reconnect.
    */
   state<Detail = unknown>(filter: string): SpokeState<Detail> {
-    if (this.url === "") {
-      throw new BusError(
-        `cannot follow ${JSON.stringify(filter)} over ${this.#transport.name}: it is a single connection; ` +
-          "make a SpokeState with the URL of the hub",
-      );
-    }
-    return new SpokeState(this.#transport, filter, { signal: this.#closing.signal });
+    return new SpokeState(this.#client, filter, { signal: this.#closing.signal });
   }
 
   /**
@@ -488,7 +449,6 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
    */
   close(): Promise<void> {
     this.#closing.abort();
-    for (const events of this.#subscriptions) events.return();
     return this.#client.close();
   }
 
@@ -512,56 +472,16 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     return this.#client.publish(topic, envelopeWithJson(topic, json));
   }
 
-  #sharedSource(filter: string, events: QueuedEvents): Source {
-    this.#addReceiver(filter, events);
-    return { ready: this.#client.settled([filter]), cancel: () => this.#removeReceiver(filter, events) };
+  #subscribeListeners(type: string, filter: string): void {
+    const subscriber: Subscriber = {
+      filter,
+      event: (topic, received) => super.dispatchEvent(eventOf(type, topic, received)),
+    };
+    this.#subscribers.set(type, subscriber);
+    this.#client.add(subscriber);
   }
 
-  #addReceiver(filter: string, receiver: Receiver): void {
-    this.#receivers.set(filter, (this.#receivers.get(filter) ?? new Set<Receiver>()).add(receiver));
-    this.#filters.add(filter, receiver);
-    this.#client.add(filter);
-  }
-
-  #removeReceiver(filter: string, receiver: Receiver): void {
-    this.#filters.delete(filter, receiver);
-    const receivers = this.#receivers.get(filter);
-    receivers?.delete(receiver);
-    if (receivers?.size !== 0) return;
-    this.#receivers.delete(filter);
-    this.#client.remove(filter);
-  }
-
-  /** Returns the subscriptions to some filters on the shared connection. */
-  #sharing(filters: Iterable<string> = this.#receivers.keys()): QueuedEvents[] {
-    const receivers = [...filters].flatMap((filter) => [...this.#receivers.get(filter) ?? []]);
-    return receivers.filter((receiver) => typeof receiver !== "string");
-  }
-
-  #deliver(topic: string, received: Received, size: number): void {
-    for (const receiver of this.#filters.match(topic)) {
-      // The listener that was called before this one may have removed it.
-      if (typeof receiver !== "string") {
-        receiver.receive(topic, received, size);
-      } else if (this.#listeners.has(receiver)) {
-        super.dispatchEvent(eventOf(receiver, topic, received));
-      }
-    }
-  }
-
-  /** Reports a gap to the subscriptions that match one of its topics, or to all if the topics are unknown. */
-  #gap(type: SpokeStatusType, reason: string, topics?: readonly string[]): void {
-    const receivers = topics?.flatMap((topic) => [...this.#filters.match(topic)]) ?? this.#sharing();
-    for (const receiver of new Set(receivers)) if (typeof receiver !== "string") receiver.gap(reason);
-    this.#announce(type, { reason });
-  }
-
-  #disconnected({ opened, reason, code }: Ending, retryMs: number | undefined): void {
-    if (retryMs === undefined) {
-      for (const events of this.#sharing()) {
-        this.ready.catch((error) => events.fail(error));
-      }
-    }
+  #disconnected({ opened, reason, code }: Ending): void {
     if (opened) this.#announce("__disconnected", { reason, code });
     else this.#announce("__error", { reason: `cannot connect to ${this.#transport.name}: ${reason}` });
   }
@@ -571,11 +491,10 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 }
 
-function transportOf(transport: SpokeTransport, { token, ca }: SpokeOptions): Transport {
-  if (typeof transport === "string" || transport instanceof URL) {
-    return transportTo(parseHubAddress(transport, token, ca));
+function transportOf(transport: SpokeTransport, options: SpokeOptions): Transport {
+  if (typeof transport === "string" || transport instanceof URL || "connect" in transport) {
+    return toTransport(transport, options);
   }
-  if ("connect" in transport) return transport;
   return transportOver("port" in transport ? transport.port : transport);
 }
 

@@ -3,14 +3,15 @@
  *
  * @module
  */
+import { BusError } from "../../bus/errors.ts";
 import { isNewer } from "../../bus/event/event.ts";
 import { filterOfName } from "../../bus/event/typed_events.ts";
-import { parseHubAddress } from "../client/address.ts";
-import type { HubClient } from "../client/hub_client.ts";
+import { HubClient } from "../client/hub_client.ts";
+import type { Subscriber } from "../client/options.ts";
 import type { Received } from "../client/received.ts";
-import { connect } from "./connect.ts";
+import { connect, toTransport } from "./connect.ts";
 import { readDetail, SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
-import { type Transport, transportTo } from "../client/transport.ts";
+import type { Transport } from "../client/transport.ts";
 
 /** Options of a {@linkcode SpokeState}. */
 export interface SpokeStateOptions {
@@ -61,8 +62,12 @@ export class SpokeState<Detail = unknown> extends EventTarget
   implements Iterable<[topic: string, last: SpokeEvent<Detail>]>, AsyncDisposable {
   readonly #events = new Map<string, SpokeEvent<Detail>>();
   readonly #client: HubClient;
+  /** Whether the client is that of a `Spoke`. */
+  readonly #isShared: boolean;
+  readonly #subscriber: Subscriber;
   readonly #signal: AbortSignal | undefined;
   readonly #abort = () => void this.close();
+  #isClosed = false;
 
   /**
    * Starts to connect.
@@ -74,18 +79,24 @@ export class SpokeState<Detail = unknown> extends EventTarget
    * @throws {FilterError} If it is neither.
    * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
    */
-  constructor(hub: string | URL | Transport, filter: string, { token, ca, signal }: SpokeStateOptions = {}) {
+  constructor(hub: string | URL | Transport, filter: string, options?: SpokeStateOptions);
+  /** @ignore A `Spoke` passes its client. */
+  constructor(client: HubClient, filter: string, options?: SpokeStateOptions);
+  constructor(hub: string | URL | Transport | HubClient, filter: string, options: SpokeStateOptions = {}) {
     super();
-    const wanted = filterOfName(filter);
-    const transport = typeof hub === "object" && "connect" in hub ? hub : transportTo(parseHubAddress(hub, token, ca));
-    this.#client = connect(transport, {
+    const { signal } = options;
+    this.#subscriber = {
+      filter: filterOfName(filter),
+      from: "latest",
+      restarts: true,
       event: (topic, received) => this.#receive(topic, received),
-      refused: (_filters, reason) => this.#reportError({ reason, topic: filter }),
-      ended: ({ reason, code }, retryMs) => {
-        if (retryMs === undefined) this.#reportError({ reason, code });
+      fail: ({ message }) => {
+        this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail: { reason: message, topic: filter } }));
       },
-    }, { from: "latest", beginsAnew: true });
-    this.#client.add(wanted);
+    };
+    this.#isShared = hub instanceof HubClient;
+    this.#client = hub instanceof HubClient ? hub : connect(toTransport(hub, options), {}, {});
+    this.#client.add(this.#subscriber);
     this.#signal = signal;
     signal?.addEventListener("abort", this.#abort, { once: true });
     if (signal?.aborted) this.close();
@@ -101,7 +112,8 @@ export class SpokeState<Detail = unknown> extends EventTarget
    * follow. Rejects with a {@linkcode BusError} if the hub refuses the filter, or the state is closed.
    */
   get ready(): Promise<void> {
-    return this.#client.settled();
+    if (!this.#isClosed) return this.#client.settled([this.#subscriber]);
+    return Promise.reject(new BusError(`the state of ${JSON.stringify(this.#subscriber.filter)} was closed`));
   }
 
   /** Returns the last event of a topic, if there is one. */
@@ -153,22 +165,20 @@ export class SpokeState<Detail = unknown> extends EventTarget
   }
 
   /**
-   * Closes the connection. The events that have been received stay.
+   * Unsubscribes, and closes the connection unless it is that of a `Spoke`. The events that have been received stay.
    *
    * @returns when the connection has closed
    */
-  close(): Promise<void> {
+  async close(): Promise<void> {
+    this.#isClosed = true;
     this.#signal?.removeEventListener("abort", this.#abort);
-    return this.#client.close();
+    this.#client.remove(this.#subscriber);
+    if (!this.#isShared) await this.#client.close();
   }
 
   /** As {@linkcode SpokeState.close}. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
-  }
-
-  #reportError(detail: SpokeStatus): void {
-    this.dispatchEvent(new CustomEvent("error", { detail }));
   }
 
   #receive(topic: string, received: Received): void {

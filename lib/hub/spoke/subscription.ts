@@ -4,11 +4,11 @@
  * @module
  */
 import { BusError, SlowConsumerError } from "../../bus/errors.ts";
-import type { StartPosition } from "../../bus/position/position.ts";
+import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { Queue } from "../../internal/async/queue.ts";
+import type { HubClient } from "../client/hub_client.ts";
+import type { Subscriber } from "../client/options.ts";
 import type { Received } from "../client/received.ts";
-import type { Transport } from "../client/transport.ts";
-import { connect } from "./connect.ts";
 import { eventOf, SpokeEvent } from "./event.ts";
 
 /** Maximum characters of envelopes that are queued for a subscriber. */
@@ -57,16 +57,6 @@ export interface SpokeSubscription<Detail = unknown> extends AsyncIterableIterat
   return(): Promise<IteratorResult<SpokeEvent<Detail>, undefined>>;
 }
 
-/** The connection from which a subscription receives its events. */
-export interface Source {
-  /** Resolves when the filter is in force. */
-  readonly ready: Promise<void>;
-  /** Stops and restarts the events, if no other subscription shares the connection. */
-  readonly flow?: { pause(): void; resume(): void };
-  /** Unsubscribes. */
-  cancel(): void;
-}
-
 /** An event or a gap that the subscriber has yet to read. */
 interface Queued {
   readonly item: SpokeEvent | BusError;
@@ -76,11 +66,16 @@ interface Queued {
 /** Queues events, gaps and the final error in the order in which they happened. */
 export class QueuedEvents implements SpokeSubscription {
   readonly ready: Promise<void>;
+  readonly #client: HubClient;
   readonly #name: string;
   readonly #options: SpokeSubscribeOptions;
-  readonly #source: Source;
   readonly #queue = new Queue<Queued>();
+  /** Cancel the subscription when one of them is aborted. */
+  readonly #signals: readonly (AbortSignal | undefined)[];
   readonly #cancel = () => void this.return();
+  #subscriber: Subscriber;
+  /** Where to resume once the queue is empty, if the subscription has paused. */
+  #pausedAt: Position | undefined;
   #size = 0;
   #hasEnded = false;
   #failure: unknown;
@@ -88,24 +83,41 @@ export class QueuedEvents implements SpokeSubscription {
   #changed: PromiseWithResolvers<void> | undefined;
 
   /**
+   * @param client of the `Spoke`
+   * @param closing is aborted when the `Spoke` closes
    * @param name the `type` of the events
+   * @param filter a valid filter
    * @param options of the subscription
-   * @param open subscribes; it must pass on nothing before it returns
    */
-  constructor(name: string, options: SpokeSubscribeOptions, open: (events: QueuedEvents) => Source) {
+  constructor(client: HubClient, closing: AbortSignal, name: string, filter: string, options: SpokeSubscribeOptions) {
+    this.#client = client;
     this.#name = name;
     this.#options = options;
-    this.#source = open(this);
-    this.ready = this.#source.ready;
-    this.ready.catch((error) => this.fail(error));
-    options.signal?.addEventListener("abort", this.#cancel);
+    const ready = Promise.withResolvers<void>();
+    this.#subscriber = {
+      filter,
+      from: options.from,
+      event: (topic, received, text) => {
+        // The hub answers after the stored events, and the caller may want to read them meanwhile.
+        ready.resolve();
+        this.#receive(topic, received, text.length);
+      },
+      gap: (reason) => this.#gap(reason),
+      fail: (error) => this.#fail(error),
+    };
+    client.add(this.#subscriber);
+    client.settled([this.#subscriber]).then(ready.resolve, ready.reject);
+    this.ready = ready.promise;
+    this.ready.catch((error) => this.#fail(error));
+    this.#signals = [closing, options.signal];
+    for (const signal of this.#signals) signal?.addEventListener("abort", this.#cancel);
     if (options.signal?.aborted) queueMicrotask(this.#cancel);
   }
 
   /** Adds an event, whose envelope has `size` characters. */
-  receive(topic: string, received: Received, size: number): void {
-    if (this.#size > MAX_QUEUED && this.#source.flow === undefined) {
-      return this.fail(
+  #receive(topic: string, received: Received, size: number): void {
+    if (this.#size > MAX_QUEUED) {
+      return this.#fail(
         new SlowConsumerError(
           `cannot keep up with ${JSON.stringify(this.#name)}: more than 16 MiB of events are unread; ` +
             "read faster, or cancel the subscription",
@@ -113,18 +125,27 @@ export class QueuedEvents implements SpokeSubscription {
       );
     }
     this.#push(eventOf(this.#name, topic, received), size);
-    if (this.#size > MAX_QUEUED) this.#source.flow?.pause();
+    if (this.#size <= MAX_QUEUED || (this.#options.from ?? "now") === "now" || received.position === undefined) return;
+    // Other subscriptions share the connection, so this one leaves it, and the bus keeps its events meanwhile.
+    this.#pausedAt = received.position;
+    this.#client.remove(this.#subscriber);
   }
 
-  /** Adds a gap. */
-  gap(reason: string): void {
+  #resume(after: Position): void {
+    this.#pausedAt = undefined;
+    this.#subscriber = { ...this.#subscriber, from: { after } };
+    this.#client.add(this.#subscriber);
+    this.#client.settled([this.#subscriber]).catch((error) => this.#fail(error));
+  }
+
+  #gap(reason: string): void {
     const message = `cannot receive every event of ${JSON.stringify(this.#name)}: ${reason}`;
-    if (this.#options.onGap === undefined) this.fail(new BusError(`${message}; pass onGap to continue after a gap`));
+    if (this.#options.onGap === undefined) this.#fail(new BusError(`${message}; pass onGap to continue after a gap`));
     else this.#push(new BusError(message), 0);
   }
 
   /** Ends the subscription with an error, which follows the queued events. */
-  fail(error: unknown): void {
+  #fail(error: unknown): void {
     if (this.#hasEnded) return;
     this.#failure = error;
     this.#end();
@@ -134,7 +155,7 @@ export class QueuedEvents implements SpokeSubscription {
     while (this.#queue.size > 0 || !this.#hasEnded) {
       const queued = this.#queue.shift();
       if (queued === undefined) {
-        this.#source.flow?.resume();
+        if (this.#pausedAt !== undefined) this.#resume(this.#pausedAt);
         await (this.#changed ??= Promise.withResolvers()).promise;
         continue;
       }
@@ -173,8 +194,8 @@ export class QueuedEvents implements SpokeSubscription {
 
   #end(): void {
     this.#hasEnded = true;
-    this.#options.signal?.removeEventListener("abort", this.#cancel);
-    this.#source.cancel();
+    for (const signal of this.#signals) signal?.removeEventListener("abort", this.#cancel);
+    this.#client.remove(this.#subscriber);
     this.#wake();
   }
 
@@ -182,39 +203,4 @@ export class QueuedEvents implements SpokeSubscription {
     this.#changed?.resolve();
     this.#changed = undefined;
   }
-}
-
-/**
- * Opens a connection for a subscription that begins with stored events. On a shared connection, the client could not
- * tell which of two overlapping subscriptions an event is replayed for.
- *
- * @param transport one that can reconnect
- * @param filter a valid filter
- * @param from where the subscription begins
- * @param events receives the events
- */
-export function replayingSource(
-  transport: Transport,
-  filter: string,
-  from: StartPosition,
-  events: QueuedEvents,
-): Source {
-  const begun = Promise.withResolvers<void>();
-  const client = connect(transport, {
-    event(topic, received, text) {
-      // The hub answers after the stored events. If they fill the queue, that answer waits for the subscriber.
-      begun.resolve();
-      events.receive(topic, received, text.length);
-    },
-    refused: (_filters, reason) => events.fail(new BusError(`${transport.name}: ${reason}`)),
-    missed: (reason) => events.gap(reason),
-    gap: ({ reason }) => events.gap(reason),
-    error: (reason) => events.gap(reason),
-    ended(_ending, retryMs) {
-      if (retryMs === undefined) client.settled().catch((error) => events.fail(error));
-    },
-  }, { from });
-  client.add(filter);
-  client.settled().then(begun.resolve, begun.reject);
-  return { ready: begun.promise, flow: client, cancel: () => void client.close() };
 }

@@ -240,13 +240,14 @@ Deno.test("a client asks again for the other filters when the hub refuses one", 
 
 Deno.test("a client reconnects when the hub can no longer serve a subscription", async () => {
   await using hub = new ScriptedHub();
-  await using recorder = new Recorder(hub.url);
+  await using recorder = new Recorder(hub.url, { from: "start" });
   recorder.client.add("n");
   const first = await hub.next();
-  await first.accept("1");
-  first.send({ type: "__error", payload: { reason: "cannot read the event 5" } });
+  const { ref } = await first.expect("__subscribe");
+  first.send({ type: "__position", payload: { ref, position: "1" } }, { type: "__subscribed", payload: { ref } });
+  first.send({ type: "__error", payload: { reason: "cannot read the event 5", ref } });
   await recorder.until("error: cannot read the event 5");
-  first.send({ type: "__error", payload: { reason: "the disk is gone", topic: ["n"] } });
+  first.send({ type: "__error", payload: { reason: "the disk is gone", topic: ["n"], ref } });
   await recorder.until("ended: the disk is gone");
   assert.deepEqual(await (await hub.next()).accept("1"), { topic: ["n"], after: "1" });
 });
@@ -507,19 +508,4 @@ Deno.test("a client that is closed when its next attempt is due does not connect
   const before = await closed.promise;
   await new Promise((resolve) => setTimeout(resolve));
   assert.equal(attempts, before);
-});
-
-Deno.test("a client ignores a clock of the hub that is not a time, and still resumes", async () => {
-  await using hub = new ScriptedHub();
-  await using recorder = new Recorder(hub.url, { from: "start", until: "now" });
-  recorder.client.add("n");
-  const peer = await hub.next();
-  const asked = await peer.expect("__subscribe");
-  for (const time of ["x", "-271821-04-20T00:00:00.000Z", "+275760-09-13T00:00:00.000Z"]) {
-    peer.send({ type: "__position", payload: { ref: asked.ref, position: "p0", time } });
-  }
-  peer.replay(asked, 1);
-  await recorder.until("n 1");
-  peer.close();
-  assert.deepEqual(await (await hub.next()).accept(), { topic: ["n"], after: "p1", until: "now" });
 });

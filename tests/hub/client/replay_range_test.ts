@@ -1,7 +1,6 @@
 /** Which events of a hub's bus a subscription returns, and where it ends. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { ReplayRange } from "../../../lib/hub/client/replay_range.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../mod.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
@@ -34,9 +33,10 @@ Deno.test("a subscription asks again for the same events if it reconnects before
     await using subscription = bus.subscribe("n", { ...REJECT, ...options });
     for (let i = 0; i < 2; i++) {
       const peer = await hub.next();
-      assert.deepEqual((await peer.expect("__subscribe")).payload, { topic: ["n"], ...asked, via: true });
+      const { payload, ref } = await peer.expect("__subscribe");
+      assert.deepEqual(payload, { topic: ["n"], ...asked, via: true });
       // A hub on a remote bus answers before it has sent an event.
-      peer.send({ type: "__subscribed", payload: { topic: ["n"] } });
+      peer.send({ type: "__subscribed", payload: { topic: ["n"], ref } });
       await subscription.ready;
       peer.close();
     }
@@ -50,31 +50,19 @@ Deno.test("a subscription that reconnects during a replay resumes after the last
     await using subscription = bus.subscribe("n", { ...REJECT, from, until: "now" });
     const peer = await hub.next();
     const first = await peer.expect("__subscribe");
-    peer.send({ type: "__position", payload: { ref: first.ref, position: "p0", time: timeOf(100) } });
+    peer.send({ type: "__position", payload: { ref: first.ref, position: "p0", end: "p3" } });
     peer.replay(first, 1, 2);
     assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
     peer.close();
     const again = await hub.next();
     const second = await again.expect("__subscribe");
-    assert.deepEqual(second.payload, { topic: ["n"], after: "p2", via: true, until: "now" });
+    assert.deepEqual(second.payload, { topic: ["n"], after: "p2", end: "p3", via: true, until: "now" });
     again.replay(second, 3);
     again.send({ type: "__ended", payload: { topic: ["n"] } });
     assert.deepEqual(await textsOf(subscription, 1), ["3"]);
     assert.deepEqual(await subscription.next(), { done: true, value: undefined });
     await within(again.closed, "the end of the connection");
   }
-});
-
-Deno.test("a subscription with `until: now` ends at the same event, even if it reconnects", () => {
-  const range = new ReplayRange({ from: "start", until: "now" });
-  assert.equal(range.until(), "now");
-  range.began(timeOf(100));
-  range.began(timeOf(200));
-  assert.equal(range.until(), "now");
-  assert.equal(range.until(performance.now() + 60_000), timeOf(105));
-  const endless = new ReplayRange({ from: "start" });
-  endless.began(timeOf(100));
-  assert.equal(endless.until(performance.now() + 60_000), undefined);
 });
 
 Deno.test("a subscription without a filter ends if it has an end", async () => {

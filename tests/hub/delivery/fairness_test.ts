@@ -4,9 +4,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { Access, Hub } from "../../../lib/hub/mod.ts";
 import { MemoryBus, type Subscription } from "../../../mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { isTurnOver, yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
-import { Replay } from "../../../lib/hub/session/replay.ts";
-import { parseSubscribe } from "../../../lib/hub/protocol/subscribe_request.ts";
+import { isTurnOver } from "../../../lib/internal/async/event_loop.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { until, within } from "../../support/deadline.ts";
 import { steppedClock } from "../../support/turns.ts";
@@ -171,23 +169,4 @@ Deno.test("a subscriber of __presence stays connected when 20 clients with long 
     watcher.release(watcher.bufferedAmount);
     return left().length === clients.length;
   });
-});
-
-Deno.test("a replay remembers ten thousand live events at most", async () => {
-  using directory = temporaryDirectory();
-  await using bus = new DirectoryBus(directory.path);
-  await bus.publish("n", "x");
-  const parsing = parseSubscribe({ topic: ["n", "other"], replay: "all" }, undefined);
-  let parsed = parsing.next();
-  while (!parsed.done) parsed = parsing.next();
-  const replay = new Replay(bus, parsed.value, () => {}, () => {});
-  replay.ownsLive = true;
-  for (let i = 0; i < 10_000; i++) assert(replay.takes({ id: `${i}`, time: "", topic: "n" }));
-  replay.cancel("n");
-  assert(replay.isFor({ id: "7", time: "", topic: "n" }));
-  assert(!replay.isFor({ id: "7", time: "", topic: "n" }));
-  assert(replay.takes({ id: "a", time: "", topic: "n" }) && replay.takes({ id: "b", time: "", topic: "n" }));
-  assert(replay.isFor({ id: "b", time: "", topic: "n" }));
-  replay.end();
-  await yieldToEventLoop();
 });

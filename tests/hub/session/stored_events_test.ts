@@ -26,6 +26,11 @@ function subscribe(topic: unknown, more: object): object {
   return { type: "__subscribe", payload: { topic, ...more }, ref: "r" };
 }
 
+/** Without a `ref`, the client cannot tell its subscriptions apart, so it receives a new event once for all. */
+function subscribeWithoutRef(topic: unknown, more: object): object {
+  return { type: "__subscribe", payload: { topic, ...more } };
+}
+
 /** Returns events as their payloads, and control messages as their types. */
 function summary(heard: readonly Heard[]): unknown[] {
   return heard.map(({ type, payload }) => type.startsWith("__") ? type : payload);
@@ -105,7 +110,10 @@ Deno.test("a subscription with an end does not change the client's other filters
 Deno.test("a subscription until a time does not delay the next replay, and no live event is repeated", async () => {
   await using scene = await sceneWith(["a", "1"], ["b", "2"]);
   const { peer, bus } = scene;
-  await peer.say(subscribe("a", { replay: "all", until: "2100-01-01" }), subscribe(">", { replay: "all" }));
+  await peer.say(
+    subscribeWithoutRef("a", { replay: "all", until: "2100-01-01" }),
+    subscribeWithoutRef(">", { replay: "all" }),
+  );
   assert.deepEqual(summary(await upTo(peer, "__subscribed")), [1, "__subscribed"]);
   assert.deepEqual(summary(await upTo(peer, "__subscribed")), [1, 2, "__subscribed"]);
   for (let i = 3; i < 100; i++) await bus.publish("a", `${i}`);
@@ -117,12 +125,12 @@ Deno.test("a client that repeats a request receives the events again, while anot
   await using scene = await sceneWith(["a", "1"]);
   const { peer, bus } = scene;
   await peer.subscribe("a");
-  await peer.say(subscribe(">", { until: "2100-01-01" }));
+  await peer.say(subscribeWithoutRef(">", { until: "2100-01-01" }));
   await upTo(peer, "__subscribed");
   await bus.publish("a", "2");
   assert.equal((await peer.hear()).payload, 2);
   for (const until of ["now", undefined]) {
-    await peer.say(subscribe("a", { replay: "all", until }));
+    await peer.say(subscribeWithoutRef("a", { replay: "all", until }));
     assert.deepEqual(summary(await upTo(peer, "__subscribed")), [1, 2, "__subscribed"]);
     if (until !== undefined) await upTo(peer, "__ended");
   }

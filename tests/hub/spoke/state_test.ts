@@ -81,13 +81,6 @@ Deno.test("a state reports that a hub stores no events, and closes with its Spok
   await spoke.close();
   await assert.rejects(refused.ready, BusError);
   await assert.rejects(spoke.state("a").ready, /was closed/);
-  const { port1, port2 } = new MessageChannel();
-  await using overPort = new Spoke(port1);
-  assert.throws(
-    () => overPort.state("a"),
-    /^BusError: cannot follow "a" over the given MessagePort: .* URL of the hub$/,
-  );
-  port2.close();
 });
 
 Deno.test("a state has the published value when strict parsers would refuse it", async () => {

@@ -1,16 +1,19 @@
 /** `Spoke.publish` and `Spoke.subscribe`: ids, types, stored events, and errors. */
 import assert from "node:assert/strict";
 import { createPubSub } from "@graphql-yoga/subscription";
-import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { Hub, serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import {
   BusError,
   SlowConsumerError,
   Spoke,
   type SpokeEvent,
+  SpokeRelay,
   type SpokeSubscription,
 } from "../../../lib/hub/spoke/mod.ts";
 import { transportTo } from "../../../lib/hub/client/transport.ts";
 import { MemoryBus, TopicError } from "../../../mod.ts";
+import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { RestartedHub } from "../running_hub.ts";
@@ -26,6 +29,14 @@ function socketOf({ url }: { readonly url: string }): string {
 
 async function next<Detail>(subscription: SpokeSubscription<Detail>): Promise<SpokeEvent<Detail>> {
   return (await within(subscription.next(), "an event")).value ?? assert.fail("the subscription has ended");
+}
+
+/** Waits until the hub has received the events that were published so far. */
+async function catchUp(spoke: Spoke): Promise<void> {
+  const marks = spoke.subscribe("mark.a");
+  await spoke.publish("mark.a");
+  await next(marks);
+  await marks.return();
 }
 
 async function details(subscription: SpokeSubscription, count: number): Promise<unknown[]> {
@@ -201,11 +212,61 @@ Deno.test("a gap ends a subscription with an error, unless it has onGap", async 
   assert.deepEqual([await details(lenient, 1), gaps.length], [[2], 1]);
 });
 
-Deno.test("a Spoke over a port refuses to ask for stored events", async () => {
-  const { port1, port2 } = new MessageChannel();
-  await using spoke = new Spoke(port1);
-  assert.throws(() => spoke.subscribe("n", { from: "start" }), /cannot replay "n" over the given MessagePort/);
-  port2.close();
+Deno.test("a Spoke has one socket, however many subscriptions and states begin with stored events", async () => {
+  let sockets = 0;
+  await using hub = await ServedDirectory.start();
+  for (const n of [1, 2, 3]) await hub.bus.publishJson("n", n);
+  const transport = transportTo({ url: socketOf(hub), token: undefined });
+  await using spoke = new Spoke({ ...transport, connect: () => (sockets++, transport.connect()) });
+  await catchUp(spoke);
+  const live = spoke.subscribe("n");
+  const stored = Array.from(
+    { length: 20 },
+    (_, i) => spoke.subscribe("n", { from: { last: 1 + i % 3 } }),
+  );
+  const state = spoke.state("n");
+  await Promise.all([live, state, ...stored].map(({ ready }) => ready));
+  assert.equal(state.get("n")?.detail, 3);
+  for (const n of [4, 5]) await spoke.publish("n", n);
+  for (const [i, subscription] of stored.entries()) {
+    assert.deepEqual(await details(subscription, 3 + i % 3), [1, 2, 3, 4, 5].slice(2 - i % 3));
+  }
+  assert.deepEqual([await details(live, 2), state.get("n")?.detail, sockets], [[4, 5], 5, 1]);
+});
+
+Deno.test("a Spoke receives the stored events of a hub over a port, and a relay refuses them", async () => {
+  await using served = await ServedDirectory.start();
+  await served.bus.publishJson("n", 1);
+  const [hub, relay] = [new Hub(served.bus), new SpokeRelay(socketOf(served))];
+  const [direct, relayed] = [hub, relay].map((server) => {
+    const { port1, port2 } = new MessageChannel();
+    server.addConnection(port1);
+    return new Spoke(port2);
+  });
+  assert.deepEqual(await details(direct.subscribe("n", { from: "start" }), 1), [1]);
+  const live = relayed.subscribe("n");
+  await assert.rejects(next(relayed.subscribe("n", { from: "start" })), /a relay cannot replay events/);
+  await assert.rejects(relayed.state("n").ready, /a relay cannot replay events/);
+  await relayed.publish("n", 2);
+  assert.deepEqual(await details(live, 1), [2]);
+  await Promise.all([direct, relayed, hub, relay].map((open) => open.close()));
+});
+
+Deno.test("only the subscription that replays an unreadable or a removed event gets a gap", async () => {
+  using directory = temporaryDirectory();
+  const names = [1, 2, 3].map((n) => nameAt(n));
+  make(directory.path, names, "x");
+  await prune(directory.path, { keep: 1 });
+  Deno.truncateSync(`${directory.path}/events/${names[2]}`, 11 * 1024 * 1024);
+  await using bus = new DirectoryBus(directory.path);
+  await using hub = await serveHub(bus, { port: 0 });
+  await using spoke = new Spoke(socketOf(hub));
+  const gaps: BusError[] = [];
+  const live = spoke.subscribe("n");
+  const stored = spoke.subscribe("n", { from: { after: names[0] }, onGap: (gap) => gaps.push(gap) });
+  await Promise.all([live.ready, stored.ready]);
+  await spoke.publish("n", 4);
+  assert.deepEqual([await details(stored, 1), gaps.length, await details(live, 1)], [[4], 2, [4]]);
 });
 
 Deno.test("a wrong token rejects ready, publish, subscriptions and states", async () => {
