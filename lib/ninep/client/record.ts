@@ -18,6 +18,7 @@ interface OtherMembers {
   readonly headers?: unknown;
   readonly original_time?: unknown;
   readonly position?: unknown;
+  readonly end?: unknown;
 }
 
 /**
@@ -70,12 +71,14 @@ export function eventIn(line: Uint8Array, address: string): SentEvent {
  *
  * @param line JSON
  * @param address the server, for errors
- * @returns `undefined` if the subscription has no position
+ * @returns the position where the events begin, and the end of the stored events, as far as the server reports them
  * @throws {BusError} If it is not a JSON object.
  */
-export function positionIn(line: Uint8Array, address: string): Position | undefined {
+export function parseBounds(line: Uint8Array, address: string): { position?: Position; end?: Position } {
   const record: OtherMembers | null = recordOf(line, [], address);
-  if (typeof record === "object" && record !== null) return positionOf(record);
+  if (typeof record === "object" && record !== null) {
+    return { position: positionOf(record), end: positionOf({ position: record.end }) };
+  }
   throw new BusError(`${address} sent a line that is not a position: it is not a bus of Ollie`);
 }
 

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { SubscribeOptions } from "../../bus/bus.ts";
 import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
 import { withinLimit } from "../../bus/event/payload.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
@@ -14,7 +13,7 @@ import type { RemoteFile } from "./client.ts";
 import { NinepError } from "../protocol/error.ts";
 import { parseGap } from "../protocol/bus_error.ts";
 import type { Connections, NinepConnection } from "./connections.ts";
-import { eventIn, positionIn } from "./record.ts";
+import { eventIn, parseBounds } from "./record.ts";
 
 /** Maximum bytes of a line from a server. */
 const MAX_LINE_BYTES = 256 * 1024 * 1024;
@@ -60,8 +59,10 @@ export class NinepSubscription extends RemoteSubscription {
   readonly #options: NinepSubscriptionOptions;
   /** The position after all that the server has sent. */
   #received: Position | undefined;
-  /** The option of the request that says where the events end; empty if they do not. */
-  readonly #until: readonly string[];
+  /** The end of the stored events when the subscription began, if the server has reported it. */
+  #end: Position | undefined;
+  /** The retained events that the server has sent. They have no positions, so they come again after a reconnect. */
+  readonly #retained = new Set<string>();
   #hasRoom = Promise.withResolvers<void>();
   readonly #ended = Promise.withResolvers<void>();
   #hasBegun = false;
@@ -74,7 +75,6 @@ export class NinepSubscription extends RemoteSubscription {
   constructor(options: NinepSubscriptionOptions) {
     super(options.options);
     this.#options = options;
-    this.#until = wordsUntil(options.options.until);
   }
 
   /** Reads events, on one connection after another, until the subscription ends. */
@@ -111,7 +111,9 @@ export class NinepSubscription extends RemoteSubscription {
 
   /** A subscription without a position repeats its request. From now on, that would miss events. */
   get #canResume(): boolean {
-    return this.#received !== undefined || this.#options.from !== "now";
+    const { from, options: { until } } = this.#options;
+    if (this.#received !== undefined) return true;
+    return from === "retained" ? this.#end !== undefined || until === "now" : from !== "now";
   }
 
   /** Returns the error to report for a failure that ends the subscription. */
@@ -127,11 +129,15 @@ export class NinepSubscription extends RemoteSubscription {
   async #begin(file: RemoteFile): Promise<void> {
     this.#begun = [];
     this.#begunBytes = 0;
-    const { filters, from, address } = this.#options;
-    const start = wordsFrom(this.#received === undefined ? from : { after: this.#received });
-    await ask(file, [...filters, "payload=base64", ...start, ...this.#until, "tell=position"].join(" "));
+    const { filters, from, address, options: { until } } = this.#options;
+    const words = [...filters, "payload=base64"];
+    words.push(...wordsFrom(this.#received === undefined ? from : { after: this.#received }));
+    if (until !== undefined) words.push(`until=${until === "now" ? until : until.before}`);
+    if (this.#end !== undefined) words.push(`end=${this.#end}`);
+    await ask(file, [...words, "tell=position"].join(" "));
     // The server sends the position once no later event can be missed.
-    const position = positionIn(await lineOf(file), address);
+    const { position, end } = parseBounds(await lineOf(file), address);
+    this.#end = end;
     if (position !== undefined) {
       this.#received = position;
       this.putPosition(position);
@@ -170,7 +176,9 @@ export class NinepSubscription extends RemoteSubscription {
   #receive(stream: Stream, data: Uint8Array): void {
     const { address } = this.#options;
     if (data.length === 0) {
-      if (this.#until.length === 0 || this.#begun.length > 0) throw new BusError(`${address} has no more events`);
+      if (this.#options.options.until === undefined || this.#begun.length > 0) {
+        throw new BusError(`${address} has no more events`);
+      }
       stream.isOver = true;
       return this.putEnd();
     }
@@ -184,6 +192,11 @@ export class NinepSubscription extends RemoteSubscription {
     this.#begun = [];
     this.#begunBytes = 0;
     const { event, position } = eventIn(line, address);
+    if (position === undefined && this.#options.from === "retained" && this.#canResume) {
+      const key = `${event.id} ${event.time}`;
+      if (this.#retained.has(key)) return;
+      this.#retained.add(key);
+    }
     this.#put(withinLimit(address, event), position);
   }
 
@@ -215,12 +228,6 @@ function wordsFrom(from: StartPosition): string[] {
   if ("since" in from) return [`since=${from.since}`];
   if ("last" in from) return [`replay=${from.last}`];
   return [`after=${/[\s"]/.test(from.after) ? JSON.stringify(from.after) : from.after}`];
-}
-
-/** Returns the option of a request that says where the events end. */
-function wordsUntil(until: SubscribeOptions["until"]): string[] {
-  if (until === undefined) return [];
-  return [`until=${until === "now" ? until : until.before}`];
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
-import type { StartPosition } from "../../bus/position/position.ts";
+import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { filterList } from "../../filter/filter.ts";
 import { Errno, NinepError } from "./error.ts";
 
@@ -17,6 +17,8 @@ export interface EventRequest {
   readonly from: StartPosition;
   /** Where the subscription ends, if it does. */
   readonly until: SubscribeOptions["until"];
+  /** The end of the stored events when the subscription began, if the client resumes it. */
+  readonly end?: Position;
   /** Whether to write every payload in base64. */
   readonly base64: boolean;
   /** Whether the first record is the position where the events begin, and each event and gap has its position. */
@@ -39,7 +41,7 @@ const MAX_CHARACTERS = 64 * 1024;
 const WORDS = /after="(?:[^"\\]|\\.)*"(?!\S)|\S+/gs;
 
 /** An option. A filter of this form is an error. */
-const OPTION = /^(replay|since|after|until|payload|tell)=(.*)$/s;
+const OPTION = /^(replay|since|after|until|end|payload|tell)=(.*)$/s;
 
 /** Whether a word of a request is an option, so that it cannot be a filter. */
 export function isOption(word: string): boolean {
@@ -51,7 +53,8 @@ type Options = Partial<EventRequest>;
 
 /**
  * Parses a request:
- * `FILTER... [replay=all | replay=latest | replay=retained | replay=N | since=TIME | after=ID | after=POSITION] [until=now | until=TIME] [payload=base64] [tell=position]`.
+ * `FILTER... [replay=all | replay=latest | replay=retained | replay=N | since=TIME | after=ID | after=POSITION]
+ * [until=now | until=TIME] [end=POSITION] [payload=base64] [tell=position]`.
  * Without a filter, it matches every event. An id may be a JSON string, since the ids of a directory's events are names
  * of files, which may have white space.
  *
@@ -98,6 +101,9 @@ function optionIn(name: string, value: string, before: Options): Options {
     case "tell":
       if (value !== "position") throw invalid(`tell= takes position, not ${text}`);
       return { tellsPosition: true };
+    case "end":
+      if (value === "") throw invalid("end= takes a position");
+      return { end: value };
     case "until": {
       if (before.until !== undefined) throw invalid("a request has one end: write one until=");
       const until = parseUntil(value);

@@ -6,12 +6,13 @@
  */
 import { formatPublicError } from "../../bus/public_error.ts";
 import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import type { Bus, Subscription } from "../../bus/bus.ts";
+import type { Bus } from "../../bus/bus.ts";
 import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
 import type { Position } from "../../bus/position/position.ts";
 import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import type { EventCatalog } from "../../bus/catalog.ts";
 import { awaitFiles } from "../../internal/files/await_files.ts";
+import { type ResumableSubscription, subscribeResumably } from "../../serving/resumable_subscription.ts";
 import { Errno, NinepError } from "../protocol/error.ts";
 import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
 import type { Counters } from "./counters.ts";
@@ -59,7 +60,7 @@ export class EventStream implements OpenFile {
   #isClosed = false;
   /** Whether the subscription has returned the last event of a request with `until=`. */
   #isOver = false;
-  #subscription: Subscription | undefined;
+  #subscription: ResumableSubscription | undefined;
   /** Where the next subscription resumes, after one has failed. */
   #resumeAt: Position | undefined;
 
@@ -139,12 +140,14 @@ export class EventStream implements OpenFile {
     }
   }
 
-  #subscribe(): Subscription {
+  #subscribe(): ResumableSubscription {
     if (this.#subscription !== undefined) return this.#subscription;
-    const { filters, until } = this.#request;
+    const { filters, until, end, tellsPosition } = this.#request;
     const from = this.#resumeAt === undefined ? this.#request.from : { after: this.#resumeAt };
     try {
-      this.#subscription = this.#bus.subscribe(filters, { from, until, resumable: true, ...REJECT });
+      this.#subscription = tellsPosition || end !== undefined
+        ? subscribeResumably(this.#bus, { filters, from, until, end }, REJECT)
+        : this.#bus.subscribe(filters, { from, until, resumable: true, ...REJECT });
     } catch (error) {
       // The bus cannot fulfil this request.
       if (error instanceof BusError) throw new NinepError(formatPublicError(error), Errno.EINVAL, { cause: error });
@@ -172,7 +175,7 @@ export class EventStream implements OpenFile {
   /** Returns the next record; `undefined` if the client has replaced the request meanwhile. */
   #next(): Promise<Uint8Array | undefined> {
     if (this.#owesPosition) return this.#position();
-    let subscription: Subscription;
+    let subscription: ResumableSubscription;
     try {
       subscription = this.#subscribe();
     } catch (error) {
@@ -213,7 +216,8 @@ export class EventStream implements OpenFile {
       await this.#begin();
       if (request !== this.#request) return undefined;
       this.#owesPosition = false;
-      return new TextEncoder().encode(`${JSON.stringify({ position: this.#toldPosition })}\n`);
+      const bounds = { position: this.#toldPosition, end: this.#subscription?.end };
+      return new TextEncoder().encode(`${JSON.stringify(bounds)}\n`);
     } catch (error) {
       if (request !== this.#request) return undefined;
       throw toNinepError(error);
