@@ -16,9 +16,9 @@ import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
 import { refuseRecurrence } from "../../bus/recurrence.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
-import { LiveSelection } from "../../bus/subscription/live_source.ts";
+import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
-import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
+import { Backlog } from "../../bus/subscription/queued.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
 import { Tails } from "../../bus/subscription/tail.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
@@ -98,8 +98,7 @@ export class NatsBus extends AbstractBus {
   readonly #options: NatsOptions;
   readonly #backlog: Backlog;
   readonly #subscriptions = new Set<PulledSubscription>();
-  /** Receives live events for all subscriptions without a stream; `undefined` if there are none. */
-  #live: SharedSubscription | undefined;
+  readonly #live: LiveSubscriptions<Connected>;
   readonly #workers = new Set<NatsWorker>();
   /** Connections to each server of a cluster; `undefined` if there is one server, or no selection. */
   #barrier: SubscriptionBarrier | undefined;
@@ -125,6 +124,10 @@ export class NatsBus extends AbstractBus {
     this.#address = parseNatsAddress(address);
     this.#options = options;
     this.#backlog = new Backlog(options.maxQueueBytes);
+    this.#live = new LiveSubscriptions(this.#backlog, {
+      connect: (purpose) => purpose === "selection" ? this.#connectToCluster() : this.#connected ?? this.#connect(),
+      openSource: ({ connection }, onEnd) => new SharedSubscription(connection, this.#address.prefix, onEnd),
+    });
     this.#streamName = options.stream;
     if (options.stream === undefined && !options.createStream) this.#noStream = UNNAMED;
     const delayed = async () => (await this.#connectToStream("use the delayed events")).delayed;
@@ -164,7 +167,7 @@ export class NatsBus extends AbstractBus {
 
   /** Subscribes to live events by filters that change; `undefined` with a stream. */
   get select(): ((options?: SubscribeOptions) => Selection) | undefined {
-    return this.#hasStream ? undefined : (options = {}) => this.#select(options);
+    return this.#hasStream ? undefined : this.#live.select;
   }
 
   /** That the bus keeps no events, and why; `undefined` if a stream may store them, even one that it cannot use. */
@@ -221,7 +224,7 @@ export class NatsBus extends AbstractBus {
     const needsStream = this.#hasStream || (options.from ?? "now") !== "now";
     const subscription = needsStream
       ? this.#subscribeToStream(filters, options)
-      : this.#subscribeLive(filters, options);
+      : this.#live.subscribe(filters, options);
     if (options.signal?.aborted) subscription.return();
     return subscription;
   }
@@ -264,6 +267,7 @@ export class NatsBus extends AbstractBus {
     if (this.#closed) return;
     this.#closed = true;
     for (const subscription of this.#subscriptions) subscription.end();
+    this.#live.close();
     await Promise.all(Array.from(this.#workers, ({ jobs }) => jobs.return()));
     await this.#connecting?.catch(() => {});
     await this.#barrier?.close();
@@ -278,47 +282,17 @@ export class NatsBus extends AbstractBus {
     await connected.connection.close();
   }
 
-  #subscribeLive(filters: readonly string[], options: SubscribeOptions): Subscription {
-    let shared: SharedSubscription | undefined;
-    const subscription = new QueuedSubscription(this.#backlog, options, () => {
-      this.#subscriptions.delete(subscription);
-      shared?.leave(subscription, filters);
-    });
-    this.#begin(subscription, async ({ connection }) => {
-      shared = this.#live ??= new SharedSubscription(connection, this.#address.prefix, () => this.#live = undefined);
-      await shared.join(subscription, filters);
-      subscription.begin();
-    });
-    return subscription;
-  }
-
-  #select(options: SubscribeOptions): Selection {
-    const selection = new LiveSelection(this.#backlog, options, () => {
-      this.#subscriptions.delete(selection);
-      selection.leave();
-    });
-    this.#begin(selection, async ({ connection }) => {
-      await this.#watchCluster(connection);
-      // The hub that reads this selection may have closed it meanwhile. Then nothing would end the shared subscription.
-      if (!this.#subscriptions.has(selection)) return;
-      const source = new SharedSubscription(connection, this.#address.prefix, () => {});
-      selection.join(source);
-      // Find out now whether the server allows this. Otherwise, each client of the hub would get the error later.
-      await source.checkRights();
-      selection.begin();
-    });
-    return selection;
-  }
-
-  /** Lets subscriptions begin only when all named servers know them. */
-  async #watchCluster(connection: ServerConnection): Promise<void> {
+  /** Connects for a selection, whose filters apply only when all named servers know them. */
+  async #connectToCluster(): Promise<Connected> {
+    const connected = await this.#connect();
     const { servers } = this.#address;
-    if (servers.length === 1) return;
+    if (servers.length === 1) return connected;
     const barrier = this.#barrier ??= new SubscriptionBarrier(servers.map((server) => () => {
       return ServerConnection.open({ ...this.#address, servers: [server] }, this.#options, true);
     }));
     await barrier.ready;
-    connection.spread = () => barrier.learn(connection);
+    connected.connection.spread = () => barrier.learn(connected.connection);
+    return connected;
   }
 
   #subscribeToStream(filters: readonly string[], options: SubscribeOptions): Subscription {
@@ -336,18 +310,6 @@ export class NatsBus extends AbstractBus {
     });
     this.#subscriptions.add(subscription);
     return subscription;
-  }
-
-  /** Begins a live subscription when the bus is connected, unless it has ended by then. */
-  async #begin(subscription: PulledSubscription, begin: (connected: Connected) => Promise<void>): Promise<void> {
-    this.#subscriptions.add(subscription);
-    try {
-      // A connected bus subscribes at once, before it publishes the caller's next event.
-      const connected = this.#connected ?? await this.#connect();
-      if (this.#subscriptions.has(subscription)) await begin(connected);
-    } catch (error) {
-      subscription.fail(error);
-    }
   }
 
   /** Connects for an action that needs a stream. */

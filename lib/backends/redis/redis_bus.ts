@@ -11,9 +11,9 @@ import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
 import { refuseRecurrence } from "../../bus/recurrence.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf, newIdentity } from "../../bus/identity.ts";
-import { LiveSelection } from "../../bus/subscription/live_source.ts";
+import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
-import { Backlog, QueuedSubscription } from "../../bus/subscription/queued.ts";
+import { Backlog } from "../../bus/subscription/queued.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
 import { Tails } from "../../bus/subscription/tail.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
@@ -73,9 +73,8 @@ export class RedisBus extends AbstractBus {
   readonly #server: RedisServer;
   readonly #stream: StreamParts | undefined;
   readonly #publisher: RedisPublisher | ChannelPublisher;
-  readonly #backlog: Backlog;
   readonly #subscriptions = new Set<PulledSubscription>();
-  #channels: ChannelReader | undefined;
+  readonly #channels: LiveSubscriptions<void>;
   #connected: Promise<void> | undefined;
   #isClosed = false;
 
@@ -91,7 +90,11 @@ export class RedisBus extends AbstractBus {
     super();
     this.#address = parseRedisAddress(address);
     this.#server = new RedisServer(new Topology(this.#address, options.ca));
-    this.#backlog = new Backlog(options.maxQueueBytes);
+    const backlog = new Backlog(options.maxQueueBytes);
+    this.#channels = new LiveSubscriptions(backlog, {
+      connect: () => this.#connect(),
+      openSource: (_, onEnd) => new ChannelReader(this.#server.another(), onEnd),
+    });
     const { key, shown } = this.#address;
     const { keepEvents, channels = false } = options;
     this.keepsPublisher = key !== undefined;
@@ -100,14 +103,14 @@ export class RedisBus extends AbstractBus {
         throw new BusError(`--keep-events and --channels need a stream, and ${shown} names none; add /KEY`);
       }
       this.noStream = `${shown} has only channels, which keep no events; name a stream, as in ${formOf(this.#address)}`;
-      this.#publisher = new ChannelPublisher(this.#server, this.#backlog.maxQueueBytes);
-      this.select = (options = {}) => this.#select(options);
+      this.#publisher = new ChannelPublisher(this.#server, backlog.maxQueueBytes);
+      this.select = this.#channels.select;
       return;
     }
     const keys = new StreamKeys(key);
     const retention = keepEvents === undefined ? undefined : new Retention(keys, keepEvents);
     const publisher = this.#publisher = new RedisPublisher(this.#server, keys, {
-      maxBytes: this.#backlog.maxQueueBytes,
+      maxBytes: backlog.maxQueueBytes,
       channels,
       retention,
     });
@@ -135,7 +138,7 @@ export class RedisBus extends AbstractBus {
           "use a directory, or NATS with a stream",
       );
     }
-    await (this.#connected ?? this.#connect());
+    await this.#connect();
     return await this.#publisher.publish(topic, bytes, checked);
   }
 
@@ -145,10 +148,13 @@ export class RedisBus extends AbstractBus {
    * @throws {BusError} If `from` is not a position in the stream, or asks for stored events without a stream.
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    if (this.#stream === undefined && (options.from ?? "now") !== "now") {
+      throw new BusError(`cannot replay events: ${this.noStream}`);
+    }
     const subscription = this.#stream === undefined
-      ? this.#subscribeToChannels(filters, options)
+      ? this.#channels.subscribe(filters, options)
       : this.#subscribeToStream(this.#stream, filters, options);
-    if (options.signal?.aborted) subscription.end();
+    if (options.signal?.aborted) subscription.return();
     return subscription;
   }
 
@@ -159,7 +165,7 @@ export class RedisBus extends AbstractBus {
    * @throws {BusError} If Redis cannot be reached.
    */
   override async identity(): Promise<string> {
-    await (this.#connected ?? this.#connect());
+    await this.#connect();
     // It is not kept here, since the server may lose it together with the events.
     return await this.#server.request(async (connection) => {
       if (this.#stream === undefined) {
@@ -187,6 +193,7 @@ export class RedisBus extends AbstractBus {
     }
     this.#isClosed = true;
     for (const subscription of this.#subscriptions) subscription.end();
+    this.#channels.close();
     this.#server.close();
     // Events that still wait for the server fail now.
     await closing;
@@ -203,54 +210,13 @@ export class RedisBus extends AbstractBus {
       filters,
       options,
       open: async (query) => {
-        await (this.#connected ?? this.#connect());
+        await this.#connect();
         return new RedisLog(query, { server: this.#server, keys, tails, published: publisher.last ?? BEFORE_FIRST });
       },
       onEnd: () => this.#subscriptions.delete(subscription),
     });
     this.#subscriptions.add(subscription);
     return subscription;
-  }
-
-  #subscribeToChannels(filters: readonly string[], options: SubscribeOptions): QueuedSubscription {
-    if ((options.from ?? "now") !== "now") throw new BusError(`cannot replay events: ${this.noStream}`);
-    let channels: ChannelReader | undefined;
-    const subscription = new QueuedSubscription(this.#backlog, options, () => {
-      this.#subscriptions.delete(subscription);
-      channels?.leave(subscription, filters);
-    });
-    this.#begin(subscription, async () => {
-      channels = this.#channels ??= new ChannelReader(this.#server.another(), () => this.#channels = undefined);
-      await channels.join(subscription, filters);
-      subscription.begin();
-    });
-    return subscription;
-  }
-
-  #select(options: SubscribeOptions): Selection {
-    const selection = new LiveSelection(this.#backlog, options, () => {
-      this.#subscriptions.delete(selection);
-      selection.leave();
-    });
-    this.#begin(selection, async () => {
-      const channels = new ChannelReader(this.#server.another(), () => {});
-      selection.join(channels);
-      // If the server refuses the connection, the hub must learn that before it accepts clients.
-      await channels.connected;
-      selection.begin();
-    });
-    return selection;
-  }
-
-  /** Begins a subscription when the bus is connected, unless it has ended by then. */
-  async #begin(subscription: PulledSubscription, begin: () => Promise<void>): Promise<void> {
-    this.#subscriptions.add(subscription);
-    try {
-      await (this.#connected ?? this.#connect());
-      if (this.#subscriptions.has(subscription)) await begin();
-    } catch (error) {
-      subscription.fail(error);
-    }
   }
 
   #connect(): Promise<void> {

@@ -5,12 +5,12 @@
  * @module
  */
 import { notifyInTurns } from "../../internal/async/event_loop.ts";
-import type { Selection } from "../bus.ts";
+import type { Selection, SubscribeOptions, Subscription } from "../bus.ts";
 import { GapError, type UnreadableEventError } from "../errors.ts";
 import { type BusEvent, unmarkedId } from "../event/event.ts";
 import { withinLimit } from "../event/payload.ts";
 import { formatTime, systemClock } from "../event/time.ts";
-import { QueuedEvent, QueuedSubscription } from "./queued.ts";
+import { type Backlog, QueuedEvent, QueuedSubscription } from "./queued.ts";
 import { SharedReaders } from "./shared_readers.ts";
 
 /** A source of live events. A backend asks its server for those that are wanted. */
@@ -71,6 +71,9 @@ export abstract class LiveSource {
 
   /** Undoes one call of {@linkcode want}. Events still come for some seconds, in case the filter is wanted again. */
   abstract unwant(filter: string): void;
+
+  /** Resolves if the server will send whatever a selection wants. Otherwise, each client of a hub would fail later. */
+  abstract checkAccess(): Promise<unknown>;
 
   /** Releases what the source holds. Called once, when it ends. */
   protected abstract release(): void;
@@ -146,5 +149,75 @@ export class LiveSelection extends QueuedSubscription implements Selection {
 
   delete(filter: string): void {
     this.#source?.unwant(filter);
+  }
+}
+
+/** How a bus without a stream reaches its server. */
+export interface LiveBackend<Connection> {
+  /** If it returns no promise, a subscription begins before the caller can publish an event. */
+  connect(purpose: "subscription" | "selection"): Connection | Promise<Connection>;
+  /** @param onEnd is called once when the source has ended */
+  openSource(connection: Connection, onEnd: () => void): LiveSource;
+}
+
+/** The subscriptions of a bus without a stream. They share one source, and each selection has its own. */
+export class LiveSubscriptions<Connection> {
+  readonly #backend: LiveBackend<Connection>;
+  readonly #backlog: Backlog;
+  readonly #open = new Set<QueuedSubscription>();
+  #shared: LiveSource | undefined;
+
+  constructor(backlog: Backlog, backend: LiveBackend<Connection>) {
+    this.#backlog = backlog;
+    this.#backend = backend;
+  }
+
+  subscribe(filters: readonly string[], options: SubscribeOptions): Subscription {
+    let source: LiveSource | undefined;
+    const subscription = new QueuedSubscription(this.#backlog, options, () => {
+      this.#open.delete(subscription);
+      source?.leave(subscription, filters);
+    });
+    this.#begin(subscription, "subscription", (connection) => {
+      source = this.#shared ??= this.#backend.openSource(connection, () => this.#shared = undefined);
+      return source.join(subscription, filters);
+    });
+    return subscription;
+  }
+
+  readonly select = (options: SubscribeOptions = {}): Selection => {
+    const selection = new LiveSelection(this.#backlog, options, () => {
+      this.#open.delete(selection);
+      selection.leave();
+    });
+    this.#begin(selection, "selection", (connection) => {
+      const source = this.#backend.openSource(connection, () => {});
+      selection.join(source);
+      return source.checkAccess();
+    });
+    return selection;
+  };
+
+  /** Ends all of them. */
+  close(): void {
+    for (const subscription of this.#open) subscription.end();
+  }
+
+  /** Begins a subscription when the bus is connected, unless it has ended by then. */
+  async #begin(
+    subscription: QueuedSubscription,
+    purpose: "subscription" | "selection",
+    join: (connection: Connection) => Promise<unknown>,
+  ): Promise<void> {
+    this.#open.add(subscription);
+    try {
+      const connecting = this.#backend.connect(purpose);
+      const connection = connecting instanceof Promise ? await connecting : connecting;
+      if (!this.#open.has(subscription)) return;
+      await join(connection);
+      subscription.begin();
+    } catch (error) {
+      subscription.fail(error);
+    }
   }
 }

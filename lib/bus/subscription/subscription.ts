@@ -58,8 +58,8 @@ export function warn({ message }: { readonly message: string }): void {
 
 /** A subscription that is read by pulling: it takes an event from the backend when a subscriber asks for one. */
 export abstract class PulledSubscription implements Subscription {
-  /** The result of beginning, once it is known. */
-  #beginning: "begun" | { readonly error: unknown } | undefined;
+  /** Whether the subscription has begun or failed to; `undefined` until then. */
+  #startResult: "begun" | { readonly error: unknown } | undefined;
   /** Made when it is first read: there may be tens of thousands of subscriptions, and few callers read it. */
   #ready: PromiseWithResolvers<void> | undefined;
   #waiting: Reader[] = [];
@@ -93,16 +93,16 @@ export abstract class PulledSubscription implements Subscription {
       this.#ready = Promise.withResolvers();
       // A failure reaches next(), too.
       this.#ready.promise.catch(() => {});
-      this.#announce();
+      this.#settleReady();
     }
     return this.#ready.promise;
   }
 
   /** Settles {@linkcode ready}, once it has been read and the result is known. */
-  #announce(): void {
-    if (this.#beginning === undefined) return;
-    if (this.#beginning === "begun") this.#ready?.resolve();
-    else this.#ready?.reject(this.#beginning.error);
+  #settleReady(): void {
+    if (this.#startResult === undefined) return;
+    if (this.#startResult === "begun") this.#ready?.resolve();
+    else this.#ready?.reject(this.#startResult.error);
   }
 
   /**
@@ -154,16 +154,16 @@ export abstract class PulledSubscription implements Subscription {
 
   /** Whether `until` ends the subscription now that the backend returns no event. */
   #isOver(): boolean {
-    return this.isPast && this.#beginning !== undefined && this.#failure === undefined && this.isDrained;
+    return this.isPast && this.#startResult !== undefined && this.#failure === undefined && this.isDrained;
   }
 
-  /** Looks again when the time has come that ends the subscription. */
-  #awaitEnd(): void {
+  /** Wakes the waiting calls at the time of `until`. */
+  #scheduleEnd(): void {
     if (typeof this.#until !== "object" || this.#ended) return;
     if (this.isPast) return this.wake();
     // `Date.now()` can be a little ahead of the clock of `isPast`.
     const rest = Math.max(1, millisecondsOf(this.#until.before) + 1 - Date.now());
-    this.#untilTimer = setTimeout(() => this.#awaitEnd(), Math.min(rest, MAX_TIMER_MS));
+    this.#untilTimer = setTimeout(() => this.#scheduleEnd(), Math.min(rest, MAX_TIMER_MS));
   }
 
   /** Releases the subscription's resources in its backend. Called once, when it ends. */
@@ -171,14 +171,14 @@ export abstract class PulledSubscription implements Subscription {
 
   /** Records that the subscription has begun: no event can be missed from here on. */
   protected begun(): void {
-    this.#beginning ??= "begun";
-    this.#announce();
+    this.#startResult ??= "begun";
+    this.#settleReady();
     this.wake();
-    if (this.#untilTimer === undefined) this.#awaitEnd();
+    if (this.#untilTimer === undefined) this.#scheduleEnd();
   }
 
   get caughtUp(): boolean | undefined {
-    return this.#waiting.length > 0 && !this.#isWaking && this.#beginning !== undefined;
+    return this.#waiting.length > 0 && !this.#isWaking && this.#startResult !== undefined;
   }
 
   /** A backend that keeps events overrides it. */
@@ -241,8 +241,8 @@ export abstract class PulledSubscription implements Subscription {
   fail(error: unknown): void {
     if (this.#ended || this.#failure !== undefined) return;
     this.#failure = { error };
-    this.#beginning ??= { error };
-    this.#announce();
+    this.#startResult ??= { error };
+    this.#settleReady();
     this.wake();
   }
 
@@ -251,8 +251,8 @@ export abstract class PulledSubscription implements Subscription {
     if (this.#ended) return;
     this.#ended = true;
     this.#failure = undefined;
-    this.#beginning ??= "begun";
-    this.#announce();
+    this.#startResult ??= "begun";
+    this.#settleReady();
     if (this.#abort !== undefined) this.#signal?.removeEventListener("abort", this.#abort);
     clearTimeout(this.#untilTimer);
     this.release();

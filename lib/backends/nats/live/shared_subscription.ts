@@ -54,12 +54,8 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
     this.#interest.unwant(subjectOfFilter(this.#prefix, filter));
   }
 
-  /**
-   * Checks that the server lets this client receive every event of the bus. Call it before any filter is wanted.
-   *
-   * @throws {BusError} If it does not.
-   */
-  async checkRights(): Promise<void> {
+  /** Checks that the server lets this client receive every event. Call it before any filter is wanted. */
+  override async checkAccess(): Promise<void> {
     await this.want(">");
     await this.#interest.drop(subjectOfFilter(this.#prefix, ">"));
   }

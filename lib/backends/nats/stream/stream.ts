@@ -5,6 +5,7 @@
  */
 import { BusError } from "../../../bus/errors.ts";
 import { Semaphore } from "../../../internal/async/semaphore.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 import { isForbidden, jetStreamReason } from "../error_reason.ts";
 import { normalTime, streamIdOf } from "../event_id.ts";
 import {
@@ -234,7 +235,7 @@ export class Stream {
         if (isFinal(error) || !isWanted()) {
           throw new BusError(`cannot read ${where}: ${jetStreamReason(error)}`, { cause: error });
         }
-        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+        await sleep(RETRY_MS);
       }
     }
   }

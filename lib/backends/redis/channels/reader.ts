@@ -49,11 +49,7 @@ export class ChannelReader extends LiveSource {
     });
   }
 
-  /**
-   * Resolves when it has connected for the first time, and rejects with a {@linkcode BusError} if the server refuses
-   * that.
-   */
-  get connected(): Promise<unknown> {
+  override checkAccess(): Promise<unknown> {
     return this.#interest.connected;
   }
 
