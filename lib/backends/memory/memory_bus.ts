@@ -290,8 +290,10 @@ class MemoryDelayedEvents implements DelayedEvents {
 
   #await(waiting: Waiting): void {
     const { event, publish, next } = waiting;
-    const rest = millisecondsOf(event.time) - Date.now();
-    if (rest > 0) {
+    // This clock dates the event. `Date.now()` can be a little ahead of it.
+    const now = formatTime(systemClock());
+    if (now < event.time) {
+      const rest = millisecondsOf(event.time) + 1 - millisecondsOf(now);
       // A timer does not follow the system's clock, which may be corrected meanwhile.
       waiting.timer = setTimeout(() => {
         const time = next?.(timeAt(Date.now()));
@@ -304,7 +306,7 @@ class MemoryDelayedEvents implements DelayedEvents {
     if (next === undefined) {
       this.#remove(event.id);
     } else {
-      waiting.event = { ...event, time: next(timeAt(Date.now())) };
+      waiting.event = { ...event, time: next(now) };
       this.#await(waiting);
     }
     publish();

@@ -10,7 +10,7 @@ import type { Published, PublishOptions } from "../../bus/bus.ts";
 import { type DelayedEvents, newDelayedId, parseDueTime } from "../../bus/delayed.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import type { EventHead } from "../../bus/event/event.ts";
-import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
+import { formatTime, millisecondsOf, systemClock } from "../../bus/event/time.ts";
 import { DueTimer } from "./due_timer.ts";
 import { isForbidden, jetStreamReason } from "./error_reason.ts";
 import {
@@ -125,7 +125,7 @@ export class NatsDelayedEvents implements DelayedEvents {
     const { last } = await side.stream.info();
     if (this.#listed?.last !== last) this.#listed = { last, events: await this.#read() };
     const { events } = this.#listed;
-    const now = timeAt(Date.now());
+    const now = formatTime(systemClock());
     const next = events.find(({ time }) => time > now);
     const due = events.slice(0, next && events.indexOf(next));
     // List the events again next time. The number of the last message does not show that another process has cancelled

@@ -180,3 +180,18 @@ Deno.test("a bus refuses a retained event beyond maxQueueBytes, until another to
   await retain("a", 0);
   await retain("b", 100);
 });
+
+Deno.test("a delayed event is not dated before its time if the clocks of the platform differ", async () => {
+  const { now } = Date;
+  using stack = new DisposableStack();
+  stack.defer(() => void (Date.now = now));
+  Date.now = () => now() + 1;
+  await using bus = new MemoryBus();
+  await using events = bus.subscribe("n");
+  for (let round = 0; round < 20; round++) {
+    const due = new Date(Date.now() + 3).toISOString().replace("Z", "999999Z");
+    await bus.publish("n", "", { due });
+    const { value } = await events.next();
+    assert(value !== undefined && value.time >= due, `${value?.time} is before ${due}`);
+  }
+});
