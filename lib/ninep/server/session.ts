@@ -12,7 +12,7 @@ import { waitAtMost } from "../../internal/async/timers.ts";
 import { stackOf } from "../../internal/errors.ts";
 import type { MemoryBudget, MemoryOwner, Quota } from "../../internal/memory.ts";
 import type { ByteStream } from "../../internal/network/input.ts";
-import { GAP } from "../protocol/bus_error.ts";
+import { GAP, toNinepError } from "../protocol/bus_error.ts";
 import { decodeMessage } from "../protocol/codec.ts";
 import { Errno, hasDetails, mountTextOf, NinepError, refusal } from "../protocol/error.ts";
 import { FrameReader, FrameWriter } from "../protocol/frames.ts";
@@ -275,9 +275,10 @@ export class Session implements Answers, MemoryOwner {
     return this.#output.room;
   }
 
-  /** Returns the Rerror for an error of a request. Logs it if it is a fault of the server. */
+  /** Returns the Rerror for an error of a request, also of the bus. Logs it if it is a fault of the server. */
   errorFor(tag: number, error: unknown): Message {
-    if (error instanceof NinepError) return this.#rerror(tag, error);
+    const known = toNinepError(error);
+    if (known instanceof NinepError) return this.#rerror(tag, known);
     this.#options.log(`internal error: ${stackOf(error)}`);
     return this.#rerror(tag, new NinepError("Input/output error", Errno.EIO));
   }

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { toNinepError } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { OpenFile, ReadRequest, WriteRequest } from "./file.ts";
 
@@ -62,7 +61,7 @@ export class ContentReads {
         else if (this.#waiting.delete(request)) request.answer(data);
       }
     } catch (error) {
-      if (this.#waiting.delete(request)) request.fail(toNinepError(error));
+      if (this.#waiting.delete(request)) request.fail(error);
     }
   }
 

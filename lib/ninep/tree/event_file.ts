@@ -9,7 +9,6 @@ import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
 import { refusal } from "../protocol/error.ts";
 import type { File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
 import type { Stat } from "../protocol/message.ts";
-import { toNinepError } from "../protocol/bus_error.ts";
 import { ContentReads } from "./content.ts";
 import { nanosecondsOf, pathOf, secondsOf, statOf } from "./stat.ts";
 
@@ -42,12 +41,8 @@ export function eventFile(catalog: Pick<EventCatalog, "read">, entry: CatalogEnt
     async open({ write, memory }) {
       if (write) throw refusal("permission");
       const file = new OpenEvent(stat, payload, memory);
-      try {
-        await file.load();
-        return file;
-      } catch (error) {
-        throw toNinepError(error);
-      }
+      await file.load();
+      return file;
     },
   };
 }

@@ -26,7 +26,7 @@ import type { Position } from "../../bus/position/position.ts";
 import { formatPublicError } from "../../bus/public_error.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import { MemoryBudget } from "../../internal/memory.ts";
-import { REFUSED, textIn, toNinepError } from "../protocol/bus_error.ts";
+import { REFUSED, textIn } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { FixedContent } from "./content.ts";
@@ -215,11 +215,7 @@ export class EventTree {
   }
 
   async #openIdentity(): Promise<OpenFile> {
-    try {
-      return new FixedContent(`${await this.#bus.identity()}\n`);
-    } catch (error) {
-      throw toNinepError(error);
-    }
+    return new FixedContent(`${await this.#bus.identity()}\n`);
   }
 
   #statsText(more: Readonly<Record<string, number>>): string {

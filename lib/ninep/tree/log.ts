@@ -11,7 +11,6 @@ import { canonicalTime } from "../../bus/event/parse_time.ts";
 import type { EventCatalog } from "../../bus/catalog.ts";
 import type { Directory } from "./file.ts";
 import type { Stat } from "../protocol/message.ts";
-import { toNinepError } from "../protocol/bus_error.ts";
 import { eventFile, eventStat } from "./event_file.ts";
 import { pathOf, secondsOf, statOf } from "./stat.ts";
 
@@ -35,12 +34,8 @@ export function logDirectory(catalog: EventCatalog, stat: Stat): Directory {
           : undefined;
       },
       async *list() {
-        try {
-          // There may be thousands, and the reader may wait for its turn between two.
-          for (const day of await catalog.days()) yield [dayStat(day)];
-        } catch (error) {
-          throw toNinepError(error);
-        }
+        // There may be thousands, and the reader may wait for its turn between two.
+        for (const day of await catalog.days()) yield [dayStat(day)];
       },
     },
   };
@@ -56,19 +51,11 @@ function dayDirectory(catalog: EventCatalog, day: string): Directory {
     stat: dayStat(day),
     entries: {
       async get(name) {
-        try {
-          const entry = await catalog.find(name);
-          return entry?.time.startsWith(day) ? eventFile(catalog, entry) : undefined;
-        } catch (error) {
-          throw toNinepError(error);
-        }
+        const entry = await catalog.find(name);
+        return entry?.time.startsWith(day) ? eventFile(catalog, entry) : undefined;
       },
       async *list() {
-        try {
-          for await (const entries of catalog.eventsOf(day)) yield entries.map(eventStat);
-        } catch (error) {
-          throw toNinepError(error);
-        }
+        for await (const entries of catalog.eventsOf(day)) yield entries.map(eventStat);
       },
     },
   };

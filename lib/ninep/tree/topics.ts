@@ -9,7 +9,6 @@ import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
 import { type BusEvent, type EventHead, isNewer } from "../../bus/event/event.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { encodeTopic } from "../../bus/event/topic.ts";
-import { toNinepError } from "../protocol/bus_error.ts";
 import { refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { eventFile, eventStat } from "./event_file.ts";
@@ -24,15 +23,8 @@ import type { SubscribedCatalog } from "./subscribed_catalog.ts";
  * @param stat the attributes of the directory
  */
 export function topicsDirectory(latest: LatestEvents, catalog: EventCatalog, stat: Stat): Directory {
-  const events = async () => {
-    try {
-      return await latest.get();
-    } catch (error) {
-      throw toNinepError(error);
-    }
-  };
   const lastOf = async (name: string) => {
-    const entry = (await events()).get(name);
+    const entry = (await latest.get()).get(name);
     if (entry === undefined) throw refusal("missing");
     return eventFile(catalog, entry);
   };
@@ -47,7 +39,7 @@ export function topicsDirectory(latest: LatestEvents, catalog: EventCatalog, sta
         };
       },
       async *list() {
-        for (const entry of (await events()).values()) yield [eventStat(entry)];
+        for (const entry of (await latest.get()).values()) yield [eventStat(entry)];
       },
     },
   };
