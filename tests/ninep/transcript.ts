@@ -23,7 +23,7 @@ import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
 import { connectTo } from "../../lib/ninep/address.ts";
 import { FrameReader } from "../../lib/ninep/protocol/frames.ts";
 import { listen } from "../../lib/ninep/server/listen.ts";
-import { decodeMessage, encodeMessage } from "../../lib/ninep/protocol/codec.ts";
+import { decodeMessage } from "../../lib/ninep/protocol/codec.ts";
 import {
   type Dialect,
   dialectFor,
@@ -40,6 +40,7 @@ import { formatMessage } from "../../lib/ninep/protocol/text.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
+import { encodeMessage } from "./encode_message.ts";
 
 /** A server of a bus at a new socket. */
 export interface Served extends AsyncDisposable {

@@ -352,7 +352,7 @@ Deno.test("the oldest incomplete line gives up its memory to a new one, and its 
   const how = openMode({ read: false });
   const open = () => new LinePublisher(bus, (payload) => ({ topic: "n", payload }), how, counters, memory);
   const write = (file: LinePublisher, text: string) =>
-    new Promise<void>((done, fail) => file.write({ offset: 0n, data: new TextEncoder().encode(text), done, fail }));
+    new Promise<void>((done, fail) => file.write({ data: new TextEncoder().encode(text), done, fail }));
   const refusal = { message: "too much has been written without a newline" };
   const [first, second] = [open(), open()];
   const half = "x".repeat(1000);
@@ -387,7 +387,7 @@ Deno.test("a client's event is published before the server has checked the lines
       new MemoryBudget(1500),
     );
   const write = (text: string) =>
-    new Promise<void>((done, fail) => open().write({ offset: 0n, data: new TextEncoder().encode(text), done, fail }));
+    new Promise<void>((done, fail) => open().write({ data: new TextEncoder().encode(text), done, fail }));
   const lines = 300_000;
   using _clock = steppedClock(0.01);
   const long = write("\n".repeat(lines));
@@ -421,7 +421,6 @@ Deno.test("no read returns an event of the old filter after the new one was writ
     for (let turn = 0; turn < turns; turn++) await undefined;
     const before = answers.length;
     stream.write({
-      offset: 0n,
       data: new TextEncoder().encode("new"),
       done() {},
       fail: (error) => answers.push(String(error)),

@@ -229,11 +229,6 @@ export class NinepClient implements AsyncDisposable {
     return this.#ended !== undefined;
   }
 
-  /** Resolves when the connection has closed. */
-  get closed(): Promise<void> {
-    return this.#reading ?? Promise.resolve();
-  }
-
   /** Closes the connection. Unanswered requests reject. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#end(undefined);

@@ -62,10 +62,10 @@ const fromUtf8 = new TextDecoder("utf-8", { ignoreBOM: true });
  *
  * @example
  * ```ts
- * import { decodeMessage, encodeMessage } from "./codec.ts";
+ * import { decodeMessage } from "./codec.ts";
  * import assert from "node:assert/strict";
  *
- * const frame = encodeMessage({ type: "Tclunk", tag: 1, fid: 7 }, "9P2000");
+ * const frame = Uint8Array.of(11, 0, 0, 0, 120, 1, 0, 7, 0, 0, 0);
  * assert.deepEqual(decodeMessage(frame, "9P2000"), { type: "Tclunk", tag: 1, fid: 7 });
  * ```
  */
@@ -82,20 +82,6 @@ export function decodeMessage(frame: Uint8Array, dialect: Dialect): Message {
   if (decoder.left > 0) throw new FrameError(`${decoder.left} bytes follow the fields of a ${layout.name}`);
   // The type of the message and the layout that decoded it come from the same table.
   return message as Message;
-}
-
-/**
- * Encodes one message.
- *
- * @param message the message
- * @param dialect the dialect of the connection
- * @returns the whole frame
- * @throws {RangeError} If a string or a list is longer than the protocol allows.
- */
-export function encodeMessage(message: Message, dialect: Dialect): Uint8Array {
-  const encoder = new Encoder(dialect);
-  encoder.add(message);
-  return encoder.take();
 }
 
 /**

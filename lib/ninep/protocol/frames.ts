@@ -8,32 +8,17 @@ import { Encoder } from "./codec.ts";
 import { FrameError, HEADER_BYTES, type Message } from "./message.ts";
 
 /** Splits a stream into frames. */
-export class FrameReader {
+export class FrameReader extends Input {
   /** Maximum bytes of a frame. */
   maxFrameBytes: number;
-  readonly #input: Input;
 
   /**
    * @param stream the connection to read
    * @param maxFrameBytes maximum bytes of a frame
    */
   constructor(stream: ByteStream, maxFrameBytes: number) {
-    this.#input = new Input(stream);
+    super(stream);
     this.maxFrameBytes = maxFrameBytes;
-  }
-
-  /** Number of bytes that have been read but not taken. */
-  get size(): number {
-    return this.#input.size;
-  }
-
-  /**
-   * Reads more bytes. This overwrites the frames taken before.
-   *
-   * @returns false if the stream has ended
-   */
-  fill(): Promise<boolean> {
-    return this.#input.fill();
   }
 
   /**
@@ -43,7 +28,7 @@ export class FrameReader {
    * @throws {FrameError} If its size is invalid.
    */
   take(): Uint8Array | undefined {
-    const { bytes } = this.#input;
+    const { bytes } = this;
     if (bytes.length < 4) return undefined;
     const size = (bytes[0] | bytes[1] << 8 | bytes[2] << 16 | bytes[3] << 24) >>> 0;
     if (size < HEADER_BYTES) throw new FrameError(`a frame says that it has ${size} bytes: it needs ${HEADER_BYTES}`);
@@ -53,7 +38,7 @@ export class FrameReader {
       throw new FrameError(`a frame says that it has ${size} bytes: ${this.maxFrameBytes} are allowed`);
     }
     if (bytes.length < size) return undefined;
-    this.#input.consume(size);
+    this.consume(size);
     return bytes.subarray(0, size);
   }
 }

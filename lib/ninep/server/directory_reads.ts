@@ -13,7 +13,7 @@ import { concatenated } from "../../internal/bytes.ts";
 import { encodeDirent, encodeStat } from "../protocol/codec.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import { direntOf } from "../protocol/linux.ts";
-import type { Directory, OpenFile, OpenMode, ReadRequest, WriteRequest } from "../tree/file.ts";
+import type { Directory, OpenFile, OpenMode, ReadRequest } from "../tree/file.ts";
 import type { MemoryOwner } from "../../internal/memory.ts";
 import type { Stat } from "../protocol/message.ts";
 
@@ -76,10 +76,6 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
   read(request: ReadRequest): void {
     this.#waiting.add(request);
     if (!this.#isAnswering) this.#answerAll();
-  }
-
-  write(request: WriteRequest): void {
-    request.fail(refusal("isDirectory"));
   }
 
   /** Drops a read. The next one may have the same offset. */

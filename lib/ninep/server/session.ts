@@ -495,7 +495,7 @@ export class Session implements Answers, MemoryOwner {
     this.#ask(call, () => opened.file.read(call));
   }
 
-  #writeFile({ tag, offset, data }: MessageOf<"Twrite">, { opened }: Fid): void {
+  #writeFile({ tag, data }: MessageOf<"Twrite">, { opened }: Fid): void {
     if (typeof opened !== "object") throw refusal("notOpen");
     if (!opened.how.write) throw refusal(opened.file instanceof DirectoryReads ? "isDirectory" : "notOpen");
     const answerWith = this.#calls.add(tag);
@@ -511,12 +511,11 @@ export class Session implements Answers, MemoryOwner {
       answerWith(answer);
     };
     const request: WriteRequest = {
-      offset,
       data,
       done: () => settle({ type: "Rwrite", tag, count: length }),
       fail: (error) => settle(this.errorFor(tag, error)),
     };
-    this.#ask(request, () => opened.file.write(request));
+    this.#ask(request, () => opened.file.write?.(request));
     // The request may have had thousands of filters.
     this.#options.held.add(opened.file.kilobytes ?? 0);
   }

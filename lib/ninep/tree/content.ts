@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { Errno, NinepError, refusal } from "../protocol/error.ts";
-import type { OpenFile, ReadRequest, WriteRequest } from "./file.ts";
+import { Errno, NinepError } from "../protocol/error.ts";
+import type { OpenFile, ReadRequest } from "./file.ts";
 
 /**
  * The content of a file that does not change while it is open: `stats`, `id` and `error`.
@@ -21,10 +21,6 @@ export class FixedContent implements OpenFile {
     const { offset, count } = request;
     const start = offset > this.#content.length ? this.#content.length : Number(offset);
     request.answer(this.#content.subarray(start, start + count));
-  }
-
-  write(request: WriteRequest): void {
-    request.fail(refusal("permission"));
   }
 
   /** Every read is answered at once. */

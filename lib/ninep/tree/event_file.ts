@@ -7,7 +7,7 @@ import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts
 import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
 import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
 import { refusal } from "../protocol/error.ts";
-import type { File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
+import type { File, OpenFile, ReadRequest } from "./file.ts";
 import type { Stat } from "../protocol/message.ts";
 import { ContentReads } from "./content.ts";
 import { nanosecondsOf, pathOf, secondsOf, statOf } from "./stat.ts";
@@ -97,10 +97,6 @@ class OpenEvent implements OpenFile, MemoryOwner {
       const start = offset > payload.length ? payload.length : Number(offset);
       return payload.subarray(start, start + count);
     });
-  }
-
-  write(request: WriteRequest): void {
-    request.fail(refusal("permission"));
   }
 
   flush(request: ReadRequest): void {

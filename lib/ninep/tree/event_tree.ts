@@ -47,6 +47,8 @@ export interface EventTreeOptions {
   readonly stats?: () => Readonly<Record<string, number>>;
 }
 
+type FileEntry = readonly [permissions: number, open: File["open"]];
+
 /** Makes a directory with these attributes. */
 type MakeDirectory = (stat: Stat) => Directory;
 
@@ -107,14 +109,20 @@ function terminated(record: Uint8Array): Uint8Array {
   return concatenated([record, NEWLINE]);
 }
 
+function readOnly(open: File["open"]): FileEntry {
+  return [0o444, (how) => {
+    if (how.write) throw refusal("permission");
+    return open(how);
+  }];
+}
+
 /** A bus as a directory of files for a {@linkcode NinepServer}. */
 export class EventTree {
   /** The directory. */
   readonly root: Directory & { readonly entries: FixedEntries };
   readonly #bus: Bus;
   /** Counts of subscriptions and events. */
-  readonly counters: Readonly<Counters>;
-  readonly #counters: Counters = { subscriptions: 0, published: 0, delivered: 0 };
+  readonly counters: Counters = { subscriptions: 0, published: 0, delivered: 0 };
   readonly #source: EventSource;
   readonly #latest: LatestEvents;
 
@@ -124,15 +132,13 @@ export class EventTree {
    */
   constructor(bus: Bus, options: EventTreeOptions = {}) {
     this.#bus = bus;
-    this.counters = this.#counters;
-    this.#source = { bus, counters: this.#counters };
-    const more = options.stats ?? (() => ({}));
+    this.#source = { bus, counters: this.counters };
     const begun = new MemoryBudget(MAX_BEGUN_BYTES);
     const stored = new SubscribedCatalog(bus);
     const catalog = bus.catalog ?? stored;
     this.#latest = new LatestEvents(bus, stored);
     const publisher = this.#wrapPublisher();
-    const files: Readonly<Record<FileName, readonly [permissions: number, open: File["open"]] | MakeDirectory>> = {
+    const files: Readonly<Record<FileName, FileEntry | MakeDirectory>> = {
       "event": [0o666, (how) => this.#openEvents(TEXT, how, "event is there to be read: publish into pub")],
       "event.json": [
         0o666,
@@ -140,27 +146,18 @@ export class EventTree {
       ],
       "pub": [0o222, (how) => {
         if (how.read) throw refusal("permission");
-        return new LinePublisher(publisher, parseTextLine, how, this.#counters, begun);
+        return new LinePublisher(publisher, parseTextLine, how, this.counters, begun);
       }],
       "pub.json": [0o666, (how) => {
         if (!how.write) throw refusal("permission");
-        return new LinePublisher(publisher, parseJsonLine, how, this.#counters, begun);
+        return new LinePublisher(publisher, parseJsonLine, how, this.counters, begun);
       }],
-      "stats": [0o444, (how) => {
-        if (how.write) throw refusal("permission");
-        return new FixedContent(this.#statsText(more()));
-      }],
-      "id": [0o444, (how) => {
-        if (how.write) throw refusal("permission");
-        return this.#openIdentity();
-      }],
+      "stats": readOnly(() => new FixedContent(this.#statsText(options.stats?.()))),
+      "id": readOnly(async () => new FixedContent(`${await bus.identity()}\n`)),
       "topics": (stat) => topicsDirectory(this.#latest, catalog, stat),
       "log": (stat) => logDirectory(catalog, stat),
       "work": (stat) => workDirectory(bus, stat),
-      "error": [0o444, ({ write, lastError }) => {
-        if (write) throw refusal("permission");
-        return new FixedContent(lastError ?? "");
-      }],
+      "error": readOnly(({ lastError }) => new FixedContent(lastError ?? "")),
     };
     const seconds = Math.floor(Date.now() / 1000);
     const entries = FILE_NAMES.map((name, i): [string, File | Directory] => {
@@ -214,12 +211,8 @@ export class EventTree {
     return EventStream.open(this.#source, format, how);
   }
 
-  async #openIdentity(): Promise<OpenFile> {
-    return new FixedContent(`${await this.#bus.identity()}\n`);
-  }
-
-  #statsText(more: Readonly<Record<string, number>>): string {
-    const { subscriptions, published, delivered } = this.#counters;
+  #statsText(more: Readonly<Record<string, number>> = {}): string {
+    const { subscriptions, published, delivered } = this.counters;
     const stats = { ...more, subscriptions, events_published: published, events_delivered: delivered };
     return Object.entries(stats).map(([name, value]) => `${name} ${value}\n`).join("");
   }

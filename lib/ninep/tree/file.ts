@@ -74,8 +74,8 @@ export interface OpenFile {
   readonly stat?: Stat;
   /** Answers a read. Called only if the file was opened for reading. */
   read(request: ReadRequest): void;
-  /** Answers a write. Called only if the file was opened for writing. */
-  write(request: WriteRequest): void;
+  /** Answers a write. Called only if the file was opened for writing, which a read-only file refuses. */
+  write?(request: WriteRequest): void;
   /** Drops an unanswered read, which the client has cancelled. */
   flush(request: ReadRequest): void;
   /**
@@ -107,8 +107,6 @@ export interface ReadRequest {
 
 /** A Twrite that waits for its answer. */
 export interface WriteRequest {
-  /** The offset that the client sent. */
-  readonly offset: bigint;
   /** The bytes to write, valid until the call returns. */
   readonly data: Uint8Array;
   /** Answers that all bytes have been written. */

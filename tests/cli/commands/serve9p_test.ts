@@ -1,10 +1,10 @@
 /** `ollie serve9p` and `ollie 9p` as a user runs them, and a 9P server as the BUS of `ollie pub` and `ollie sub`. */
 import assert from "node:assert/strict";
-import { encodeMessage } from "../../../lib/ninep/protocol/codec.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell, startServer } from "../../support/ollie.ts";
+import { encodeMessage } from "../../ninep/encode_message.ts";
 
 /** Begins a 9P conversation. The server closes a connection without one when it needs room. */
 async function saysVersion(connection: Deno.Conn): Promise<void> {

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { decodeMessage, decodeStats, encodeMessage, encodeStat } from "../../../lib/ninep/protocol/codec.ts";
+import { decodeMessage, decodeStats, encodeStat } from "../../../lib/ninep/protocol/codec.ts";
 import { type Dialect, FrameError, MESSAGES } from "../../../lib/ninep/protocol/message.ts";
 import { formatMessage } from "../../../lib/ninep/protocol/text.ts";
 import { anyMessage } from "../arbitrary.ts";
+import { encodeMessage } from "../encode_message.ts";
 
 const DIALECTS: readonly Dialect[] = ["9P2000", "9P2000.u", "9P2000.L"];
 

@@ -150,9 +150,7 @@ Deno.test("a job that was dropped for others is read again from where its client
   assert.equal(await read(first, 4, 7n), "n aa");
   assert.equal(await read(second, 4, 7n), "n bb");
   assert.equal(await read(first, 8000, 11n), `${"a".repeat(7998)}\n`);
-  await new Promise<void>((done, fail) =>
-    first.write({ offset: 0n, data: new TextEncoder().encode("done"), done, fail })
-  );
+  await new Promise<void>((done, fail) => first.write?.({ data: new TextEncoder().encode("done"), done, fail }));
   assert.equal((await bus.groups.jobs("g")).length, 1);
   await Promise.all([first, second].map((worker) => worker.close("clunk")));
   assert.equal(memory.bytes, 0);

@@ -4,7 +4,6 @@ import type { Published } from "../../../mod.ts";
 import { NinepBus } from "../../../lib/ninep/mod.ts";
 import { MemoryBudget } from "../../../lib/internal/memory.ts";
 import type { ByteStream } from "../../../lib/internal/network/input.ts";
-import { encodeMessage } from "../../../lib/ninep/protocol/codec.ts";
 import type { Message } from "../../../lib/ninep/protocol/message.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { Session } from "../../../lib/ninep/server/session.ts";
@@ -12,6 +11,7 @@ import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { until } from "../../support/deadline.ts";
 import { event, ScriptedBus } from "../../ninep/scripted.ts";
 import { Conversation, parseMessage, serve } from "../../ninep/transcript.ts";
+import { encodeMessage } from "../../ninep/encode_message.ts";
 
 /** A client that sends requests for as long as the server reads. Its socket accepts answers only if `takes` is true. */
 class Flood implements ByteStream {

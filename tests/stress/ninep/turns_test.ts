@@ -33,7 +33,7 @@ function read(file: Pick<OpenFile, "read">, count = 1000): Promise<Uint8Array> {
 async function subscribe(file: File, filter: string): Promise<OpenFile> {
   const fid = await file.open(how);
   const data = new TextEncoder().encode(filter);
-  await new Promise<void>((done, fail) => fid.write({ offset: 0n, data, done, fail }));
+  await new Promise<void>((done, fail) => fid.write?.({ data, done, fail }));
   await read(fid, 0);
   return fid;
 }

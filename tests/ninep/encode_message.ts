@@ -1,0 +1,9 @@
+import { Encoder } from "../../lib/ninep/protocol/codec.ts";
+import type { Dialect, Message } from "../../lib/ninep/protocol/message.ts";
+
+/** Encodes one message as a frame of its own. */
+export function encodeMessage(message: Message, dialect: Dialect): Uint8Array {
+  const encoder = new Encoder(dialect);
+  encoder.add(message);
+  return encoder.take();
+}
