@@ -17,10 +17,8 @@
 export { createHubHandler, type HubControls, type HubHandler } from "./handler.ts";
 export { type ServedHub, serveHub, type ServeHubOptions } from "./serve.ts";
 export type { Certificate } from "../internal/network/listener.ts";
-export { Tokens } from "../auth/tokens.ts";
-export { TokensError } from "../auth/tokens.ts";
-export type { TokenVerifier } from "../auth/access.ts";
-export { Access, type AccessOptions } from "../auth/access.ts";
+export { Tokens, TokensError } from "../auth/tokens.ts";
+export { Access, type AccessOptions, type TokenVerifier } from "../auth/access.ts";
 export { Hub } from "./hub.ts";
 export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions, HubTransport } from "./options.ts";
 export type { HubStats } from "./stats.ts";

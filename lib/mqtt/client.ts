@@ -63,38 +63,21 @@ export function webSocketApp(
   return app;
 }
 
-/** A connection whose first byte has been read. */
-class PeekedStream implements DuplexStream {
-  readonly #stream: DuplexStream;
-  #first: number | undefined;
-
-  constructor(stream: DuplexStream, first: number) {
-    this.#stream = stream;
-    this.#first = first;
-  }
-
-  get remoteAddr(): DuplexStream["remoteAddr"] {
-    return this.#stream.remoteAddr;
-  }
-
-  async read(into: Uint8Array): Promise<number | null> {
-    if (this.#first === undefined) return await this.#stream.read(into);
-    into[0] = this.#first;
-    this.#first = undefined;
-    return 1;
-  }
-
-  write(bytes: Uint8Array): Promise<number> {
-    return this.#stream.write(bytes);
-  }
-
-  closeWrite(): Promise<void> {
-    return this.#stream.closeWrite();
-  }
-
-  close(): void {
-    this.#stream.close();
-  }
+/** Returns a connection whose first byte has been read as one that still has it. */
+function unreadFirstByte(stream: DuplexStream, first: number): DuplexStream {
+  let isRead = false;
+  return {
+    remoteAddr: stream.remoteAddr,
+    read(into) {
+      if (isRead) return stream.read(into);
+      isRead = true;
+      into[0] = first;
+      return Promise.resolve(1);
+    },
+    write: (bytes) => stream.write(bytes),
+    closeWrite: () => stream.closeWrite(),
+    close: () => stream.close(),
+  };
 }
 
 /** A client. */
@@ -123,7 +106,7 @@ export class MqttClient implements FilterOwner {
     } catch {
       return this.close();
     }
-    const stream = new PeekedStream(this.#stream, first[0]);
+    const stream = unreadFirstByte(this.#stream, first[0]);
     if (first[0] >> 4 === CONNECT) return await this.#speakMqtt(stream);
     const { http, app } = this.#host;
     let speaking: Promise<void> | undefined;

@@ -13,8 +13,7 @@
  * @module
  */
 export { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "./serve.ts";
-export { Tokens } from "../auth/tokens.ts";
-export { TokensError } from "../auth/tokens.ts";
-export type { TokenVerifier } from "../auth/access.ts";
-export type { Access } from "../auth/access.ts";
+export { Tokens, TokensError } from "../auth/tokens.ts";
+export type { Served, ServeOptions } from "../serving/listening.ts";
+export type { Access, TokenVerifier } from "../auth/access.ts";
 export type { Certificate } from "../internal/network/listener.ts";

@@ -3,18 +3,23 @@
  *
  * @module
  */
-import type { TokenVerifier } from "../auth/access.ts";
 import { ClientAccess } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
 import { createDropLog, type DropLog, formatDrop } from "../internal/network/drop_log.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import { MemoryBudget } from "../internal/memory.ts";
-import { acceptAll, closeLongest, oncePerMinute } from "../internal/network/accept.ts";
+import { acceptAll, EVICTED, oncePerMinute } from "../internal/network/accept.ts";
 import { hostAndPort } from "../internal/network/address.ts";
 import { closeStream, type DuplexStream } from "../internal/network/input.ts";
-import { type Certificate, ServerListener } from "../internal/network/listener.ts";
+import { ServerListener } from "../internal/network/listener.ts";
 import { FilterQuota } from "../serving/filter_quota.ts";
-import { changeCertificate, originPolicyOf, startListening } from "../serving/listening.ts";
+import {
+  changeCertificate,
+  originPolicyOf,
+  type Served,
+  type ServeOptions,
+  startListening,
+} from "../serving/listening.ts";
 import { WsConnections } from "../serving/transports/ws.ts";
 import { capabilitiesOf } from "./capabilities.ts";
 import { MqttClient, type ProtocolHosts, webSocketApp } from "./client.ts";
@@ -24,82 +29,17 @@ import { MqttError, Reason } from "./protocol/reason.ts";
 import { Sessions } from "./sessions.ts";
 
 /** Options of {@linkcode serveMqtt}. */
-export interface ServeMqttOptions {
-  /**
-   * Where to listen: a host name or an IP address, an IPv6 one without brackets.
-   *
-   * @default {"127.0.0.1"}, which only this machine can reach
-   */
-  readonly hostname?: string;
-  /**
-   * The port. 0 stands for any free port.
-   *
-   * @default {1883}
-   */
-  readonly port?: number;
-  /** A certificate chain and its private key, both PEM. With them, the server speaks TLS. */
-  readonly tls?: Certificate;
-  /**
-   * The tokens of the clients that may connect. A client sends its token as the password. Without them, every client
-   * may do everything.
-   */
-  readonly tokens?: TokenVerifier;
-  /**
-   * Whether clients without a password may connect, too. A server that other machines can reach needs `tokens` or this.
-   *
-   * @default {false}
-   */
-  readonly anonymous?: boolean;
-  /** The origins whose pages may connect over WebSocket, such as `https://example.com`. */
-  readonly allowedOrigins?: readonly string[];
-  /**
-   * Maximum number of connections. A new one beyond that replaces the oldest that has not sent its CONNECT. If there is
-   * none, the server closes the new one. With TLS, the new one waits until another closes.
-   *
-   * @default {10_000}
-   */
-  readonly maxConnections?: number;
-  /**
-   * Maximum bytes of a packet.
-   *
-   * @default {1_048_576}
-   */
-  readonly maxMessageBytes?: number;
+export interface ServeMqttOptions extends ServeOptions {
   /**
    * Maximum number of topic filters of a client.
    *
    * @default {1_000}
    */
   readonly maxSubscriptions?: number;
-  /** Receives messages for the operator, such as that the server refuses connections. */
-  readonly log?: (message: string) => void;
-  /** Receives a sentence when the server refuses something that a client sends. */
-  readonly onReport?: (message: string) => void;
 }
 
 /** A server that {@linkcode serveMqtt} has started. */
-export interface ServedMqtt extends AsyncDisposable {
-  /**
-   * Where the server listens, such as `mqtt://127.0.0.1:1883`. It takes WebSockets there, too: `ws://127.0.0.1:1883`.
-   */
-  readonly url: string;
-  /**
-   * Replaces the tokens, if the server has some. Closes the connections of clients whose token is gone, or that may not
-   * keep a subscription.
-   *
-   * @param tokens the new ones
-   */
-  changeTokens(tokens: TokenVerifier): Promise<void>;
-  /**
-   * Replaces the certificate of a server that has one. Open connections stay. Deno needs `--unstable-net` for that.
-   *
-   * @param certificate for new connections
-   * @throws {BusError} If it cannot be used, or the server was started without one. The old one stays.
-   */
-  changeCertificate(certificate: Certificate): void;
-  /** Closes the connections. The bus stays open. */
-  close(): Promise<void>;
-}
+export type ServedMqtt = Served;
 
 /**
  * Maximum bytes of all incomplete packets together, and the number of packets of the maximum size that must fit.
@@ -198,7 +138,14 @@ export async function serveMqtt(bus: Bus, options: ServeMqttOptions = {}): Promi
     maxConnections,
     connections: () => clients.size,
     closing: () => listener.closing,
-    evict: () => closeLongest(waiting, clients),
+    evict() {
+      const [longest] = waiting;
+      if (longest === undefined) return false;
+      waiting.delete(longest);
+      clients.delete(longest);
+      longest.drop(EVICTED);
+      return true;
+    },
     serve,
     refuse: closeStream,
     log,

@@ -3,82 +3,23 @@
  *
  * @module
  */
-import type { TokenVerifier } from "../auth/access.ts";
 import type { Bus } from "../bus/bus.ts";
 import { hostAndPort } from "../internal/network/address.ts";
-import type { Certificate } from "../internal/network/listener.ts";
-import { changeCertificate, originPolicyOf, startListening } from "../serving/listening.ts";
+import {
+  changeCertificate,
+  originPolicyOf,
+  type Served,
+  type ServeOptions,
+  startListening,
+} from "../serving/listening.ts";
 import { serveOnWs } from "../serving/transports/ws.ts";
 import { NtfyServer } from "./server.ts";
 
 /** Options of {@linkcode serveNtfy}. */
-export interface ServeNtfyOptions {
-  /**
-   * Where to listen: a host name or an IP address, an IPv6 one without brackets.
-   *
-   * @default {"127.0.0.1"}, which only this machine can reach
-   */
-  readonly hostname?: string;
-  /**
-   * The port. 0 stands for any free port.
-   *
-   * @default {2586}
-   */
-  readonly port?: number;
-  /** A certificate chain and its private key, both PEM. With them, the server speaks TLS. */
-  readonly tls?: Certificate;
-  /**
-   * The tokens of the clients. A client sends its token as its password or as an access token. Without them, every
-   * client may do everything.
-   */
-  readonly tokens?: TokenVerifier;
-  /**
-   * Whether clients without a token may use the server, too. A server that other machines can reach needs `tokens` or
-   * this.
-   *
-   * @default {false}
-   */
-  readonly anonymous?: boolean;
-  /** The origins of other sites whose pages may use the server, such as `https://example.com`. */
-  readonly allowedOrigins?: readonly string[];
-  /**
-   * Maximum number of connections.
-   *
-   * @default {10_000}
-   */
-  readonly maxConnections?: number;
-  /**
-   * Maximum bytes of a message.
-   *
-   * @default {1_048_576}
-   */
-  readonly maxMessageBytes?: number;
-  /** Receives messages for the operator, such as that the server refuses connections. */
-  readonly log?: (message: string) => void;
-  /** Receives a sentence when the server refuses a request. */
-  readonly onReport?: (message: string) => void;
-}
+export type ServeNtfyOptions = ServeOptions;
 
 /** A server that {@linkcode serveNtfy} has started. */
-export interface ServedNtfy extends AsyncDisposable {
-  /** Where the server listens, such as `http://127.0.0.1:2586`. */
-  readonly url: string;
-  /**
-   * Replaces the tokens, if the server has some. Ends each stream that its client may not read any more.
-   *
-   * @param tokens the new ones
-   */
-  changeTokens(tokens: TokenVerifier): Promise<void>;
-  /**
-   * Replaces the certificate of a server that has one. Open connections stay. Deno needs `--unstable-net` for that.
-   *
-   * @param certificate for new connections
-   * @throws {BusError} If it cannot be used, or the server was started without one. The old one stays.
-   */
-  changeCertificate(certificate: Certificate): void;
-  /** Closes the connections. The bus stays open. */
-  close(): Promise<void>;
-}
+export type ServedNtfy = Served;
 
 /**
  * Serves a bus to ntfy clients, as `ollie ntfy` does: they publish and subscribe to its topics over HTTP.

@@ -10,17 +10,80 @@ import { BusError } from "../bus/errors.ts";
 import { hostAndPort, isLoopback } from "../internal/network/address.ts";
 import { reasonOf } from "../internal/errors.ts";
 import { ownCertificateProblem } from "../internal/network/certificates.ts";
-import type { Certificate } from "../internal/network/listener.ts";
+import type { Certificate, ListenOptions } from "../internal/network/listener.ts";
 
-/** The options of a server that decide which clients it lets in. */
-export interface Admission {
-  readonly hostname: string;
-  readonly port: number;
+/** Options of a server for MQTT or ntfy. */
+export interface ServeOptions {
+  /**
+   * Where to listen: a host name or an IP address, an IPv6 one without brackets.
+   *
+   * @default {"127.0.0.1"}, which only this machine can reach
+   */
+  readonly hostname?: string;
+  /**
+   * The port. 0 stands for any free port.
+   *
+   * @default 1883 for MQTT, 2586 for ntfy
+   */
+  readonly port?: number;
+  /** A certificate chain and its private key, both PEM. With them, the server speaks TLS. */
   readonly tls?: Certificate;
+  /**
+   * The tokens of the clients. A client sends its token as its password; one of ntfy may also send it as an access
+   * token. Without them, every client may do everything.
+   */
   readonly tokens?: TokenVerifier;
+  /**
+   * Whether clients without a token may use the server, too. A server that other machines can reach needs `tokens` or
+   * this.
+   *
+   * @default {false}
+   */
   readonly anonymous?: boolean;
+  /** The origins of other sites whose pages may use the server, such as `https://example.com`. */
   readonly allowedOrigins?: readonly string[];
+  /**
+   * Maximum number of connections. A new one beyond that replaces the one that has kept the server waiting longest,
+   * such as for its CONNECT. If there is none, the server closes the new one.
+   *
+   * @default {10_000}
+   */
+  readonly maxConnections?: number;
+  /**
+   * Maximum bytes of a message; for MQTT, of a packet.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxMessageBytes?: number;
+  /** Receives messages for the operator, such as that the server refuses connections. */
+  readonly log?: (message: string) => void;
+  /** Receives a sentence when the server refuses something that a client sends. */
+  readonly onReport?: (message: string) => void;
 }
+
+/** A server that listens. */
+export interface Served extends AsyncDisposable {
+  /** Where it listens, such as `http://127.0.0.1:2586` or `mqtt://127.0.0.1:1883`. MQTT takes WebSockets there, too. */
+  readonly url: string;
+  /**
+   * Replaces the tokens, if the server has some. Closes the connections of clients whose token is gone, or that may not
+   * keep a subscription.
+   *
+   * @param tokens the new ones
+   */
+  changeTokens(tokens: TokenVerifier): Promise<void>;
+  /**
+   * Replaces the certificate of a server that has one. Open connections stay. Deno needs `--unstable-net` for that.
+   *
+   * @param certificate for new connections
+   * @throws {BusError} If it cannot be used, or the server was started without one. The old one stays.
+   */
+  changeCertificate(certificate: Certificate): void;
+  /** Closes the connections. The bus stays open. */
+  close(): Promise<void>;
+}
+
+type Address = Pick<ListenOptions, "hostname" | "port">;
 
 /**
  * Returns the policy for the web pages that may use a server.
@@ -29,7 +92,7 @@ export interface Admission {
  * @param options of the server
  * @throws {BusError} If other machines could use the server without a token, and `anonymous` does not allow it.
  */
-export function originPolicyOf(served: string, options: Admission): OriginPolicy {
+export function originPolicyOf(served: string, options: ServeOptions & Address): OriginPolicy {
   const { hostname, port, tls, tokens, anonymous = false, allowedOrigins: allowed = [] } = options;
   const ownHost = hostAndPort(hostname, port);
   const loopback = isLoopback(hostname);
@@ -49,7 +112,7 @@ export function originPolicyOf(served: string, options: Admission): OriginPolicy
  * @param listen starts the server
  * @throws {BusError} If the server cannot listen there.
  */
-export function startListening<Options extends { readonly hostname: string; readonly port: number }, Server>(
+export function startListening<Options extends Address, Server>(
   options: Options,
   listen: (options: Options) => Server,
 ): Server {

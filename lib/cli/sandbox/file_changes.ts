@@ -7,16 +7,10 @@
 import { firstOf, type TokenVerifier } from "../../auth/access.ts";
 import { Tokens, TokensError } from "../../auth/tokens.ts";
 import { BusError } from "../../bus/errors.ts";
-import type { Certificate } from "../../internal/network/listener.ts";
 import { CommandError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
 import type { ServerFiles } from "./server_files.ts";
-
-/** An interface whose tokens and certificate can be replaced. */
-export interface ReloadableServer {
-  changeTokens(tokens: TokenVerifier): Promise<void>;
-  changeCertificate(certificate: Certificate): void;
-}
+import type { Served } from "../../serving/listening.ts";
 
 /** The files of a server, and the options for its tokens. */
 export interface TokenSettings {
@@ -37,7 +31,7 @@ export interface TokenSettings {
  * @param interfaces those of the server
  * @param settings its files
  */
-export function followChanges(who: string, interfaces: readonly ReloadableServer[], settings: TokenSettings): void {
+export function followChanges(who: string, interfaces: readonly Served[], settings: TokenSettings): void {
   let { tls } = settings.files;
   const attempt = async (use: () => void | Promise<void>, done: string) => {
     try {

@@ -20,10 +20,11 @@ import type { NinepServerOptions } from "../../ninep/server/server.ts";
 import { CommandError } from "../errors.ts";
 import type { TcpAddress } from "../options/network.ts";
 import { logLine, printError } from "../output/failure.ts";
-import { followChanges, readTokens, type ReloadableServer, type TokenSettings } from "./file_changes.ts";
+import { followChanges, readTokens, type TokenSettings } from "./file_changes.ts";
 import { describePortOwner } from "./port_owner.ts";
 import { LentStream } from "./stream_port.ts";
 import { serveSandboxed } from "./worker.ts";
+import type { Served } from "../../serving/listening.ts";
 
 /** An address of a server, and the protocol that it speaks there. */
 export type Listener =
@@ -88,7 +89,7 @@ async function keepsEvents(bus: Bus): Promise<boolean | undefined> {
 /** The interfaces of a server. Disposing of this stops those that have started. */
 class Interfaces implements AsyncDisposable {
   /** Those with tokens and a certificate. */
-  readonly reloadable: ReloadableServer[] = [];
+  readonly reloadable: Served[] = [];
   readonly #started: AsyncDisposable[] = [];
   readonly #who: string;
   readonly #bus: Bus;

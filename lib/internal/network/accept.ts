@@ -35,25 +35,6 @@ export interface Acceptor<Connection> {
 /** The reason for closing a connection to make room for another. */
 export const EVICTED = "there are too many connections, and this one had kept the server waiting longest";
 
-/**
- * Closes the connection that has kept a server waiting longest, for {@linkcode Acceptor.evict}.
- *
- * @param waiting the connections that the server waits for, the longest first
- * @param connections all connections
- * @returns whether there was such a connection
- */
-export function closeLongest<Connection extends { drop(reason: string): void }>(
-  waiting: Set<Connection>,
-  connections: Set<Connection>,
-): boolean {
-  const [longest] = waiting;
-  if (longest === undefined) return false;
-  waiting.delete(longest);
-  connections.delete(longest);
-  longest.drop(EVICTED);
-  return true;
-}
-
 /** Time until `accept` is retried after an error, in milliseconds. */
 const RETRY_MS = 100;
 
