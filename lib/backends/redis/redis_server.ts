@@ -7,7 +7,7 @@
 import { Buffer } from "node:buffer";
 import { once } from "node:events";
 import { BusError } from "../../bus/errors.ts";
-import { RETRY_MS, retryDelay, waitAtMost } from "../../internal/async/timers.ts";
+import { RETRY_MS, retryDelay, sleep } from "../../internal/async/timers.ts";
 import type { RedisAddress } from "./address.ts";
 import { ConnectionLostError, failureOf, isRefusal, suggestRemedy } from "./errors.ts";
 import type { Reply } from "./reply.ts";
@@ -41,8 +41,7 @@ export class RedisServer {
    * address.
    */
   #wasPrimary = false;
-  readonly #closed = Promise.withResolvers<void>();
-  #isClosed = false;
+  readonly #closed = new AbortController();
 
   /** @param topology finds the server */
   constructor(topology: Topology) {
@@ -98,7 +97,7 @@ export class RedisServer {
         const isLost = error instanceof ConnectionLostError || (this.#wasPrimary && isRefusal(error, /^READONLY/));
         if (error instanceof ConnectionLostError) this.#trouble = error;
         if (isLost && connection !== undefined) this.#drop(connection);
-        if (this.#isClosed || !isLost || !isWanted()) throw this.#failure(error);
+        if (this.#closed.signal.aborted || !isLost || !isWanted()) throw this.#failure(error);
       }
     }
   }
@@ -117,17 +116,16 @@ export class RedisServer {
 
   /** Closes the connection. */
   close(): void {
-    this.#isClosed = true;
-    this.#closed.resolve();
+    this.#closed.abort();
     this.#connecting?.then((connection) => connection.close(), () => {});
   }
 
   async #open(): Promise<RedisConnection> {
     try {
       if (this.#failures > 0) {
-        await waitAtMost(retryDelay(this.#failures - 1, RETRY_MS, MAX_RETRY_MS), this.#closed.promise);
+        await sleep(retryDelay(this.#failures - 1, RETRY_MS, MAX_RETRY_MS), this.#closed.signal);
       }
-      if (this.#isClosed) throw new ConnectionLostError("the bus was closed");
+      if (this.#closed.signal.aborted) throw new ConnectionLostError("the bus was closed");
       this.#connection = await RedisConnection.open(this.#topology);
       this.#openedAt = Date.now();
       this.#wasPrimary ||= this.#connection.route.isPrimary;
@@ -149,7 +147,7 @@ export class RedisServer {
 
   #failure(error: unknown): unknown {
     const { shown } = this.address;
-    if (this.#isClosed) return new BusError(`the bus at ${shown} was closed`, { cause: error });
+    if (this.#closed.signal.aborted) return new BusError(`the bus at ${shown} was closed`, { cause: error });
     if (!(error instanceof ConnectionLostError)) return error;
     return new BusError(`cannot connect to ${shown}: ${error.message}${suggestRemedy(error, this.address)}`, {
       cause: error,

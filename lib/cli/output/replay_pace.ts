@@ -5,6 +5,7 @@
  */
 import { MAX_TIMER_MS, millisecondsOf } from "../../bus/event/time.ts";
 import { UsageError } from "../errors.ts";
+import { sleep } from "../../internal/async/timers.ts";
 
 /** When to print each event. */
 export class ReplayPace {
@@ -54,13 +55,7 @@ export class ReplayPace {
    */
   async until(time: string, signal: AbortSignal): Promise<void> {
     for (let delay; !signal.aborted && (delay = this.delayBefore(time)) > 0;) {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      const timer = setTimeout(resolve, Math.min(delay, MAX_TIMER_MS));
-      const stop = () => resolve();
-      signal.addEventListener("abort", stop);
-      await promise;
-      clearTimeout(timer);
-      signal.removeEventListener("abort", stop);
+      await sleep(Math.min(delay, MAX_TIMER_MS), signal);
     }
   }
 }

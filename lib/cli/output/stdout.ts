@@ -6,6 +6,7 @@
 import { concatenated } from "../../internal/bytes.ts";
 import { reasonOf } from "../../internal/errors.ts";
 import { CommandError } from "../errors.ts";
+import { sleep } from "../../internal/async/timers.ts";
 
 /** Maximum bytes that are held back. */
 const HIGH_WATER_BYTES = 64 * 1024;
@@ -120,7 +121,7 @@ export async function writeAll(stream: Pick<typeof Deno.stdout, "write">, bytes:
       done += await stream.write(bytes.subarray(done));
     } catch (error) {
       if (!(error instanceof Deno.errors.WouldBlock)) throw error;
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      await sleep(RETRY_MS);
     }
   }
 }

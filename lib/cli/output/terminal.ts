@@ -7,6 +7,7 @@ import { inOneLine, printable } from "../../internal/text/printable.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { writeAllSync } from "../../internal/bytes.ts";
 import { logLine } from "./failure.ts";
+import { sleep } from "../../internal/async/timers.ts";
 
 /** The columns of a table by their headings. Numbers stand at the right of their column. */
 export type Columns = Readonly<Record<string, "text" | "number">>;
@@ -91,7 +92,7 @@ export async function watchText(read: () => Promise<string>): Promise<never> {
   for (;;) {
     text = await read();
     shown.changed();
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await sleep(LOOK_MS);
   }
 }
 

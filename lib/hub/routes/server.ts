@@ -35,6 +35,7 @@ import { GroupMetrics, metricsText } from "./metrics.ts";
 import { type PublishRequest, readPublishRequest } from "./publish.ts";
 import { type RequestContext, streamResponse } from "./stream.ts";
 import { WorkPaths } from "./work.ts";
+import { sleep } from "../../internal/async/timers.ts";
 
 /** Time between two steps of {@linkcode HubServer.drain}, in milliseconds. */
 const DRAIN_STEP_MS = 10;
@@ -163,7 +164,7 @@ export class HubServer {
       const due = closings.slice(closed, Math.ceil(share * closings.length));
       await Promise.all(due.map((close) => close()));
       closed += due.length;
-      await new Promise((resolve) => setTimeout(resolve, DRAIN_STEP_MS));
+      await sleep(DRAIN_STEP_MS);
     }
   }
 

@@ -5,6 +5,7 @@
  * @module
  */
 import { isOutOfFiles, reasonOf } from "../errors.ts";
+import { sleep } from "../async/timers.ts";
 
 /** The server that {@linkcode acceptAll} accepts connections for. */
 export interface Acceptor<Connection> {
@@ -74,12 +75,12 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
     try {
       if (refuse === undefined && !hasRoom()) {
         log("full", `${full()}: others wait until one closes`);
-        await pause();
+        await sleep(RETRY_MS);
         continue;
       }
       if (closing() >= MAX_CLOSING && connections() + closing() > found.max) {
         log("full", `there are ${found.max} connections, the maximum: others wait until one closes`);
-        await pause(CLOSING_MS);
+        await sleep(CLOSING_MS);
         continue;
       }
       const connection = await acceptor.accept();
@@ -106,13 +107,9 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
       } else {
         log("other", `cannot accept a connection: ${reasonOf(error)}`);
       }
-      await pause();
+      await sleep(RETRY_MS);
     }
   }
-}
-
-function pause(milliseconds = RETRY_MS): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
 /**

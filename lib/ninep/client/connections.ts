@@ -3,11 +3,10 @@
  *
  * @module
  */
-import { retryDelay } from "../../internal/async/timers.ts";
+import { retryDelay, sleep } from "../../internal/async/timers.ts";
 import { NinepClient, type RemoteFile } from "./client.ts";
 import { ConnectionLostError } from "../address.ts";
 import { NinepError, SERVER_ENDING } from "../protocol/error.ts";
-import type { Timer } from "../../bus/event/time.ts";
 
 /** A connection, with the open `pub.json` and the identity of the bus, once they are requested. */
 export interface NinepConnection {
@@ -93,7 +92,8 @@ export class Connections {
 
   async #connect(): Promise<NinepConnection> {
     for (;;) {
-      if (this.#isKnown) await this.#wait(this.#failedAt + retryDelay(this.#attempts++) - performance.now());
+      const delay = this.#isKnown ? this.#failedAt + retryDelay(this.#attempts++) - performance.now() : 0;
+      if (delay > 0) await sleep(delay, this.#signal);
       this.#signal.throwIfAborted();
       try {
         const client = await NinepClient.connect(this.#address, this.#signal);
@@ -107,19 +107,5 @@ export class Connections {
         throw error;
       }
     }
-  }
-
-  /** Waits, but no longer than until the signal is aborted. */
-  async #wait(milliseconds: number): Promise<void> {
-    if (milliseconds <= 0) return;
-    let timer: Timer | undefined;
-    let stop = () => {};
-    await new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, milliseconds);
-      stop = resolve;
-      this.#signal.addEventListener("abort", stop, { once: true });
-    });
-    clearTimeout(timer);
-    this.#signal.removeEventListener("abort", stop);
   }
 }

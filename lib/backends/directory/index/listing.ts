@@ -13,6 +13,7 @@ import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
 import { type EventIndex, findFutureKey, type Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 
 /** The same as {@linkcode SETTLED_MS}, on a file system that counts in ticks of the kernel. */
 const TICK_MS = 30;
@@ -74,7 +75,7 @@ export async function whenUnlocked(index: EventIndex, write: () => void, signal?
       if (seq !== stalled.seq) stalled = { seq, at: performance.now(), tries: 0 };
       // Count the tries, too. It may be this process that was stopped.
       if (++stalled.tries > 50 && performance.now() - stalled.at > STALL_MS) throw error;
-      await pause(Math.min(stalled.tries, 20));
+      await sleep(Math.min(stalled.tries, 20));
     }
   }
 }
@@ -105,7 +106,7 @@ export async function refresh(index: EventIndex, options: ListingOptions = {}): 
   };
   if (index.totals().events >= LARGE) {
     for (let waited = 0; waited < FOLLOWER_MS; waited += 2) {
-      await pause(2);
+      await sleep(2);
       options.signal?.throwIfAborted();
       if (isFollowed()) return;
     }
@@ -212,8 +213,4 @@ function estimateArrival(bus: string, name: string, earlier: string, future: str
   if (changed === undefined || changed > future) return "";
   // The end of that second may fall into the listing, which would leave out an event that was here before.
   return changed < earlier ? changed : earlier;
-}
-
-function pause(milliseconds: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }

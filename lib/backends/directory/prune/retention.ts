@@ -8,13 +8,13 @@
  */
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { messageOf } from "../../../internal/errors.ts";
-import type { Timer } from "../../../bus/event/time.ts";
 import { Follower } from "../follower.ts";
 import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
 import { SETTLED_MS } from "../layout.ts";
 import { isBus } from "../presence.ts";
 import { type KeptIndex, ORPHAN_MS, pruneKeys, pruneOnce, type RuleRun } from "./prune.ts";
 import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 
 /** By how much a directory may exceed a limit while the rate of events does not change, as a share of the limit. */
 const TOLERANCE = 1 / 20;
@@ -99,9 +99,8 @@ class DirectoryRetention implements Retention {
   readonly #log: (message: string) => void;
   readonly #stop = new AbortController();
   readonly #kept: KeptIndex = {};
-  /** The current run; it does not reject. */
-  #running: Promise<void>;
-  #timer: Timer | undefined;
+  /** Resolves after the last run; it does not reject. */
+  readonly #running: Promise<void>;
   /** Keeps the index up to date, if the rules have filters. */
   #follower: Follower | undefined;
   /** When each task may run next, on the clock of `performance.now()`. */
@@ -131,7 +130,6 @@ class DirectoryRetention implements Retention {
 
   async close(): Promise<void> {
     this.#stop.abort();
-    clearTimeout(this.#timer);
     this.#follower?.rest();
     await this.#running;
     await this.#follower?.close();
@@ -143,19 +141,21 @@ class DirectoryRetention implements Retention {
   }
 
   async #run(): Promise<void> {
-    let wait = MISSING_WAIT_MS;
-    try {
-      if (isBus(this.#bus)) wait = await this.#runDueTasks();
-      else this.#hasUnfinished = false;
-      if (this.#hasUnfinished) this.#logLine(`${this.#bus}: ${UNFINISHED_STAY}`);
-      else this.#complaint = undefined;
-    } catch (error) {
-      this.#logLine(messageOf(error));
-      wait = FAILURE_WAIT_MS;
-      this.#settled = undefined;
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      let wait = MISSING_WAIT_MS;
+      try {
+        if (isBus(this.#bus)) wait = await this.#runDueTasks();
+        else this.#hasUnfinished = false;
+        if (this.#hasUnfinished) this.#logLine(`${this.#bus}: ${UNFINISHED_STAY}`);
+        else this.#complaint = undefined;
+      } catch (error) {
+        this.#logLine(messageOf(error));
+        wait = FAILURE_WAIT_MS;
+        this.#settled = undefined;
+      }
+      await sleep(Math.max(MIN_WAIT_MS, wait), signal);
     }
-    if (this.#stop.signal.aborted) return;
-    this.#timer = setTimeout(() => this.#running = this.#run(), Math.max(MIN_WAIT_MS, wait));
   }
 
   /** Removes events, orphans and keys, each at its own pace. Returns the time until the next task, in milliseconds. */
