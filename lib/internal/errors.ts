@@ -14,6 +14,11 @@ export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
+/** Whether a thrown value is an error with one of these codes, such as `ENOENT`. */
+export function hasCode(thrown: unknown, ...codes: readonly string[]): boolean {
+  return thrown instanceof Error && "code" in thrown && codes.some((code) => code === thrown.code);
+}
+
 /**
  * Returns the codes and messages of a thrown value and of its causes, a line for each. `fetch` and libraries report the
  * reason of a failure only in a cause.

@@ -7,7 +7,7 @@
  * @module
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
-import { isDiskFull } from "./errors.ts";
+import { hasCode, isDiskFull, messageOf } from "./errors.ts";
 
 /**
  * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
@@ -15,7 +15,7 @@ import { isDiskFull } from "./errors.ts";
  * @see https://sqlite.org/rescode.html
  */
 function says(error: unknown, messages: RegExp): boolean {
-  return error instanceof Error && "code" in error && error.code === "ERR_SQLITE_ERROR" && messages.test(error.message);
+  return hasCode(error, "ERR_SQLITE_ERROR") && messages.test(messageOf(error));
 }
 
 /** Whether another process holds a lock that is needed. */

@@ -8,6 +8,7 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
+import { hasCode } from "../errors.ts";
 
 /** Maximum number of tries if a file is replaced while it is being opened. More replacements are an attack. */
 const MAX_TRIES = 100;
@@ -133,13 +134,8 @@ function kindOf({ isSymlink, isDirectory, isFifo, isSocket }: Deno.FileInfo): st
 
 /** Reads a file; returns `undefined` if it was replaced or truncated since the check. */
 function readOpened(path: string, looked: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
-  const file = openAs(path, looked, { read: true });
-  if (file === undefined) return undefined;
-  try {
-    return readWhole(looked.size, (bytes) => file.readSync(bytes));
-  } finally {
-    file.close();
-  }
+  using file = openAs(path, looked, { read: true });
+  return file && readWhole(looked.size, (bytes) => file.readSync(bytes));
 }
 
 /** Reads a number of bytes; returns `undefined` if there are fewer. */
@@ -157,27 +153,11 @@ function readWhole(size: number, read: (bytes: Uint8Array) => number | null): Ui
 let nodeFs: typeof NodeFs | undefined;
 
 function readWithoutWaiting(path: string, looked: Deno.FileInfo): Uint8Array<ArrayBuffer> | undefined {
-  const fs = nodeFs ??= globalThis.process.getBuiltinModule("node:fs");
-  const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
-  const file = opened(() => fs.openSync(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK));
-  if (file === undefined) return undefined;
   try {
-    const { ino, dev } = fs.fstatSync(file);
-    if (ino !== looked.ino || dev !== looked.dev) return undefined;
-    return readWhole(looked.size, (bytes) => fs.readSync(file, bytes));
-  } finally {
-    fs.closeSync(file);
-  }
-}
-
-/** Opens a file; returns `undefined` if it is missing or a link has replaced it. The next check reports that. */
-function opened(open: () => number): number | undefined {
-  try {
-    return open();
+    return useDescriptor(path, looked, (fs, file) => readWhole(looked.size, (bytes) => fs.readSync(file, bytes)));
   } catch (error) {
-    if (error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ELOOP")) {
-      return undefined;
-    }
+    // The file is missing, or a link has replaced it. The next check reports that.
+    if (hasCode(error, "ENOENT", "ELOOP")) return undefined;
     throw error;
   }
 }

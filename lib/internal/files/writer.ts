@@ -13,6 +13,7 @@ import { writeAllSync } from "../bytes.ts";
 import { awaitFiles } from "./await_files.ts";
 import { directoryOf, unlessMissing } from "./paths.ts";
 import { openPlain, useDescriptor } from "./plain_file.ts";
+import { hasCode } from "../errors.ts";
 
 const SET_GROUP = 0o2000;
 export const STICKY = 0o1000;
@@ -107,10 +108,6 @@ function unlessRefused(change: () => void): boolean {
     if (hasCode(error, "EPERM", "EACCES", "EINVAL", "ENOTSUP", "ENOSYS")) return false;
     throw error;
   }
-}
-
-function hasCode(error: unknown, ...codes: readonly unknown[]): boolean {
-  return error instanceof Error && "code" in error && codes.includes(error.code);
 }
 
 // Files.

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isOutOfFiles, reasonOf } from "../errors.ts";
+import { hasCode, isOutOfFiles, reasonOf } from "../errors.ts";
 import { sleep } from "../async/timers.ts";
 
 /** The server that {@linkcode acceptAll} accepts connections for. */
@@ -93,7 +93,7 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
       }
     } catch (error) {
       // With a pause here, clients that reset their connections would keep out the others.
-      if (isReset(error)) continue;
+      if (hasCode(error, "ENOTCONN", "ECONNRESET", "ECONNABORTED")) continue;
       if (isOutOfFiles(error)) {
         found = { max: Math.max(1, connections() + closing() - RESERVED_FILES), at: performance.now() };
         log(
@@ -143,10 +143,4 @@ export function oncePerMinute(log: (message: string) => void): (kind: string, me
     last.set(kind, now);
     log(message);
   };
-}
-
-/** Whether a client has reset its connection before the server accepted it. */
-function isReset(error: unknown): boolean {
-  const codes = ["ENOTCONN", "ECONNRESET", "ECONNABORTED"];
-  return error instanceof Error && "code" in error && codes.includes(String(error.code));
 }

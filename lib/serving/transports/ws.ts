@@ -8,7 +8,7 @@ import { Buffer } from "node:buffer";
 import { createServer, type IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { stackOf } from "../../internal/errors.ts";
+import { hasCode, stackOf } from "../../internal/errors.ts";
 import { MemoryBudget, SendBufferBudget } from "../../internal/memory.ts";
 import { acceptAll, EVICTED } from "../../internal/network/accept.ts";
 import { createDropLog, type DropLog } from "../../internal/network/drop_log.ts";
@@ -209,9 +209,7 @@ export class WsConnections {
     connection.on("drop", logDrop);
     connection.on("error", (error) => {
       // `node:http` destroys the connection of such a request without an answer.
-      if ("code" in error && error.code === "ERR_HTTP_REQUEST_TIMEOUT") {
-        logDrop("the client sent its request too slowly");
-      }
+      if (hasCode(error, "ERR_HTTP_REQUEST_TIMEOUT")) logDrop("the client sent its request too slowly");
     });
     this.#server.emit("connection", connection);
     if (this.#closing !== undefined) connection.destroy();

@@ -31,7 +31,7 @@ import { type Clock, formatTime, MAX_SKEW_MS, millisecondsOf, timeAt } from "../
 import { checkTopic } from "../../../bus/event/topic.ts";
 import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../../bus/recurrence.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
-import { reasonOf } from "../../../internal/errors.ts";
+import { hasCode, reasonOf } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSharedDirectory, readPlain } from "../../../internal/files/plain_file.ts";
 import {
@@ -42,7 +42,7 @@ import {
   storeFile,
   syncIfReadable,
   syncPath,
-  UNFINISHED,
+  temporaryPath,
 } from "../../../internal/files/writer.ts";
 import { checkPart, fewFilesIn, makePart } from "../layout.ts";
 
@@ -122,7 +122,7 @@ export class RecurringEvents {
   /** Stores an event with one rename. Returns `false` if another process has created its directory meanwhile. */
   async #store(id: string, line: string): Promise<boolean> {
     // The last rename changes the time of `recurring/`, which tells running processes to list it again.
-    const [file, directory] = [unfinishedName(), unfinishedName()];
+    const [file, directory] = [temporaryPath(EVENT), temporaryPath(id)];
     const path = (...names: string[]) => [this.#path, ...names].join("/");
     try {
       const permissions = inheritPermissions(checkPart(this.#later, "recurring"), "file");
@@ -138,7 +138,7 @@ export class RecurringEvents {
       Deno.renameSync(path(directory), path(id));
       return true;
     } catch (error) {
-      if (error instanceof Error && "code" in error && error.code === "ENOTEMPTY") return false;
+      if (hasCode(error, "ENOTEMPTY")) return false;
       throw error;
     } finally {
       for (const name of [file, directory]) discard(path(name));
@@ -183,7 +183,7 @@ export class RecurringEvents {
 
   /** Cancels an event, also an occurrence of it that has been claimed. Returns whether it was there. */
   async cancel(id: string): Promise<boolean> {
-    const cancelled = `${this.#path}/${unfinishedName()}`;
+    const cancelled = temporaryPath(`${this.#path}/${id}`);
     if (this.look() === undefined || !renamed(`${this.#path}/${id}`, cancelled)) return false;
     await syncPath(this.#path);
     discard(cancelled);
@@ -319,10 +319,6 @@ export class RecurringEvents {
 /** Returns a name that no other claim has. It begins with a time in milliseconds, by which claims sort. */
 function newClaim(milliseconds: number): string {
   return `${String(milliseconds).padStart(15, "0")}-${crypto.randomUUID()}`;
-}
-
-function unfinishedName(): string {
-  return `${UNFINISHED}${crypto.randomUUID()}`;
 }
 
 /** Renames a file. Returns `false` if it is missing, or its new directory is. */

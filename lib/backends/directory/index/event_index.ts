@@ -323,13 +323,8 @@ export class EventIndex {
 
   #file(name: string): Deno.FileInfo | undefined {
     if (!isEventName(name)) return undefined;
-    try {
-      const info = Deno.lstatSync(`${this.bus}/events/${name}`);
-      return info.isDirectory ? undefined : info;
-    } catch (error) {
-      if (error instanceof Deno.errors.NotFound) return undefined;
-      throw error;
-    }
+    const info = unlessMissing(() => Deno.lstatSync(`${this.bus}/events/${name}`));
+    return info?.isDirectory ? undefined : info;
   }
 
   #topicId(decoded: string): number {

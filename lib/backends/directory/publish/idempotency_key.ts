@@ -65,11 +65,11 @@ export class IdempotencyKey implements Disposable {
    */
   static async open(bus: string, deduplicationId: string, window: Window = "minutes"): Promise<IdempotencyKey> {
     const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(deduplicationId));
-    const digits = Array.from(new Uint8Array(hash, 0, 16), (byte) => byte.toString(16).padStart(2, "0"));
+    const name = new Uint8Array(hash, 0, 16).toHex();
     const { part } = WINDOWS[window];
     makePart(bus, part);
     const directory = `${bus}/${part}`;
-    return new IdempotencyKey(await openLockFile(`${directory}/${digits.join("")}`, LOCK_WAIT_MS), directory, window);
+    return new IdempotencyKey(await openLockFile(`${directory}/${name}`, LOCK_WAIT_MS), directory, window);
   }
 
   /**
