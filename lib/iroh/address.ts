@@ -53,5 +53,5 @@ export function parseIrohAddress(address: string): IrohAddress {
 export async function secretOf(key: Uint8Array): Promise<string> {
   const text = new TextEncoder().encode("ollie iroh address\n");
   const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", new Uint8Array([...text, ...key])));
-  return Array.from(digest, (byte) => byte.toString(16).padStart(2, "0")).join("").slice(0, SECRET_LENGTH);
+  return digest.toHex().slice(0, SECRET_LENGTH);
 }

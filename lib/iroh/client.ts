@@ -121,13 +121,14 @@ function optionsFor(address: IrohAddress, signal?: AbortSignal) {
  */
 async function openStream(address: IrohAddress, signal?: AbortSignal): Promise<DuplexStream> {
   const library = await loadIroh();
-  let release = () => {};
+  const held = new DisposableStack();
+  const release = () => held.dispose();
   try {
     const target = library.EndpointTicket.fromString(address.endpoint).endpointAddr();
     const relay = target.relayUrl() ?? undefined;
     const isOwnMachine = relay === undefined && target.directAddresses().every(isLocal);
     const shared = share(library, isOwnMachine, relay);
-    release = once(() => leave(shared));
+    held.defer(() => leave(shared));
     signal?.throwIfAborted();
     signal?.addEventListener("abort", release);
     const connection = await (await shared.endpoint).connect(target, [...PROTOCOL]);
@@ -182,13 +183,4 @@ function leave(shared: SharedEndpoint): void {
 /** Resolves once the endpoints that no connection uses have closed. After an unfinished handshake, that takes 3 s. */
 export function endpointsClosed(): Promise<void> {
   return closing;
-}
-
-function once(action: () => void): () => void {
-  let isDone = false;
-  return () => {
-    if (isDone) return;
-    isDone = true;
-    action();
-  };
 }

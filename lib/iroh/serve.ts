@@ -138,7 +138,8 @@ async function accept(incoming: Incoming, secret: string): Promise<IrohStream | 
   try {
     const stream = await connection.acceptBi();
     const shown = await stream.recv.readExact(SECRET_LENGTH);
-    if (isEqual(shown, utf8.encode(secret))) return new IrohStream(connection, stream);
+    const { timingSafeEqual } = globalThis.process.getBuiltinModule("node:crypto");
+    if (timingSafeEqual(Uint8Array.from(shown), utf8.encode(secret))) return new IrohStream(connection, stream);
   } catch {
     // The client has closed the stream, or was too late.
   } finally {
@@ -146,13 +147,6 @@ async function accept(incoming: Incoming, secret: string): Promise<IrohStream | 
   }
   refuse();
   return undefined;
-}
-
-/** Compares two byte strings of the same length, in a time that does not depend on where they differ. */
-function isEqual(one: ArrayLike<number>, other: ArrayLike<number>): boolean {
-  let difference = 0;
-  for (let at = 0; at < other.length; at++) difference |= one[at] ^ other[at];
-  return difference === 0;
 }
 
 /** The permissions of users other than the owner. */
@@ -171,8 +165,7 @@ const KEY = /^[\da-f]{64}\n?$/;
 async function readKeyFile(path: string): Promise<Uint8Array> {
   const key = crypto.getRandomValues(new Uint8Array(32));
   try {
-    const text = `${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}\n`;
-    await Deno.writeTextFile(path, text, { createNew: true, mode: 0o600 });
+    await Deno.writeTextFile(path, `${key.toHex()}\n`, { createNew: true, mode: 0o600 });
     return key;
   } catch (error) {
     if (!(error instanceof Deno.errors.AlreadyExists)) throw failure(path, reasonOf(error), error);
@@ -186,7 +179,7 @@ async function readKeyFile(path: string): Promise<Uint8Array> {
   }
   if ((mode & OTHERS) !== 0) throw failure(path, `other users may read it; make a new key, or chmod 600 ${path}`);
   if (!KEY.test(text)) throw failure(path, "it does not have 64 hexadecimal digits; name a new file");
-  return Uint8Array.from(text.trim().match(/../g) ?? [], (digits) => parseInt(digits, 16));
+  return Uint8Array.fromHex(text.trim());
 }
 
 function failure(path: string, reason: string, cause?: unknown): BusError {
