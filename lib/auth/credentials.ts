@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { unlessThrown } from "../internal/errors.ts";
 
 /** Prefix of a token offered as a subprotocol. A browser cannot send headers with a WebSocket. */
 export const TOKEN_PROTOCOL_PREFIX = "ollie.token.";
@@ -34,12 +35,8 @@ export function urlTokenOf({ url, headers }: Request): string | undefined {
   if (parameter !== undefined || headers.has("origin")) return parameter;
   const [, encoded] = /^Basic +(\S+) *$/i.exec(headers.get("authorization") ?? "") ?? [];
   if (encoded === undefined) return undefined;
-  try {
-    const [user, password] = atob(encoded).split(":");
-    return password || user;
-  } catch {
-    return undefined;
-  }
+  const [user, password] = unlessThrown(() => atob(encoded).split(":")) ?? [];
+  return password || user;
 }
 
 /** Reads the subprotocols that a request for a WebSocket offers. */

@@ -6,6 +6,7 @@
  * @module
  */
 import { HttpError } from "../internal/network/http_error.ts";
+import { unlessThrown } from "../internal/errors.ts";
 
 /** Begins a secret of Standard Webhooks. The key follows in base64. */
 export const STANDARD_PREFIX = "whsec_";
@@ -124,11 +125,7 @@ function checkTimestamp(headers: Headers, name: string, now: number): void {
 }
 
 function bytesOfBase64(text: string): Uint8Array<ArrayBuffer> | undefined {
-  try {
-    return Uint8Array.fromBase64(text);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => Uint8Array.fromBase64(text));
 }
 
 function refusal(reason: string): HttpError {

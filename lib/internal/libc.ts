@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { unlessThrown } from "./errors.ts";
 
 /**
  * The C library, which is loaded already. The system does not search the working directory for a name without a slash.
@@ -33,12 +34,8 @@ export const O_CLOEXEC = 0o2000000;
  */
 export function openLibc(): Deno.DynamicLibrary<typeof SYMBOLS> | undefined {
   if (Deno.build.os !== "linux" || Deno.permissions.querySync({ name: "ffi" }).state !== "granted") return undefined;
-  try {
-    return Deno.dlopen(LIBRARY, SYMBOLS);
-  } catch {
-    // The system has another C library.
-    return undefined;
-  }
+  // The system may have another C library.
+  return unlessThrown(() => Deno.dlopen(LIBRARY, SYMBOLS));
 }
 
 /** Encodes a text as UTF-8 with a NUL at its end. */

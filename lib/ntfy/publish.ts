@@ -17,6 +17,7 @@ import { fileNameOf, MARKDOWN, MAX_TEXT_BYTES, type Removal, REMOVAL_HEADER, SEQ
 import { booleanOf, type ParameterName, Parameters, type ParameterValues, parsePriority } from "./parameters.ts";
 import { Refusal } from "./refusal.ts";
 import { parseDelay } from "./time.ts";
+import { unlessThrown } from "../internal/errors.ts";
 
 /** An event that is to be published. */
 export interface NtfyEvent {
@@ -217,12 +218,7 @@ function stringOf(value: unknown): string {
 
 /** Returns the members of a JSON object by their names in lower case, since ntfy ignores the case. */
 function parseMembers(text: string): ReadonlyMap<string, unknown> {
-  let value: unknown;
-  try {
-    value = parsePlainJson(text);
-  } catch {
-    // The text is not JSON. Refuse it below, like JSON that is not an object.
-  }
+  const value = unlessThrown(() => parsePlainJson(text));
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw new Refusal("json", "the body is not a JSON object; to publish text, send it to /TOPIC");
   }

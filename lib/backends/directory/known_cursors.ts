@@ -13,6 +13,7 @@ import { unlessMissing } from "../../internal/files/paths.ts";
 import { readPlainText } from "../../internal/files/plain_file.ts";
 import { createFile, inheritPermissions, isGranted } from "../../internal/files/writer.ts";
 import { checkPart, fewFilesIn, makePart } from "./layout.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 
 /** Maximum bytes of a file: the length of the longest path that Linux takes. */
 const MAX_PATH_BYTES = 4096;
@@ -86,19 +87,11 @@ function filesIn(bus: string): string[] {
 
 /** Returns the path that is written in a file; `undefined` if there is none, or the file cannot be read. */
 function pathIn(file: string): string | undefined {
-  try {
-    const path = readPlainText(file, MAX_PATH_BYTES);
-    return path.startsWith("/") ? path : undefined;
-  } catch {
-    return undefined;
-  }
+  const path = unlessThrown(() => readPlainText(file, MAX_PATH_BYTES));
+  return path?.startsWith("/") ? path : undefined;
 }
 
 /** Returns when a file was last changed, in milliseconds since 1970; `undefined` if this process finds none. */
 function changeOf(path: string): number | undefined {
-  try {
-    return Deno.lstatSync(path).mtime?.getTime();
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => Deno.lstatSync(path).mtime?.getTime());
 }

@@ -10,6 +10,7 @@
  * @module
  */
 import { UNKNOWN_ZONE } from "../../bus/event/parse_time.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 
 const LOCAL_TIME = "/etc/localtime";
 const ZONES = "/usr/share/zoneinfo";
@@ -39,11 +40,7 @@ export function settleTimeZone(): void {
 /** Returns the bytes of a zone file, one character for each; `undefined` if it cannot be read. */
 function readZoneFile(path: string): string | undefined {
   if (Deno.permissions.querySync({ name: "read", path }).state !== "granted") return undefined;
-  try {
-    return String.fromCharCode(...Deno.readFileSync(path));
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => String.fromCharCode(...Deno.readFileSync(path)));
 }
 
 /** Whether the runtime's zone of a name has the offsets of a zone file. */
@@ -72,17 +69,9 @@ function nameOf(zone: string): string | undefined {
   const [, sign, hours] = /^[A-Z]{3,}([+-]?)(\d\d?)$/.exec(zone) ?? [];
   if (hours !== undefined) return `Etc/GMT${sign || "+"}${Number(hours)}`;
   // The runtime would read other rules, such as IST-5:30, as UTC, and BST as Bangladesh's time. `Temporal` refuses them.
-  try {
-    return Temporal.Now.zonedDateTimeISO(zone.replace(/^posix\//, "")).timeZoneId;
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => Temporal.Now.zonedDateTimeISO(zone.replace(/^posix\//, "")).timeZoneId);
 }
 
 function nameOfFile(path: string): string | undefined {
-  try {
-    return /\/zoneinfo\/(.+)$/.exec(Deno.realPathSync(path))?.[1];
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => /\/zoneinfo\/(.+)$/.exec(Deno.realPathSync(path))?.[1]);
 }

@@ -5,6 +5,7 @@
  */
 import { directoryOf, unlessMissing } from "./paths.ts";
 import { isSharedDirectory } from "./plain_file.ts";
+import { unlessThrown } from "../errors.ts";
 
 /** Linux refuses a path with more links than this. See path_resolution(7). */
 const MAX_LINKS = 40;
@@ -64,9 +65,5 @@ function targetOf(link: string): string {
 function ifReadable<T>(path: string, look: (path: string) => T): T | undefined {
   // Without this permission, Deno would ask the user for it.
   if (Deno.permissions.querySync({ name: "read", path }).state !== "granted") return undefined;
-  try {
-    return look(path);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => look(path));
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { unlessThrown } from "../errors.ts";
 
 /**
  * Returns the directory of a file.
@@ -42,9 +43,5 @@ export function resolveParents(path: string): string {
 
 /** Returns the absolute path of a file without links; the same text if that fails, which its next use reports. */
 export function resolvePath(path: string): string {
-  try {
-    return Deno.realPathSync(path);
-  } catch {
-    return path;
-  }
+  return unlessThrown(() => Deno.realPathSync(path)) ?? path;
 }

@@ -10,6 +10,7 @@ import { REPLY_TO } from "../../bus/request.ts";
 import { RETAIN_HEADER } from "../../bus/retained.ts";
 import type { Mqtt } from "./codec.ts";
 import { nameOfTopic, topicOfName } from "./topic.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 
 /** A message of a client: a PUBLISH, or its will. */
 export type Message = Pick<Mqtt.IPublishPacket, "topic" | "payload" | "properties"> & {
@@ -162,9 +163,5 @@ function propertiesOf(event: BusEvent): Message["properties"] {
 
 /** Decodes correlation data. Returns `undefined` if another program has written a header that is not base64. */
 function bytesOf(text: string): Buffer | undefined {
-  try {
-    return Buffer.from(Uint8Array.fromBase64(text));
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => Buffer.from(Uint8Array.fromBase64(text)));
 }

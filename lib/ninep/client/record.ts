@@ -8,9 +8,12 @@ import { BusEvent } from "../../bus/event/event.ts";
 import { isHeaders } from "../../bus/event/headers.ts";
 import { isVia } from "../../bus/identity.ts";
 import type { Position } from "../../bus/position/position.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 
 /** The members that each event has. */
 const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
+
+const utf8 = new TextDecoder();
 
 /** The optional members of a line of `event.json`. */
 interface OtherMembers {
@@ -34,12 +37,8 @@ export function recordOf<Key extends string>(
   keys: readonly Key[],
   address: string,
 ): Record<Key, string> & OtherMembers {
-  let record: Readonly<Record<string, unknown>> | null = null;
-  try {
-    record = JSON.parse(new TextDecoder().decode(line));
-  } catch {
-    // Text that is not JSON has no members.
-  }
+  // Text that is not JSON has no members.
+  const record: Readonly<Record<string, unknown>> | null = unlessThrown(() => JSON.parse(utf8.decode(line))) ?? null;
   const missing = keys.find((key) => typeof record?.[key] !== "string");
   if (missing !== undefined) {
     throw new BusError(`${address} sent a line without "${missing}": it is not a bus of Ollie`);

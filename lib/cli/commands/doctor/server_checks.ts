@@ -9,7 +9,7 @@ import { requestFailureReason } from "../../../hub/client/connect_error.ts";
 import { type HubResponse, requestTo } from "../../../hub/client/http_request.ts";
 import { awaitAnswer, isTimeout } from "../../../internal/network/answer_timeout.ts";
 import { VERSION } from "../../../internal/version.ts";
-import { messageOf } from "../../../internal/errors.ts";
+import { messageOf, unlessThrown } from "../../../internal/errors.ts";
 import { proxyFor } from "../../../internal/network/proxy.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
@@ -84,17 +84,13 @@ function explained(check: Finding["check"], error: string, otherwise: string): F
 }
 
 function parseAccess(text: string): HubAccess | undefined {
-  try {
-    const access: unknown = JSON.parse(text);
-    // Only a hub answers with this member.
-    if (typeof access !== "object" || access === null || !("subscribe" in access)) return undefined;
-    const members: Readonly<Record<string, unknown>> = { ...access };
-    const textOf = (name: string) => typeof members[name] === "string" ? members[name] : undefined;
-    const [name, version, time] = ["name", "version", "time"].map(textOf);
-    return version === undefined || time === undefined ? undefined : { name, version, time };
-  } catch {
-    return undefined;
-  }
+  const access: unknown = unlessThrown(() => JSON.parse(text));
+  // Only a hub answers with this member.
+  if (typeof access !== "object" || access === null || !("subscribe" in access)) return undefined;
+  const members: Readonly<Record<string, unknown>> = { ...access };
+  const textOf = (name: string) => typeof members[name] === "string" ? members[name] : undefined;
+  const [name, version, time] = ["name", "version", "time"].map(textOf);
+  return version === undefined || time === undefined ? undefined : { name, version, time };
 }
 
 /** Asks a bus for its identity, as each client does first. */
