@@ -214,12 +214,13 @@ export function parsePermissions(
       `${JSON.stringify(other)} is not a permission; write pub=FILTER, sub=FILTER, work=GROUP or link`,
     );
   }
-  return {
-    publish: filters("pub"),
-    subscribe: filters("sub"),
-    work: valuesOf("work", words).map(checkedGroup),
-    link: words.includes("link"),
-  };
+  try {
+    const [publish, subscribe, work] = [filters("pub"), filters("sub"), valuesOf("work", words)];
+    for (const group of work) if (group !== "*") checkGroupName(group);
+    return { publish, subscribe, work, link: words.includes("link") };
+  } catch (error) {
+    throw error instanceof FilterError || error instanceof BusError ? new TokensError(error.message) : error;
+  }
 }
 
 /** Returns the texts after `KIND=` in the words of a kind. */
@@ -231,21 +232,8 @@ function checkedFilter(kind: string, filter: string): string {
   if (filter.includes(",")) {
     throw new TokensError(`${JSON.stringify(`${kind}=${filter}`)} has a comma; write ${kind}= once for each filter`);
   }
-  try {
-    checkFilter(filter);
-    return filter;
-  } catch (error) {
-    throw error instanceof FilterError ? new TokensError(error.message) : error;
-  }
-}
-
-function checkedGroup(group: string): string {
-  try {
-    if (group !== "*") checkGroupName(group);
-    return group;
-  } catch (error) {
-    throw error instanceof BusError ? new TokensError(error.message) : error;
-  }
+  checkFilter(filter);
+  return filter;
 }
 
 /**

@@ -163,25 +163,20 @@ const KEY = /^[\da-f]{64}\n?$/;
  * @throws {BusError} If the file cannot be read or made, other users may read it, or it has something else.
  */
 async function readKeyFile(path: string): Promise<Uint8Array> {
-  const key = crypto.getRandomValues(new Uint8Array(32));
   try {
-    await Deno.writeTextFile(path, `${key.toHex()}\n`, { createNew: true, mode: 0o600 });
-    return key;
+    const key = crypto.getRandomValues(new Uint8Array(32));
+    try {
+      await Deno.writeTextFile(path, `${key.toHex()}\n`, { createNew: true, mode: 0o600 });
+      return key;
+    } catch (error) {
+      if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
+    }
+    const mode = (await Deno.stat(path)).mode ?? 0;
+    const text = await Deno.readTextFile(path);
+    if ((mode & OTHERS) !== 0) throw new Error(`other users may read it; make a new key, or chmod 600 ${path}`);
+    if (!KEY.test(text)) throw new Error("it does not have 64 hexadecimal digits; name a new file");
+    return Uint8Array.fromHex(text.trim());
   } catch (error) {
-    if (!(error instanceof Deno.errors.AlreadyExists)) throw failure(path, reasonOf(error), error);
+    throw new BusError(`cannot use the key file ${path}: ${reasonOf(error)}`, { cause: error });
   }
-  let text, mode;
-  try {
-    mode = (await Deno.stat(path)).mode ?? 0;
-    text = await Deno.readTextFile(path);
-  } catch (error) {
-    throw failure(path, reasonOf(error), error);
-  }
-  if ((mode & OTHERS) !== 0) throw failure(path, `other users may read it; make a new key, or chmod 600 ${path}`);
-  if (!KEY.test(text)) throw failure(path, "it does not have 64 hexadecimal digits; name a new file");
-  return Uint8Array.fromHex(text.trim());
-}
-
-function failure(path: string, reason: string, cause?: unknown): BusError {
-  return new BusError(`cannot use the key file ${path}: ${reason}`, { cause });
 }

@@ -9,13 +9,11 @@ import { checkMayPublish } from "../../auth/client_access.ts";
 import { tokenOf, urlTokenOf } from "../../auth/credentials.ts";
 import { deliveryIdOf, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
-import { RefusedEventError } from "../../bus/errors.ts";
 import type { EventHeaders } from "../../bus/event/event.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { parseDue } from "../../bus/event/parse_time.ts";
 import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
 import { checkTopic, TopicError } from "../../bus/event/topic.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
 import { type Recurrence, recurrenceOf, scheduleOf } from "../../bus/recurrence.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../serving/http_event.ts";
@@ -95,7 +93,7 @@ export async function readPublishRequest(
   if (recurrence !== undefined && (deliveryId ?? verified) !== undefined) {
     throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
   }
-  const accepted = acceptedHeaders(named, headers);
+  const accepted = checkedHeaders(named, headers);
   return { topic: named, payload, options: { headers: accepted, ...once, ...recurrence, due }, access };
 }
 
@@ -142,13 +140,9 @@ async function recurrenceIn({ searchParams }: URL, topic: string, due?: string):
   const cron = searchParams.get("cron") ?? undefined;
   // A zone such as Etc/GMT+5 has a plus, and none has a space.
   const timeZone = searchParams.get("tz")?.replace(" ", "+");
-  try {
-    const recurrence = recurrenceOf(topic, { cron, timeZone, due });
-    if (recurrence !== undefined) await scheduleOf(topic, recurrence);
-    return recurrence;
-  } catch (error) {
-    throw error instanceof RefusedEventError ? new HttpError(400, formatPublicError(error)) : error;
-  }
+  const recurrence = recurrenceOf(topic, { cron, timeZone, due });
+  if (recurrence !== undefined) await scheduleOf(topic, recurrence);
+  return recurrence;
 }
 
 function parsedCloudEvent(body: Uint8Array): CloudEventParts {
@@ -182,14 +176,4 @@ function topicOfType(type: string | undefined): string {
     throw new HttpError(400, `the type of this CloudEvent is not a topic; write /pub/TOPIC: ${error.message}`);
   }
   return topic;
-}
-
-function acceptedHeaders(topic: string, headers: EventHeaders): EventHeaders | undefined {
-  try {
-    return checkedHeaders(topic, headers);
-  } catch (error) {
-    // A wrong header is answered with 400. From a bus, the same error means that the event is too large: 413.
-    if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error));
-    throw error;
-  }
 }

@@ -10,7 +10,7 @@ import { loginResponse, protocolsOf, TOKEN_PROTOCOL_PREFIX, tokenOf } from "../.
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
 import { withPublisher } from "../../auth/publisher_header.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
+import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { timeAt } from "../../bus/event/time.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
@@ -36,6 +36,7 @@ import { type PublishRequest, readPublishRequest } from "./publish.ts";
 import { type RequestContext, streamResponse } from "./stream.ts";
 import { WorkPaths } from "./work.ts";
 import { sleep } from "../../internal/async/timers.ts";
+import { formatPublicError } from "../../bus/public_error.ts";
 
 /** Time between two steps of {@linkcode HubServer.drain}, in milliseconds. */
 const DRAIN_STEP_MS = 10;
@@ -252,6 +253,8 @@ export class HubServer {
       const accessNow = () => this.#access.ofPublisher(request);
       return await readPublishRequest(request, path, { ...this.#limits, accessNow });
     } catch (error) {
+      // A wrong header or cron expression is answered with 400. From a bus, the same error means too large: 413.
+      if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error));
       if (!(error instanceof HttpError) || (error.status !== 401 && error.status !== 403)) throw error;
       // Few senders of webhooks show the operator a response.
       this.#options.onRefused?.(error.message);
