@@ -24,11 +24,8 @@ export interface Acceptor<Connection> {
   readonly evict: () => boolean;
   /** Serves a connection. */
   readonly serve: (connection: Connection) => void;
-  /**
-   * Closes a connection that exceeds {@linkcode maxConnections}. Without this callback, such a connection waits in the
-   * kernel, where it costs no file descriptor.
-   */
-  readonly refuse?: (connection: Connection) => void;
+  /** Closes a connection that exceeds {@linkcode maxConnections}. */
+  readonly refuse: (connection: Connection) => void;
   /** Receives messages for the operator, as sentences. Each kind comes at most once a minute. */
   readonly log: (message: string) => void;
 }
@@ -70,14 +67,8 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
     if (performance.now() - found.at > MINUTE_MS) found = { max: maxConnections, at: -Infinity };
     return connections() < found.max || evict();
   };
-  const full = () => `there are ${connections()} connections, the maximum`;
   for (;;) {
     try {
-      if (refuse === undefined && !hasRoom()) {
-        log("full", `${full()}: others wait until one closes`);
-        await sleep(RETRY_MS);
-        continue;
-      }
       if (closing() >= MAX_CLOSING && connections() + closing() > found.max) {
         log("full", `there are ${found.max} connections, the maximum: others wait until one closes`);
         await sleep(CLOSING_MS);
@@ -85,11 +76,11 @@ export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Pro
       }
       const connection = await acceptor.accept();
       if (connection === undefined) return;
-      if (refuse === undefined || hasRoom()) {
+      if (hasRoom()) {
         acceptor.serve(connection);
       } else {
         refuse(connection);
-        log("full", `refused a connection: ${full()}`);
+        log("full", `refused a connection: there are ${connections()} connections, the maximum`);
       }
     } catch (error) {
       // With a pause here, clients that reset their connections would keep out the others.
