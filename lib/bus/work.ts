@@ -4,6 +4,7 @@
  * @module
  */
 import { BusError } from "./errors.ts";
+import type { EventHead } from "./event/event.ts";
 import type { Job, JobLease, JobStanding, LeaseAction } from "./job.ts";
 
 /** Maximum characters of a worker's name that a group keeps. */
@@ -204,7 +205,7 @@ export interface JobDetails extends JobStatus {
 }
 
 /** Compares two jobs for a list with the oldest event first. */
-export function compareJobs(one: JobStatus, other: JobStatus): number {
+export function compareJobs(one: EventHead, other: EventHead): number {
   return one.time < other.time || (one.time === other.time && one.id < other.id) ? -1 : 1;
 }
 

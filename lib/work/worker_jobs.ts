@@ -4,14 +4,12 @@
  * @module
  */
 import type { Job } from "../bus/job.ts";
-import type { Timer } from "../bus/event/time.ts";
 import type { Jobs } from "../bus/work.ts";
 
 /** Maximum time to give back the jobs of a worker that leaves, in milliseconds. Then it counts as vanished. */
 export const LEAVE_MS = 5000;
 
-/** Time for which a job waits for a call of `next()`, in milliseconds. */
-const AHEAD_MS = 10;
+const DONE = { done: true, value: undefined } as const;
 
 /** A call of `next()` that waits for a job. */
 interface Reader {
@@ -21,8 +19,8 @@ interface Reader {
 
 /** The methods of a group that {@linkcode WorkerJobs} needs. */
 export interface JobSource {
-  /** Resolves once the worker belongs to the group. */
-  readonly joined: Promise<void>;
+  /** Adds the worker to the group. It is called after the constructor has returned. */
+  join(): Promise<void>;
   /** Is called when the worker waits for one more job. */
   wanted(): void;
   /** Gives back the jobs of the worker and removes it from the group. */
@@ -35,10 +33,11 @@ export class WorkerJobs implements Jobs {
   readonly #source: JobSource;
   readonly #readers: Reader[] = [];
   readonly #cancelled = new AbortController();
+  /** Aborted when the worker has no jobs any more. */
+  readonly signal = this.#cancelled.signal;
   readonly #signal: AbortSignal | undefined;
-  readonly #abort = (): void => this.#cancel();
-  /** A job that came before the call of `next()` that takes it, and the timer that gives the job back. */
-  #ahead: { readonly job: Job; readonly timer: Timer } | undefined;
+  /** Cancels the worker. A failure to give back its jobs has no caller that could handle it. */
+  readonly #cancel = (): void => void this.return().catch(() => {});
   #failure: { readonly error: unknown } | undefined;
   #left: Promise<void> | undefined;
 
@@ -48,13 +47,13 @@ export class WorkerJobs implements Jobs {
    */
   constructor(source: JobSource, signal: AbortSignal | undefined) {
     this.#source = source;
-    this.ready = source.joined;
+    this.ready = Promise.resolve().then(() => source.join());
     // A failure reaches next(), too.
     this.ready.catch((error) => this.fail(error));
     this.#signal = signal;
     // The source is complete only after this turn.
-    if (signal?.aborted) queueMicrotask(this.#abort);
-    else signal?.addEventListener("abort", this.#abort, { once: true });
+    if (signal?.aborted) queueMicrotask(this.#cancel);
+    else signal?.addEventListener("abort", this.#cancel, { once: true });
   }
 
   /** Number of jobs that the worker waits for. */
@@ -62,27 +61,13 @@ export class WorkerJobs implements Jobs {
     return this.#readers.length;
   }
 
-  /** Aborted when the worker has no jobs any more. */
-  get signal(): AbortSignal {
-    return this.#cancelled.signal;
-  }
-
-  /** Hands a job to the first call that waits, or to the next one if that comes soon. */
+  /** Hands a job to the first call that waits. Without one, the job goes back. */
   deliver(job: Job): void {
     // The group gives back the jobs of a worker that leaves.
-    if (this.#left !== undefined) return;
+    if (this.signal.aborted) return;
     const reader = this.#readers.shift();
-    if (reader !== undefined) return reader.resolve({ done: false, value: job });
-    if (this.#ahead !== undefined) return this.#release(job);
-    const timer = setTimeout(() => {
-      this.#ahead = undefined;
-      this.#release(job);
-    }, AHEAD_MS);
-    this.#ahead = { job, timer };
-  }
-
-  #release(job: Job): void {
-    job.release().catch((error) => this.fail(error));
+    if (reader !== undefined) reader.resolve({ done: false, value: job });
+    else job.release().catch((error) => this.fail(error));
   }
 
   /** Ends the worker with an error. */
@@ -94,24 +79,13 @@ export class WorkerJobs implements Jobs {
     this.#cancel();
   }
 
-  /** Cancels the worker. A failure to give back its jobs has no caller that could handle it. */
-  #cancel(): void {
-    this.return().catch(() => {});
-  }
-
   next(): Promise<IteratorResult<Job, undefined>> {
     if (this.#failure !== undefined) {
       const { error } = this.#failure;
       this.#failure = undefined;
       return Promise.reject(error);
     }
-    if (this.#left !== undefined) return Promise.resolve({ done: true, value: undefined });
-    if (this.#ahead !== undefined) {
-      const { job, timer } = this.#ahead;
-      clearTimeout(timer);
-      this.#ahead = undefined;
-      return Promise.resolve({ done: false, value: job });
-    }
+    if (this.#left !== undefined) return Promise.resolve(DONE);
     return new Promise((resolve, reject) => {
       this.#readers.push({ resolve, reject });
       this.#source.wanted();
@@ -121,14 +95,12 @@ export class WorkerJobs implements Jobs {
   async return(): Promise<IteratorResult<Job, undefined>> {
     this.#left ??= this.#leave();
     await this.#left;
-    return { done: true, value: undefined };
+    return DONE;
   }
 
   async #leave(): Promise<void> {
-    this.#signal?.removeEventListener("abort", this.#abort);
-    for (let reader; (reader = this.#readers.shift()) !== undefined;) reader.resolve({ done: true, value: undefined });
-    clearTimeout(this.#ahead?.timer);
-    this.#ahead = undefined;
+    this.#signal?.removeEventListener("abort", this.#cancel);
+    for (const reader of this.#readers.splice(0)) reader.resolve(DONE);
     this.#cancelled.abort();
     await this.#source.leave();
   }

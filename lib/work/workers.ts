@@ -12,7 +12,7 @@ import { formatPublicError } from "../bus/public_error.ts";
 import { warn } from "../bus/subscription/subscription.ts";
 import type { Jobs, WorkOptions } from "../bus/work.ts";
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { waitAtMost } from "../internal/async/timers.ts";
+import { waitAtMost, Wakeup } from "../internal/async/timers.ts";
 import { isOutOfFiles, messageOf } from "../internal/errors.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { type JobRow, JobStore, type Member, type Refusal } from "./job_store.ts";
@@ -30,11 +30,10 @@ interface LocalGroup {
   /** In the order in which they get jobs. */
   readonly workers: Set<Worker>;
   readonly ended: AbortController;
-  isFollowing: boolean;
-  /** Whether the bus has reported no event since a worker found none. */
-  isIdle: boolean;
-  /** Runs until a job is due. */
-  timer?: Timer;
+  /** Notified when a worker may get a job. */
+  readonly wakeup: Wakeup;
+  /** The loop that takes their jobs. The first worker that has joined starts it. */
+  dispatching?: Promise<void>;
 }
 
 interface Worker {
@@ -44,7 +43,7 @@ interface Worker {
   readonly syncs: boolean;
   /** `undefined` until it has joined. */
   member?: Member;
-  /** Whether its `ready` has resolved. It gets no job before. */
+  /** Whether it has joined completely. It gets no job before. */
   isReady: boolean;
 }
 
@@ -57,16 +56,9 @@ interface Taken {
 
 /** A change that waits for the next transaction. */
 interface Change {
-  apply(store: JobStore): void;
-  resolve(): void;
+  /** Returns a function that reports the result, once the transaction is stored. */
+  apply(store: JobStore): () => void;
   reject(error: unknown): void;
-}
-
-/** The work of one transaction. */
-interface Batch {
-  readonly changes: Change[];
-  /** The groups whose workers wait for jobs. */
-  readonly groups: Set<LocalGroup>;
 }
 
 /** The resources that the first worker takes, and the last one releases. */
@@ -80,15 +72,13 @@ interface Resources {
 export class Workers {
   readonly #host: GroupHost;
   readonly #groups = new Map<string, LocalGroup>();
-  /** The groups that may get a job in the next transaction. */
-  readonly #groupsToDispatch = new Set<LocalGroup>();
   /** The jobs that the workers have, by number. */
   readonly #held = new Map<number, { readonly id: string; readonly worker: Worker; readonly stop: AbortController }>();
+  /** The changes that are not stored yet. While there are any, one loop runs transactions. */
   readonly #changes: Change[] = [];
   /** The workers that have not left completely. */
   readonly #present = new Set<Worker>();
   #resources: Promise<Resources> | undefined;
-  #isTransacting = false;
   #isRecovering = false;
   #hasWarned = false;
 
@@ -103,28 +93,17 @@ export class Workers {
    */
   work(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     const group = this.#groups.get(name) ??
-      { name, workers: new Set(), ended: new AbortController(), isFollowing: false, isIdle: false };
+      { name, workers: new Set(), ended: new AbortController(), wakeup: new Wakeup() };
     this.#groups.set(name, group);
-    const joined = Promise.resolve().then(() => this.#join(worker, filters, options));
-    const worker: Worker = {
-      group,
-      syncs: options.sync ?? true,
-      isReady: false,
-      jobs: new WorkerJobs({
-        joined,
-        wanted: () => this.#dispatchJobs(group),
-        leave: () => this.#leave(worker, joined),
-      }, options.signal),
-    };
+    const jobs = new WorkerJobs({
+      join: () => this.#join(worker, filters, options),
+      wanted: () => group.wakeup.notify(),
+      leave: () => this.#leave(worker),
+    }, options.signal);
+    const worker: Worker = { group, jobs, syncs: options.sync ?? true, isReady: false };
     group.workers.add(worker);
     this.#present.add(worker);
-    joined.then(() => {
-      worker.isReady = true;
-      this.#dispatchJobs(group);
-    }, () => {
-      // A failure reaches the calls of next().
-    });
-    return worker.jobs;
+    return jobs;
   }
 
   /** Cancels all workers. */
@@ -138,11 +117,13 @@ export class Workers {
       const { store, lock } = await (this.#resources ??= this.#acquire());
       if (store.findGroup(group.name) === undefined) await this.#host.update();
       worker.member = await this.#change(() => store.join(group.name, filters, options, lock.key));
-      await this.#sync(worker, store);
-      if (!group.isFollowing && !group.ended.signal.aborted) this.#follow(group, store);
+      if (worker.syncs) await store.database.sync?.();
+      if (!group.ended.signal.aborted) group.dispatching ??= this.#follow(group, store);
       await this.#host.update();
+      worker.isReady = true;
+      group.wakeup.notify();
     } catch (error) {
-      throw toGroupError(this.#host, error);
+      this.#rethrow(error);
     }
   }
 
@@ -152,24 +133,20 @@ export class Workers {
     return { store, lock, timer: setInterval(() => this.#poll(store, lock), POLL_INTERVAL_MS) };
   }
 
-  #follow(group: LocalGroup, store: JobStore): void {
-    group.isFollowing = true;
-    this.#host.follow(store.group(group.name), {
-      arrived: () => {
-        group.isIdle = false;
-        this.#dispatchJobs(group);
-      },
-      failed: (error) => this.#fail(group.workers, error),
-    }, group.ended.signal);
+  /** Follows the events of a group, and dispatches its jobs. */
+  #follow(group: LocalGroup, store: JobStore): Promise<void> {
+    const failed = (error: unknown) => this.#fail(group.workers, error);
+    this.#host.follow(store.group(group.name), { arrived: () => group.wakeup.notify(), failed }, group.ended.signal);
+    return this.#dispatchJobs(group, store);
   }
 
-  async #leave(worker: Worker, joined: Promise<void>): Promise<void> {
+  async #leave(worker: Worker): Promise<void> {
     const { group } = worker;
     group.workers.delete(worker);
     if (group.workers.size === 0) {
       this.#groups.delete(group.name);
       group.ended.abort();
-      clearTimeout(group.timer);
+      group.wakeup.notify();
     }
     for (const [number, held] of this.#held) {
       if (held.worker !== worker) continue;
@@ -178,7 +155,7 @@ export class Workers {
     }
     try {
       // A failure to join has reached the worker.
-      await waitAtMost(LEAVE_MS, joined.catch(() => {}).then(() => this.#giveBack(worker)));
+      await waitAtMost(LEAVE_MS, worker.jobs.ready.catch(() => {}).then(() => this.#giveBack(worker)));
     } finally {
       this.#present.delete(worker);
       if (this.#present.size === 0) await this.#releaseResources();
@@ -188,10 +165,10 @@ export class Workers {
   async #giveBack({ group: { name }, member }: Worker): Promise<void> {
     const resources = await this.#resources?.catch(() => {});
     if (member === undefined || resources === undefined) return;
-    await this.#change((store) => store.leave(name, member, { type: "release", reason: "the worker left" }));
+    const release = { type: "release", reason: "the worker left" } as const;
+    await this.#change((store) => store.leave(name, member, release)).catch(this.#rethrow);
     await this.#announce(resources.store);
-    const others = this.#groups.get(name);
-    if (others !== undefined) this.#dispatchJobs(others);
+    this.#groups.get(name)?.wakeup.notify();
   }
 
   /** Releases the lock. If a worker could not give back its jobs, others get them, as if its process had vanished. */
@@ -209,6 +186,10 @@ export class Workers {
     for (const { jobs } of workers) jobs.fail(toGroupError(this.#host, error));
   }
 
+  readonly #rethrow = (error: unknown): never => {
+    throw toGroupError(this.#host, error);
+  };
+
   // The changes of other processes.
 
   #poll(store: JobStore, lock: ProcessLock): void {
@@ -222,9 +203,7 @@ export class Workers {
         const held = this.#held.get(number);
         held?.stop.abort(new JobCancelledError(held.id));
       }
-      for (const group of this.#groups.values()) {
-        if (!group.isIdle || seen?.ready.has(group.name)) this.#dispatchJobs(group);
-      }
+      for (const name of seen?.ready ?? []) this.#groups.get(name)?.wakeup.notify();
       if (seen !== undefined && !this.#isRecovering) this.#recover(store);
     } catch (error) {
       this.#fail(this.#present, error);
@@ -256,110 +235,62 @@ export class Workers {
 
   // Transactions.
 
-  /** Takes jobs for those workers of a group that wait. */
-  #dispatchJobs(group: LocalGroup): void {
-    if (!group.workers.values().some(({ isReady, jobs }) => isReady && jobs.wanted > 0)) return;
-    this.#groupsToDispatch.add(group);
-    if (!this.#isTransacting) this.#runTransactions();
-  }
-
-  /** Changes the groups in the next transaction. `apply` may throw a `BusError` before it has changed anything. */
+  /** Changes the groups in the next transaction. `apply` may refuse with a `BusError` before it has changed anything. */
   #change<Result>(apply: (store: JobStore) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
-      let result: Result;
-      this.#changes.push({ apply: (store) => void (result = apply(store)), resolve: () => resolve(result), reject });
-      if (!this.#isTransacting) this.#runTransactions();
+      const applyOrRefuse = (store: JobStore) => {
+        try {
+          const result = apply(store);
+          return () => resolve(result);
+        } catch (error) {
+          // An error of the system has a cause, and must undo the transaction.
+          if (!(error instanceof BusError) || error.cause !== undefined) throw error;
+          return () => reject(error);
+        }
+      };
+      if (this.#changes.push({ apply: applyOrRefuse, reject }) === 1) this.#runTransactions();
     });
-  }
-
-  /** Waits for the disk, unless the worker has opted out. Later transactions share the next sync. */
-  async #sync({ syncs }: Worker, { database }: JobStore): Promise<void> {
-    try {
-      if (syncs) await database.sync?.();
-    } catch (error) {
-      throw toGroupError(this.#host, error);
-    }
   }
 
   async #runTransactions(): Promise<void> {
-    this.#isTransacting = true;
-    while (this.#changes.length > 0 || this.#groupsToDispatch.size > 0) {
+    while (this.#changes.length > 0) {
       if (isTurnOver()) await yieldToEventLoop();
-      const batch: Batch = { changes: [], groups: new Set() };
       try {
-        const resources = await this.#resources;
-        if (resources === undefined) {
-          throw new BusError(`cannot change a job of ${this.#host.name}: its worker has left`);
-        }
-        await this.#transact(resources.store, batch);
+        const { store } = await this.#resources ?? {};
+        if (store === undefined) throw new BusError(`cannot change a job of ${this.#host.name}: its worker has left`);
+        // Changes that have come while the transaction waited for the lock share it.
+        const reports = await store.write(() => this.#changes.map(({ apply }) => apply(store)));
+        this.#changes.splice(0, reports.length);
+        for (const report of reports) report();
       } catch (error) {
-        this.#fillBatch(batch);
-        for (const change of batch.changes) change.reject(toGroupError(this.#host, error));
-        for (const group of batch.groups) this.#fail(group.workers, error);
+        for (const { reject } of this.#changes.splice(0)) reject(error);
       }
     }
-    this.#isTransacting = false;
-  }
-
-  /** Moves the work that waits into a batch. */
-  #fillBatch({ changes, groups }: Batch): void {
-    changes.push(...this.#changes.splice(0));
-    for (const group of this.#groupsToDispatch) groups.add(group);
-    this.#groupsToDispatch.clear();
-  }
-
-  /** Applies the changes, then takes jobs. */
-  async #transact(store: JobStore, batch: Batch): Promise<void> {
-    const { changes, groups } = batch;
-    const { refused, taken } = await store.write(() => {
-      // Work that has come while the transaction waited for the lock shares it.
-      this.#fillBatch(batch);
-      const refused = new Map<Change, BusError>();
-      for (const change of changes) {
-        try {
-          change.apply(store);
-        } catch (error) {
-          if (!(error instanceof BusError)) throw error;
-          refused.set(change, error);
-        }
-      }
-      const taken: Taken[] = [];
-      for (const group of groups) this.#scheduleDispatch(group, this.#take(store, group, taken));
-      return { refused, taken };
-    });
-    for (const change of changes) {
-      if (refused.has(change)) change.reject(refused.get(change));
-      else change.resolve();
-    }
-    for (const job of taken) {
-      // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
-      if (isTurnOver()) await yieldToEventLoop();
-      this.#deliver(job, store);
-    }
-  }
-
-  /** Takes jobs for a group. Returns why there are too few, if that is so. */
-  #take(store: JobStore, { name, workers }: LocalGroup, taken: Taken[]): Refusal | undefined {
-    for (const worker of workers) {
-      const { member, jobs, isReady } = worker;
-      if (!isReady || member === undefined) continue;
-      for (let wanted = jobs.wanted; wanted > 0; wanted--) {
-        const row = store.take(name, member);
-        if (typeof row !== "object") return row;
-        taken.push({ worker, member, row });
-      }
-    }
-  }
-
-  #scheduleDispatch(group: LocalGroup, refusal: Refusal | undefined): void {
-    group.isIdle = refusal === "empty";
-    clearTimeout(group.timer);
-    const wait = typeof refusal === "number" ? refusal - Date.now() : Infinity;
-    if (wait <= 0) this.#groupsToDispatch.add(group);
-    else if (wait < POLL_INTERVAL_MS) group.timer = setTimeout(() => this.#dispatchJobs(group), wait);
   }
 
   // Jobs.
+
+  /** Takes jobs for those workers of a group that wait, until the last one has left. */
+  async #dispatchJobs(group: LocalGroup, store: JobStore): Promise<void> {
+    while (!group.ended.signal.aborted) {
+      let waitMs = Infinity;
+      try {
+        if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.wanted > 0)) {
+          const { taken, refusal } = await this.#change(() => takeJobs(store, group));
+          for (const job of taken) {
+            // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
+            if (isTurnOver()) await yieldToEventLoop();
+            this.#deliver(job, store);
+          }
+          if (typeof refusal === "number") waitMs = Math.min(refusal - Date.now(), POLL_INTERVAL_MS);
+        }
+      } catch (error) {
+        this.#fail(group.workers, error);
+        waitMs = POLL_INTERVAL_MS;
+      }
+      if (waitMs > 0) await group.wakeup.wait(waitMs);
+    }
+  }
 
   #deliver({ worker, member, row }: Taken, store: JobStore): void {
     const { group, jobs } = worker;
@@ -370,10 +301,10 @@ export class Workers {
       if (answer.type === "release" && group.workers.delete(worker)) group.workers.add(worker);
       const recorded = this.#change((store) => store.answer(row, answer, member.options));
       // The end of a job may let another one begin.
-      this.#dispatchJobs(group);
-      await recorded;
+      group.wakeup.notify();
+      await recorded.catch(this.#rethrow);
       if (this.#held.get(row.number) === held) this.#held.delete(row.number);
-      await this.#sync(worker, store);
+      if (worker.syncs) await store.database.sync?.().catch(this.#rethrow);
     };
     const held = { id: row.id, worker, stop: new AbortController() };
     this.#held.set(row.number, held);
@@ -405,4 +336,19 @@ export class Workers {
       return isOutOfFiles(error) ? { type: "release", delayMs: RETRY_MS, reason } : { type: "fail", reason };
     }
   }
+}
+
+/** Takes a job for each call of `next()` that waits. `refusal` is the reason if there are too few. */
+function takeJobs(store: JobStore, { name, workers }: LocalGroup): { taken: Taken[]; refusal?: Refusal } {
+  const taken: Taken[] = [];
+  for (const worker of workers) {
+    const { member, jobs, isReady } = worker;
+    if (!isReady || member === undefined) continue;
+    for (let wanted = jobs.wanted; wanted > 0; wanted--) {
+      const row = store.take(name, member);
+      if (typeof row !== "object") return { taken, refusal: row };
+      taken.push({ worker, member, row });
+    }
+  }
+  return { taken };
 }

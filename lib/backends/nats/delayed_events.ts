@@ -2,6 +2,14 @@
  * The delayed events of a bus on NATS: messages in a separate stream, until they are due. The subject of a message has
  * the id of the delayed event and the subject of the event.
  *
+ * To publish an event, a process first claims it: it replaces the message by one that also names the last event of the
+ * bus. The server accepts this only if no other process has changed the message. So an event is either cancelled or
+ * claimed, and one process claims it. Then the process publishes the event, and removes the message.
+ *
+ * If the process is killed in between, another process finds the claimed event. It searches the bus for it, after the
+ * event that the claim names. The stream also recognizes the event's message id, should two processes publish it at the
+ * same time.
+ *
  * A server from 2.12 on can publish a message later without a client. Older servers need this module.
  *
  * @module
@@ -11,24 +19,27 @@ import { type DelayedEvents, newDelayedId, parseDueTime } from "../../bus/delaye
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import type { EventHead } from "../../bus/event/event.ts";
 import { formatTime, millisecondsOf, systemClock } from "../../bus/event/time.ts";
-import { DueTimer } from "./due_timer.ts";
+import { Wakeup } from "../../internal/async/timers.ts";
 import { isForbidden, jetStreamReason } from "./error_reason.ts";
-import {
-  asHeaders,
-  EXPECTED,
-  type HeaderLine,
-  headersOfStored,
-  MESSAGE_ID,
-  readHeaders,
-  repeatableMessageId,
-  valueOf,
-} from "./headers.ts";
+import { EXPECTED, headersOfStored, MESSAGE_ID, readHeaders, repeatableMessageId, valueOf } from "./headers.ts";
 import { JetStreamApiError, type StoredMsg } from "./library.ts";
 import { PATIENCE_MS } from "./publisher.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";
-import { SideStream } from "./stream/side_stream.ts";
+import { replaceMessage, SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectOf, topicOfSubject } from "./subject.ts";
+
+/** Time between two polls, in milliseconds. Other processes may add earlier events. */
+const POLL_INTERVAL_MS = 1000;
+
+/** Number of events that are published at the same time. */
+const EVENTS = 64;
+
+/** The header of a claimed event: the last event of the bus before it was claimed. */
+const AFTER = "Ollie-After";
+
+/** Matches JetStream's errors for a missing message. The text depends on the place where the message was. */
+const MISSING = /^(no message|sequence \d+ not) found/;
 
 /** A delayed event, and the subject of its message. */
 type DelayedEvent = EventHead & { readonly subject: string };
@@ -37,8 +48,10 @@ type DelayedEvent = EventHead & { readonly subject: string };
 export class NatsDelayedEvents implements DelayedEvents {
   readonly #bus: Stream;
   readonly #side: SideStream;
-  readonly #due: DuePublisher;
-  readonly #timer = new DueTimer(() => this.#publishOnTime());
+  readonly #publisher: NatsRetainedEvents;
+  readonly #wakeup = new Wakeup();
+  readonly #polling: Promise<void>;
+  #isClosed = false;
   /**
    * The listed events, and the number of the last message in their stream at that time. A new number means that the
    * list is out of date.
@@ -54,8 +67,8 @@ export class NatsDelayedEvents implements DelayedEvents {
   constructor(bus: Stream, publisher: NatsRetainedEvents) {
     this.#bus = bus;
     this.#side = new SideStream(bus, "later");
-    this.#due = new DuePublisher(bus, publisher);
-    this.#timer.begin();
+    this.#publisher = publisher;
+    this.#polling = this.#poll();
   }
 
   /**
@@ -74,7 +87,7 @@ export class NatsDelayedEvents implements DelayedEvents {
     // This id makes the headers as long as they will be when the event is published. So if the event is too long, the
     // server refuses it now, and not when it is due.
     await side?.publisher.publish(subject, payload, { ...options, deduplicationId: id });
-    this.#timer.poll();
+    this.#wakeup.notify();
     return { id, time: due };
   }
 
@@ -86,7 +99,14 @@ export class NatsDelayedEvents implements DelayedEvents {
     // Refuse any other text, since one such as `*` would match other events.
     if (parseDueTime(id) === undefined) return false;
     const side = await this.#side.open(false);
-    return side !== undefined && await cancelDelayed(side.stream, this.#subjects(id));
+    if (side === undefined) return false;
+    try {
+      const found = await nextMessage(side.stream, 1, this.#subjects(id));
+      if (found === null || valueOf(headersOfStored(found), AFTER) !== undefined) return false;
+      return await removeMessage(side.stream, found.seq);
+    } catch (error) {
+      throw this.#toError("cancel an event", error);
+    }
   }
 
   async publishDue(): Promise<readonly string[]> {
@@ -95,7 +115,9 @@ export class NatsDelayedEvents implements DelayedEvents {
 
   /** Stops publishing. Events that are being added still arrive. */
   async settled(): Promise<void> {
-    await this.#timer.close();
+    this.#isClosed = true;
+    this.#wakeup.notify();
+    await this.#polling;
     await this.#side.settled();
   }
 
@@ -104,15 +126,19 @@ export class NatsDelayedEvents implements DelayedEvents {
     this.#side.close();
   }
 
-  async #publishOnTime(): Promise<number | undefined> {
-    // Do not send a request, which would wait for its timeout even if the server is back sooner.
-    if (!this.#bus.connection.isUp) return Infinity;
-    try {
-      return (await this.#publish()).left;
-    } catch (error) {
-      // Stop, since the server logs each refused attempt.
-      if (isForbidden(error)) return undefined;
-      throw error;
+  /** Publishes each event when it is due. A process that ends within a second leaves the events to others. */
+  async #poll(): Promise<void> {
+    await this.#wakeup.wait(POLL_INTERVAL_MS);
+    while (!this.#isClosed) {
+      let waitMs = POLL_INTERVAL_MS;
+      try {
+        // Without a connection, a request would wait for its timeout even if the server is back sooner.
+        if (this.#bus.connection.isUp) waitMs = Math.min(waitMs, (await this.#publish()).left);
+      } catch (error) {
+        // The server logs each refused attempt. After another error, the next poll retries.
+        if (isForbidden(error)) return;
+      }
+      await this.#wakeup.wait(waitMs);
     }
   }
 
@@ -131,7 +157,7 @@ export class NatsDelayedEvents implements DelayedEvents {
     // List the events again next time. The number of the last message does not show that another process has cancelled
     // one.
     if (due.length > 0) this.#listed = undefined;
-    const ids = await this.#due.publish(side.stream, due);
+    const ids = await this.#publishAll(side.stream, due);
     return { ids, left: next === undefined ? Infinity : Math.max(0, millisecondsOf(next.time) + 1 - Date.now()) };
   }
 
@@ -156,51 +182,6 @@ export class NatsDelayedEvents implements DelayedEvents {
       return time === undefined ? [] : [{ id, time, topic, subject }];
     });
   }
-}
-
-/** Number of events that are published at the same time. */
-const EVENTS = 64;
-
-/** The header of a claimed event: the last event of the bus before it was claimed. */
-const AFTER = "Ollie-After";
-
-/** JetStream's error code for a message that another process has changed or removed. */
-const CHANGED = 10_071;
-/** Matches JetStream's errors for a missing message. The text depends on the place where the message was. */
-const MISSING = /^(no message|sequence \d+ not) found/;
-/** Maximum time for an answer, in milliseconds. */
-const TIMEOUT_MS = 5000;
-
-/** A message in the stream of the delayed events. */
-interface DelayedMessage {
-  /** The id of the delayed event. */
-  readonly id: string;
-  readonly subject: string;
-}
-
-/**
- * Publishes the delayed events of a bus on NATS that are due.
- *
- * A process first claims an event: it replaces the message by one that also names the last event of the bus. The server
- * accepts this only if no other process has changed the message. So an event is either cancelled or claimed, and one
- * process claims it. Then the process publishes the event, and removes the message.
- *
- * If the process is killed in between, another process finds the claimed event. It searches the bus for it, after the
- * event that the claim names. The stream also recognizes the event's message id, should two processes publish it at the
- * same time.
- */
-export class DuePublisher {
-  readonly #bus: Stream;
-  readonly #publisher: NatsRetainedEvents;
-
-  /**
-   * @param bus the stream of the bus
-   * @param publisher the publisher of this stream
-   */
-  constructor(bus: Stream, publisher: NatsRetainedEvents) {
-    this.#bus = bus;
-    this.#publisher = publisher;
-  }
 
   /**
    * Publishes events.
@@ -211,7 +192,7 @@ export class DuePublisher {
    * @throws {BusError} If one of them cannot be published. If the stream refuses it for good, the others are published
    * all the same.
    */
-  async publish(delayed: Stream, due: readonly DelayedMessage[]): Promise<string[]> {
+  async #publishAll(delayed: Stream, due: readonly DelayedEvent[]): Promise<string[]> {
     const published: string[] = [];
     let refused: RefusedEventError | undefined;
     for (let at = 0; at < due.length; at += EVENTS) {
@@ -221,15 +202,15 @@ export class DuePublisher {
       for (const result of results) {
         if (result.status === "fulfilled") published.push(...result.value === undefined ? [] : [result.value]);
         else if (result.reason instanceof RefusedEventError) refused ??= result.reason;
-        else throw this.#failure(result.reason);
+        else throw this.#toError("publish a delayed event", result.reason);
       }
     }
     if (refused !== undefined) throw refused;
     return published;
   }
 
-  async #publishOne(delayed: Stream, { id, subject }: DelayedMessage, last: number): Promise<string | undefined> {
-    const { connection: { nats }, manager: { streams }, name, prefix } = delayed;
+  async #publishOne(delayed: Stream, { id, subject }: DelayedEvent, last: number): Promise<string | undefined> {
+    const { manager: { streams }, name, prefix } = delayed;
     const message = await streams.getMessage(name, { last_by_subj: subject });
     if (message === null) return undefined;
     const { seq: sequence, data, time } = message;
@@ -242,20 +223,17 @@ export class DuePublisher {
       return undefined;
     }
     const kept = lines.filter(([name]) => ![MESSAGE_ID, AFTER, EXPECTED].includes(name));
-    const claim = encodeLines([...kept, [AFTER, `${last}`], [EXPECTED, `${sequence}`]]);
-    const answer = await nats.request(subject, data, { headers: asHeaders(claim), timeout: TIMEOUT_MS });
-    const { seq, error }: { seq?: number; error?: { err_code: number; description: string } } = answer.json();
-    if (error?.err_code === CHANGED) return undefined;
-    if (seq === undefined) throw new Error(error?.description ?? "JetStream sent no sequence number");
+    const seq = await replaceMessage(delayed, { subject, revision: sequence }, data, [...kept, [AFTER, `${last}`]]);
+    if (seq === undefined) return undefined;
     const published = await this.#publisher.publish(target, data, { via, headers, deduplicationId: id });
     await removeMessage(delayed, seq);
     return published.id;
   }
 
-  #failure(error: unknown): unknown {
+  #toError(action: string, error: unknown): unknown {
     if (error instanceof BusError) return error;
     const { address } = this.#bus.connection;
-    return new BusError(`cannot publish a delayed event at ${address}: ${jetStreamReason(error)}`, { cause: error });
+    return new BusError(`cannot ${action} at ${address}: ${jetStreamReason(error)}`, { cause: error });
   }
 
   /**
@@ -275,31 +253,6 @@ export class DuePublisher {
       from = found.seq + 1;
     }
   }
-}
-
-/**
- * Cancels a delayed event.
- *
- * @param delayed the stream of the delayed events
- * @param subject the subject of the event, which may end with a wildcard
- * @returns `false` if there is no such event, or a process is publishing it
- * @throws {BusError} If the server refuses it, or does not answer.
- */
-async function cancelDelayed(delayed: Stream, subject: string): Promise<boolean> {
-  try {
-    const found = await nextMessage(delayed, 1, subject);
-    return found !== null && valueOf(headersOfStored(found), AFTER) === undefined &&
-      await removeMessage(delayed, found.seq);
-  } catch (error) {
-    throw new BusError(`cannot cancel an event at ${delayed.connection.address}: ${jetStreamReason(error)}`, {
-      cause: error,
-    });
-  }
-}
-
-function encodeLines(lines: readonly HeaderLine[]): Uint8Array {
-  const text = lines.map(([name, value]) => `${name}: ${value}\r\n`).join("");
-  return new TextEncoder().encode(`NATS/1.0\r\n${text}\r\n`);
 }
 
 /** Returns the first message of a subject, from a sequence number on; `null` if there is none. */

@@ -41,7 +41,7 @@ import { checkNatsOptions } from "./work/errors.ts";
 import { GroupConsumer } from "./work/group_consumer.ts";
 import { JobRecords } from "./work/job_records.ts";
 import { type GroupSource, NatsGroups } from "./work/nats_groups.ts";
-import { NatsWorker } from "./work/nats_worker.ts";
+import { workOnNats } from "./work/nats_worker.ts";
 
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
 const CLOSE_MS = 5000;
@@ -99,7 +99,7 @@ export class NatsBus extends AbstractBus {
   readonly #backlog: Backlog;
   readonly #subscriptions = new Set<PulledSubscription>();
   readonly #live: LiveSubscriptions<Connected>;
-  readonly #workers = new Set<NatsWorker>();
+  readonly #workers = new Set<Jobs>();
   /** Connections to each server of a cluster; `undefined` if there is one server, or no selection. */
   #barrier: SubscriptionBarrier | undefined;
   /** The name of the stream, once it is known. */
@@ -236,16 +236,13 @@ export class NatsBus extends AbstractBus {
    */
   protected override workOn(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     checkNatsOptions(name, options);
-    const worker = new NatsWorker(
-      async () => {
-        const { stream, records } = await this.#connectToStream(`work on the group ${name}`);
-        return { group: await GroupConsumer.join(stream, name, filters, options), records };
-      },
-      options,
-      () => this.#workers.delete(worker),
-    );
-    this.#workers.add(worker);
-    return worker.jobs;
+    const open = async () => {
+      const { stream, records } = await this.#connectToStream(`work on the group ${name}`);
+      return { consumer: await GroupConsumer.join(stream, name, filters, options), records };
+    };
+    const jobs = workOnNats(open, options, () => this.#workers.delete(jobs));
+    this.#workers.add(jobs);
+    return jobs;
   }
 
   /**
@@ -268,7 +265,7 @@ export class NatsBus extends AbstractBus {
     this.#closed = true;
     for (const subscription of this.#subscriptions) subscription.end();
     this.#live.close();
-    await Promise.all(Array.from(this.#workers, ({ jobs }) => jobs.return()));
+    await Promise.all(Array.from(this.#workers, (jobs) => jobs.return()));
     await this.#connecting?.catch(() => {});
     await this.#barrier?.close();
     const connected = this.#connected;

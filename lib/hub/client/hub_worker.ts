@@ -111,7 +111,7 @@ class HubWorker {
     }, { parse: parseExactly, timing });
     this.#pings = setInterval(() => this.#client.tell("__ping", null), SILENCE.ping * silenceMs);
     this.jobs = new WorkerJobs({
-      joined: this.#joined.promise,
+      join: () => this.#joined.promise,
       wanted: () => this.#updateCapacity(),
       leave: () => this.#leave(),
     }, options.signal);

@@ -36,6 +36,23 @@ export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
   });
 }
 
+/** Lets one loop wait for news. A notification while the loop is busy ends its next wait at once. */
+export class Wakeup {
+  #notified = Promise.withResolvers<void>();
+
+  /** Ends the present wait, or the next one. */
+  notify(): void {
+    this.#notified.resolve();
+  }
+
+  /** Waits for a notification, or until some milliseconds have passed. */
+  async wait(milliseconds = Infinity): Promise<void> {
+    const { promise } = this.#notified;
+    await (milliseconds === Infinity ? promise : waitAtMost(milliseconds, promise));
+    this.#notified = Promise.withResolvers();
+  }
+}
+
 /** Default first and longest wait in milliseconds. */
 export const RETRY_MS = 100;
 export const MAX_RETRY_MS = 5000;

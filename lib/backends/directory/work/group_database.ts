@@ -5,6 +5,7 @@
  * @module
  */
 import { warn } from "../../../bus/subscription/subscription.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
 import { openLockFile } from "../../../internal/files/locked_file.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
@@ -139,7 +140,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     const wait = (milliseconds: number, reason: string | undefined) => {
       if (reason !== undefined && !hasWarned) warn({ message: `the work groups of ${this.#bus} wait: ${reason}` });
       hasWarned ||= reason !== undefined;
-      return new Promise((resolve) => setTimeout(resolve, milliseconds));
+      return sleep(milliseconds);
     };
     for (let isFull = false;;) {
       if (this.#isClosed) throw new Error("the bus was closed");

@@ -4,11 +4,18 @@
  *
  * @module
  */
+import { asHeaders, EXPECTED, type HeaderLine } from "../headers.ts";
 import { NatsPublisher } from "../publisher.ts";
 import { isMissing, Stream } from "./stream.ts";
 
 /** Maximum bytes of messages that the server has not answered. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
+
+/** JetStream's error codes for a subject that another process has written to meanwhile. */
+const CHANGED = [10_071, 10_164];
+
+/** Maximum time for an answer, in milliseconds. */
+const TIMEOUT_MS = 5000;
 
 /** The stream and its publisher. */
 export interface OpenSideStream {
@@ -87,4 +94,23 @@ export class SideStream {
   close(): void {
     this.#opened?.publisher.close();
   }
+}
+
+/**
+ * Stores a message, if the last one of its subject still has the sequence `revision`.
+ *
+ * @returns the sequence of the new message; `undefined` if another process has changed the subject
+ */
+export async function replaceMessage(
+  { connection: { nats } }: Stream,
+  { subject, revision }: { readonly subject: string; readonly revision: number },
+  payload: Uint8Array | string,
+  lines: readonly HeaderLine[] = [],
+): Promise<number | undefined> {
+  const text = [...lines, [EXPECTED, revision]].map(([name, value]) => `${name}: ${value}\r\n`).join("");
+  const headers = asHeaders(new TextEncoder().encode(`NATS/1.0\r\n${text}\r\n`));
+  const answer = await nats.request(subject, payload, { headers, timeout: TIMEOUT_MS });
+  const { seq, error }: { seq?: number; error?: { err_code: number; description: string } } = answer.json();
+  if (error === undefined) return seq;
+  if (!CHANGED.includes(error.err_code)) throw new Error(error.description);
 }

@@ -6,12 +6,13 @@
  *
  * @module
  */
+import { BusError } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
+import { timeAt } from "../../../bus/event/time.ts";
 import type { JobAnswer, JobOwner } from "../../../bus/job.ts";
-import type { WorkOptions } from "../../../bus/work.ts";
-import { lostJob } from "./errors.ts";
+import type { JobStatus, WorkOptions } from "../../../bus/work.ts";
 import type { GroupConsumer } from "./group_consumer.ts";
-import { applyAnswer, type AttemptedJob, type JobRecord, type JobRecords, toRecord } from "./job_records.ts";
+import { applyAnswer, type AttemptedJob, type JobRecord, type JobRecords } from "./job_records.ts";
 
 /** Time after a reconnection until JetStream should answer, in milliseconds. */
 const RETURN_MS = 10_000;
@@ -19,7 +20,7 @@ const RETURN_MS = 10_000;
 /** One group, as a worker or an operator uses it. */
 export interface Workplace {
   /** The consumer that delivers the jobs. */
-  readonly group: GroupConsumer;
+  readonly consumer: GroupConsumer;
   /** The records of the jobs that workers have tried in vain. */
   readonly records: JobRecords;
 }
@@ -34,21 +35,31 @@ export interface Delivery {
   readonly subject: string;
   /** Number of deliveries so far, with this one. */
   readonly deliveries: number;
-  /** Number of attempts that have failed. */
-  readonly failures: number;
   /** The last record of the job, if it has one. */
   readonly record: JobRecord | undefined;
 }
 
-/** A job that a worker has. */
+/** The parts of a worker that its jobs need. */
+export interface JobHolder {
+  readonly options: WorkOptions;
+  /** The jobs that it has. */
+  readonly held: Set<DeliveredJob>;
+  /** When it last ran its timer, in milliseconds since 1970. The server has sent each new delivery after that. */
+  readonly heard: number;
+}
+
+/** A job that a worker has. It is a member of the worker's set until the worker does not have it any more. */
 export class DeliveredJob implements JobOwner {
-  /** Since when the worker has it, in milliseconds since 1970. */
-  readonly since = Date.now();
-  readonly delivery: Delivery;
-  readonly #place: Workplace;
-  readonly #options: WorkOptions;
-  readonly #onEnd: () => void;
+  readonly group: string;
+  readonly attempt: number;
   readonly #lost = new AbortController();
+  readonly signal = this.#lost.signal;
+  /** Since when the worker has it, in milliseconds since 1970. */
+  readonly #since = Date.now();
+  readonly #delivery: Delivery;
+  readonly #job: AttemptedJob;
+  readonly #place: Workplace;
+  readonly #worker: JobHolder;
   /** Until when no other worker can have it, in milliseconds since 1970. */
   #until: number;
   /** An answer is repeated at least until then, in milliseconds since 1970. */
@@ -57,73 +68,56 @@ export class DeliveredJob implements JobOwner {
   /** Whether it was given back. An extension would then replace the time until its next attempt. */
   #isBack = false;
 
-  /**
-   * @param place the group
-   * @param delivery the message
-   * @param heard when the worker last ran its timer, in milliseconds since 1970. The server has sent the message after
-   * that
-   * @param options of the worker
-   * @param onEnd is called when the worker does not have the job any more
-   */
-  constructor(
-    place: Workplace,
-    delivery: Delivery,
-    heard: number,
-    options: WorkOptions,
-    onEnd: (job: DeliveredJob) => void,
-  ) {
-    this.delivery = delivery;
+  constructor(place: Workplace, delivery: Delivery, worker: JobHolder) {
+    const { event: { id, time, topic }, deliveries, record } = delivery;
+    this.#job = { id, time, topic, deliveries, failures: record?.failures ?? 0, reason: record?.reason };
+    this.group = place.consumer.group;
+    this.attempt = this.#job.failures + 1;
+    this.#delivery = delivery;
     this.#place = place;
-    this.#options = options;
-    this.#onEnd = () => onEnd(this);
-    this.#until = heard + place.group.ackWaitMs;
+    this.#worker = worker;
+    this.#until = worker.heard + place.consumer.ackWaitMs;
   }
 
-  get group(): string {
-    return this.#place.group.group;
-  }
-
-  get attempt(): number {
-    return this.delivery.failures + 1;
-  }
-
-  get signal(): AbortSignal {
-    return this.#lost.signal;
+  /** The job as an operator sees it. */
+  get status(): JobStatus {
+    const { deliveries: _, ...job } = this.#job;
+    return { ...job, state: "running", worker: this.#worker.options.worker, since: timeAt(this.#since) };
   }
 
   /** Whether the worker must have begun to stop it by a time, in milliseconds since 1970. */
   mustStopBy(time: number): boolean {
-    return time + (this.#options.graceMs ?? 0) >= this.#until;
+    return time + (this.#worker.options.graceMs ?? 0) >= this.#until;
   }
 
   async extend(): Promise<void> {
-    if (this.signal.aborted || this.#isBack) throw lostJob("extend", this.group, this.delivery.event.id);
+    if (this.signal.aborted || this.#isBack) throw this.#toLossError("extend");
+    const { consumer } = this.#place;
     const now = Date.now();
-    await this.#send("+WPI");
-    this.#until = now + this.#place.group.ackWaitMs;
+    await consumer.answer(this.#delivery.subject, "+WPI");
+    this.#until = now + consumer.ackWaitMs;
   }
 
-  answer(answer: JobAnswer): Promise<void> {
+  async answer(answer: JobAnswer): Promise<void> {
     // Accept "done" even if the job was lost: a late answer is better than having the event handled again.
-    if (this.signal.aborted && (answer.type !== "done" || this.#answering !== undefined)) {
-      return Promise.reject(lostJob("answer", this.group, this.delivery.event.id));
-    }
-    const answered = this.#answer(answer);
-    this.#answering = answered.then(this.#onEnd, () => {
+    const isLateDone = answer.type === "done" && this.#answering === undefined;
+    if (this.signal.aborted && !isLateDone) throw this.#toLossError("answer");
+    this.#answering = answer.type === "done"
+      ? this.#acknowledge()
+      : this.putBack(applyAnswer(this.#job, answer, this.#worker.options));
+    try {
+      await this.#answering;
+      this.#worker.held.delete(this);
+    } catch (error) {
       this.#answering = undefined;
-    });
-    return answered;
-  }
-
-  /** Records that the job is dead, without a further attempt. */
-  async bury(reason: string | undefined): Promise<void> {
-    await this.#putBack(toRecord({ ...this.#job, reason }, undefined));
+      throw error;
+    }
   }
 
   /** Takes the job from the worker, because another one may have it. */
   lose(): void {
     this.#lost.abort();
-    this.#onEnd();
+    this.#worker.held.delete(this);
   }
 
   /**
@@ -132,52 +126,44 @@ export class DeliveredJob implements JobOwner {
    * @param delayMs time until another worker may have it, in milliseconds
    */
   async giveBack(delayMs?: number): Promise<void> {
-    const answering = this.#answering ??= this.#answer({ type: "release", delayMs }).then(this.#onEnd, this.#onEnd);
-    this.#lost.abort();
-    await answering;
-  }
-
-  get #job(): AttemptedJob {
-    const { event: { id, time, topic }, deliveries, failures, record } = this.delivery;
-    return { id, time, topic, deliveries, failures, reason: record?.reason };
-  }
-
-  #answer(answer: JobAnswer): Promise<void> {
-    return answer.type === "done" ? this.#acknowledge() : this.#putBack(applyAnswer(this.#job, answer, this.#options));
+    const answering = this.#answering ?? this.answer({ type: "release", delayMs });
+    this.lose();
+    await answering.catch(() => {});
   }
 
   async #acknowledge(): Promise<void> {
-    const { subject, sequence, record } = this.delivery;
-    const { group, records } = this.#place;
+    const { subject, sequence, record } = this.#delivery;
+    const { consumer, records } = this.#place;
     // The record goes first. If the worker were killed between the two steps, it would show an open job for good.
     const removeRecord = () => records.remove(this.group, sequence).then(() => true, () => false);
     const isRemoved = record === undefined || await removeRecord();
-    await group.acknowledge(subject, { sequence, since: this.since }, () => this.#isAnswerable());
+    await consumer.acknowledge(subject, { sequence, since: this.#since }, () => this.#isAnswerable());
     if (!isRemoved) await removeRecord();
   }
 
-  /** Writes the record, then gives the job back until it is due. */
-  async #putBack(record: JobRecord): Promise<void> {
+  /** Writes a record, then gives the job back until it is due. */
+  async putBack(record: JobRecord): Promise<void> {
     const waitMs = record.due - (record.lease?.since ?? record.since);
-    const { group, records } = this.#place;
-    await Promise.all([records.write(this.group, record), records.unhandled(this.group).add(1)]);
+    const { consumer, records } = this.#place;
+    await Promise.all([records.write(this.group, record), records.addUnhandled(this.group, 1)]);
     // The record is enough: without the message below, JetStream gives the job to a worker after the ack-wait. A late
     // message would take the job from that worker.
-    if (this.since <= group.stream.connection.upSince && await group.hasLostStream().catch(() => true)) return;
+    if (this.#since <= consumer.stream.connection.upSince && await consumer.hasLostStream().catch(() => true)) return;
     if (Date.now() >= this.#until) return;
     this.#isBack = true;
-    await this.#send(notNow(waitMs)).catch(() => {});
+    await consumer.answer(this.#delivery.subject, notNow(waitMs)).catch(() => {});
   }
 
   /** Whether the server may still confirm that the event is handled. This stays true while the server is away. */
   #isAnswerable(): boolean {
     const now = Date.now();
-    if (!this.#place.group.stream.connection.isUp) this.#patience = now + RETURN_MS;
+    if (!this.#place.consumer.stream.connection.isUp) this.#patience = now + RETURN_MS;
     return now < Math.max(this.#until, this.#patience);
   }
 
-  #send(text: string): Promise<void> {
-    return this.#place.group.answer(this.delivery.subject, text);
+  #toLossError(action: string): BusError {
+    const job = `the job ${JSON.stringify(this.#job.id)} of the group ${this.group}`;
+    return new BusError(`cannot ${action} ${job}: it is not this worker's any more`);
   }
 }
 

@@ -38,19 +38,6 @@ export function checkNatsOptions(group: string, options: WorkOptions): void {
 }
 
 /**
- * Returns the error for an action on a job that the worker has lost.
- *
- * @param action such as `extend`
- * @param group name of the group
- * @param id id of the event
- */
-export function lostJob(action: string, group: string, id: string): BusError {
-  return new BusError(
-    `cannot ${action} the job ${JSON.stringify(id)} of the group ${group}: it is not this worker's any more`,
-  );
-}
-
-/**
  * Returns the error for an action that needs finished jobs.
  *
  * @param action a verb and its object

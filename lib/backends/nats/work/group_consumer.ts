@@ -8,6 +8,7 @@
 import { BusError, checkGroupFilters } from "../../../bus/errors.ts";
 import type { WorkOptions } from "../../../bus/work.ts";
 import { compileFilters } from "../../../filter/filter.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 import { natsReason } from "../error_reason.ts";
 import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";
@@ -47,6 +48,8 @@ export class GroupConsumer {
   readonly stream: Stream;
   /** Name of the group. */
   readonly group: string;
+  /** Name of the consumer. */
+  readonly name: string;
   /** The events of the group. */
   readonly filters: readonly string[];
   /** Whether a topic matches one of the filters. */
@@ -59,13 +62,14 @@ export class GroupConsumer {
   /** The id that the stream had when this object was made. */
   readonly #streamId: string;
 
-  private constructor(stream: Stream, group: string, filters: readonly string[], { config }: ConsumerInfo) {
+  private constructor(stream: Stream, group: string, filters: readonly string[], info: ConsumerInfo) {
     this.stream = stream;
     this.#streamId = stream.id;
     this.group = group;
+    this.name = info.name;
     this.filters = filters;
     this.matches = compileFilters(filters);
-    this.ackWaitMs = (config.ack_wait ?? ACK_WAIT_MS * 1e6) / 1e6;
+    this.ackWaitMs = (info.config.ack_wait ?? ACK_WAIT_MS * 1e6) / 1e6;
   }
 
   /**
@@ -100,10 +104,8 @@ export class GroupConsumer {
     const found = GroupConsumer.from(stream, info);
     if (found === undefined) {
       throw new BusError(
-        `cannot work on the group ${group}: the stream ${
-          JSON.stringify(stream.name)
-        } has a consumer ${info.name} for ` +
-          "another program or another prefix; use another name",
+        `cannot work on the group ${group}: the stream ${JSON.stringify(stream.name)} has a consumer ` +
+          `${info.name} for another program or another prefix; use another name`,
       );
     }
     checkGroupFilters(group, filters, found.filters);
@@ -112,11 +114,6 @@ export class GroupConsumer {
     if (found.ackWaitMs >= neededMs) return found;
     const updated = await stream.manager.consumers.update(stream.name, info.name, { ack_wait: neededMs * 1e6 });
     return new GroupConsumer(stream, group, found.filters, updated);
-  }
-
-  /** Name of the consumer. */
-  get name(): string {
-    return consumerName(this.group);
   }
 
   /** Returns the present state of the consumer; `undefined` if it was deleted. */
@@ -177,7 +174,7 @@ export class GroupConsumer {
         return await this.#request(subject, "+ACK");
       } catch (error) {
         if (isFinal(error) || !isWanted()) throw this.#failed(error);
-        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+        await sleep(RETRY_MS);
       }
     }
   }
@@ -210,10 +207,6 @@ export class GroupConsumer {
   }
 }
 
-function consumerName(group: string): string {
-  return `${NAME_PREFIX}${group}`;
-}
-
 /**
  * Returns the state of the consumer of a group.
  *
@@ -221,7 +214,7 @@ function consumerName(group: string): string {
  */
 export async function consumerInfo({ manager, name }: Stream, group: string): Promise<ConsumerInfo | undefined> {
   try {
-    return await manager.consumers.info(name, consumerName(group));
+    return await manager.consumers.info(name, NAME_PREFIX + group);
   } catch (error) {
     if (error instanceof JetStreamApiError && error.code === CONSUMER_NOT_FOUND) return undefined;
     throw error;
@@ -237,7 +230,7 @@ async function create(
   const subjects = stream.subjectsOf(filters);
   try {
     return await stream.manager.consumers.add(stream.name, {
-      durable_name: consumerName(group),
+      durable_name: NAME_PREFIX + group,
       description: `Ollie's work group on ${stream.prefix} for ${JSON.stringify(filters)}`,
       ack_policy: AckPolicy.Explicit,
       ack_wait: ACK_WAIT_MS * 1e6,

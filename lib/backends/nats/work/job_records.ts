@@ -12,14 +12,17 @@
 import type { BusEvent } from "../../../bus/event/event.ts";
 import type { JobAnswer } from "../../../bus/job.ts";
 import type { OpenJobState, WorkOptions } from "../../../bus/work.ts";
-import { findDelay, formatFiniteJson, toExpiry, VANISHED } from "../../../work/outcomes.ts";
+import { SingleFlight } from "../../../internal/async/single_flight.ts";
+import { findDelay, formatFiniteJson, toExpiry } from "../../../work/outcomes.ts";
 import { parseEventId } from "../event_id.ts";
-import { asHeaders } from "../headers.ts";
-import { storedEvent, type StreamMessage } from "../message.ts";
+import { storedEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";
-import { SideStream } from "../stream/side_stream.ts";
+import { replaceMessage, SideStream } from "../stream/side_stream.ts";
 import type { Stream } from "../stream/stream.ts";
 import { NEVER_MS } from "./group_consumer.ts";
+
+/** The end of the subject of a group's count. It has two parts, so a search for the records does not find it. */
+const COUNT = "count.unhandled";
 
 /** A job that workers have tried. */
 export interface JobRecord {
@@ -96,7 +99,9 @@ export function applyAnswer(
 export class JobRecords {
   readonly #bus: Stream;
   readonly #side: SideStream;
-  readonly #counts = new Map<string, UnhandledCount>();
+  /** The unhandled deliveries of each group that the server has yet to count. */
+  readonly #uncounted = new Map<string, number>();
+  readonly #counting = new SingleFlight();
 
   /** @param stream the stream of the bus */
   constructor(stream: Stream) {
@@ -119,11 +124,12 @@ export class JobRecords {
     const records = await this.#side.open(false);
     for (;;) {
       const event = records && await storedEvent(records.stream, { last_by_subj: subject });
-      const before = event && this.#recordIn(event);
+      const before = event && this.#parseRecord(event);
       const after = before && change(before);
       if (records === undefined || event === undefined || after === undefined) return { before, after: before };
       const revision = parseEventId(event.id).sequence;
-      if (await replaceMessage(records.stream, subject, revision, formatFiniteJson(after))) return { before, after };
+      const stored = await replaceMessage(records.stream, { subject, revision }, formatFiniteJson(after));
+      if (stored !== undefined) return { before, after };
     }
   }
 
@@ -134,59 +140,42 @@ export class JobRecords {
     await records?.publisher.publish(subject, new TextEncoder().encode(formatFiniteJson(record)));
   }
 
-  /**
-   * Records attempts whose workers have not answered.
-   *
-   * @param group name of the group
-   * @param message the next delivery of the job
-   * @param failures number of attempts that have failed, including these
-   * @param vanished number of attempts without an answer
-   */
-  async writeVanished(
-    group: string,
-    { event: { id, time, topic }, deliveries }: StreamMessage,
-    failures: number,
-    vanished: number,
-  ): Promise<JobRecord> {
-    const record = toRecord({ id, time, topic, deliveries: deliveries - 1, failures, reason: VANISHED }, 0);
-    await Promise.all([this.write(group, record), this.unhandled(group).add(vanished)]);
-    return record;
-  }
-
   /** Removes the record of a job, or all records of a group. */
   async remove(group: string, job: number | ">"): Promise<void> {
     const records = await this.#side.open(false);
     await records?.stream.manager.streams.purge(records.stream.name, { filter: this.#subject(group, job) });
   }
 
-  /** Returns the records of a group by the sequences of their events, the oldest event first. */
-  async list(group: string): Promise<ReadonlyMap<number, JobRecord>> {
-    const found: [number, JobRecord][] = [];
-    for await (const event of this.#events(group, false)) {
-      const record = this.#recordIn(event);
-      if (record !== undefined) found.push([parseEventId(record.id).sequence, record]);
-    }
-    return new Map(found.sort(([one], [other]) => one - other));
+  /** Returns the records of a group. */
+  async list(group: string): Promise<JobRecord[]> {
+    return (await this.#readEvents(group, false)).flatMap((event) => this.#parseRecord(event) ?? []);
   }
 
   /** Returns the sequences of the events that have records in a group. */
   async sequences(group: string): Promise<ReadonlySet<number>> {
-    const found = new Set<number>();
-    for await (const { topic } of this.#events(group, true)) {
-      found.add(Number(topic.slice(group.length + 1)));
-    }
-    return found;
+    return new Set((await this.#readEvents(group, true)).map(({ topic }) => Number(topic.slice(group.length + 1))));
   }
 
-  /** Returns the count of a group's deliveries that ended without the job being done. */
-  unhandled(group: string): UnhandledCount {
-    const known = this.#counts.get(group);
-    if (known !== undefined) return known;
-    // This subject has one more part than those of the records, so a search for the records does not find it.
-    const subject = `${this.#side.prefix}.${group}.count.unhandled`;
-    const count = new UnhandledCount(async (create) => (await this.#side.open(create))?.stream, subject);
-    this.#counts.set(group, count);
-    return count;
+  /**
+   * Returns the number of a group's deliveries that ended without the job being done. JetStream counts all deliveries.
+   * The difference is the number of jobs that are done.
+   */
+  async readUnhandled(group: string): Promise<number> {
+    const records = await this.#side.open(false);
+    return records === undefined ? 0 : (await readCount(records.stream, this.#subject(group, COUNT))).count;
+  }
+
+  /** Adds to that number. A wrong count hinders no worker, so after a failure, the next call adds these, too. */
+  async addUnhandled(group: string, deliveries: number): Promise<void> {
+    const add = (count: number) => this.#uncounted.set(group, (this.#uncounted.get(group) ?? 0) + count);
+    add(deliveries);
+    await this.#counting.get(group, async () => {
+      const records = await this.#side.open(true);
+      for (let added; records !== undefined && (added = this.#uncounted.get(group));) {
+        const last = await readCount(records.stream, this.#subject(group, COUNT));
+        if (await replaceMessage(records.stream, last, `${last.count + added}`) !== undefined) add(-added);
+      }
+    }).catch(() => {});
   }
 
   /** Releases what the records hold. */
@@ -194,23 +183,23 @@ export class JobRecords {
     this.#side.close();
   }
 
-  #subject(group: string, job: number | "*" | ">"): string {
+  #subject(group: string, job: number | "*" | ">" | typeof COUNT): string {
     return `${this.#side.prefix}.${group}.${job}`;
   }
 
   /** Reads the messages of a group. */
-  async *#events(group: string, headersOnly: boolean): AsyncGenerator<BusEvent> {
+  async #readEvents(group: string, headersOnly: boolean): Promise<BusEvent[]> {
     const records = await this.#side.open(false);
-    if (records === undefined) return;
+    if (records === undefined) return [];
     const replay = new StreamReplay(records.stream, [this.#subject(group, "*")], "latest", { headersOnly });
-    for await (const events of replay.events()) yield* events;
+    return (await Array.fromAsync(replay.events())).flat();
   }
 
   /**
    * Reads a record. Returns `undefined` if it is for an earlier stream of the bus, which was replaced, or if another
    * program has written something else.
    */
-  #recordIn(event: BusEvent): JobRecord | undefined {
+  #parseRecord(event: BusEvent): JobRecord | undefined {
     try {
       const record: JobRecord = event.json();
       return parseEventId(record.id).streamId === this.#bus.id ? record : undefined;
@@ -220,80 +209,7 @@ export class JobRecords {
   }
 }
 
-/** JetStream's error codes for a subject that another worker has written to meanwhile. */
-const CHANGED = [10_071, 10_164];
-/** Maximum time for an answer, in milliseconds. */
-const TIMEOUT_MS = 5000;
-
-/** Stores a message, if the last one of its subject still has the sequence `revision`. Returns whether it has. */
-async function replaceMessage(stream: Stream, subject: string, revision: number, text: string): Promise<boolean> {
-  const condition = `NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: ${revision}\r\n\r\n`;
-  const answer = await stream.connection.nats.request(subject, text, {
-    timeout: TIMEOUT_MS,
-    headers: asHeaders(new TextEncoder().encode(condition)),
-  });
-  const { error }: { readonly error?: { readonly err_code: number; readonly description: string } } = answer.json();
-  if (error !== undefined && !CHANGED.includes(error.err_code)) throw new Error(error.description);
-  return error === undefined;
-}
-
-/**
- * Counts the deliveries of a work group that ended without the job being done. JetStream counts all deliveries. The
- * difference is the number of jobs that are done.
- */
-class UnhandledCount {
-  readonly #open: (create: boolean) => Promise<Stream | undefined>;
-  readonly #subject: string;
-  #waiting = 0;
-  #storing: Promise<void> | undefined;
-
-  /**
-   * @param open opens the stream that holds the count
-   * @param subject its subject
-   */
-  constructor(open: (create: boolean) => Promise<Stream | undefined>, subject: string) {
-    this.#open = open;
-    this.#subject = subject;
-  }
-
-  /**
-   * Adds to the count. Resolves when the server has it. A failure does not matter, since a wrong count hinders no
-   * worker.
-   */
-  async add(deliveries: number): Promise<void> {
-    this.#waiting += deliveries;
-    // The next message has all deliveries that are added until then.
-    await (this.#storing ??= this.#store());
-  }
-
-  /** Returns the count. */
-  async read(): Promise<number> {
-    const stream = await this.#open(false);
-    return stream === undefined ? 0 : (await this.#last(stream)).count;
-  }
-
-  async #store(): Promise<void> {
-    try {
-      const stream = await this.#open(true);
-      while (stream !== undefined && this.#waiting !== 0) await this.#storeWaiting(stream);
-    } catch {
-      // The next message includes these deliveries.
-    } finally {
-      this.#storing = undefined;
-    }
-  }
-
-  /** Adds the waiting deliveries to the server's count, unless another worker has changed the count meanwhile. */
-  async #storeWaiting(stream: Stream): Promise<void> {
-    const added = this.#waiting;
-    const { sequence, count } = await this.#last(stream);
-    if (await replaceMessage(stream, this.#subject, sequence, `${count + added}`)) this.#waiting -= added;
-  }
-
-  async #last({ manager, name }: Stream): Promise<{ readonly sequence: number; readonly count: number }> {
-    const message = await manager.streams.getMessage(name, { last_by_subj: this.#subject });
-    return message === null
-      ? { sequence: 0, count: 0 }
-      : { sequence: message.seq, count: Number(message.string()) || 0 };
-  }
+async function readCount({ manager, name }: Stream, subject: string) {
+  const message = await manager.streams.getMessage(name, { last_by_subj: subject });
+  return { subject, revision: message?.seq ?? 0, count: Number(message?.string()) || 0 };
 }

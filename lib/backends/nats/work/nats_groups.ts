@@ -26,8 +26,8 @@ import { StreamReplay } from "../stream/replay.ts";
 import { notNow, type Workplace } from "./delivered_job.ts";
 import { noHistory } from "./errors.ts";
 import { consumerInfo, GroupConsumer, NEVER_MS } from "./group_consumer.ts";
-import { applyAnswer, findLease, type JobRecord, type JobRecords, type RecordedLease } from "./job_records.ts";
-import { askWorkers, type WorkerReport } from "./worker_reports.ts";
+import { applyAnswer, findLease, type JobRecord, type JobRecords, toRecord } from "./job_records.ts";
+import { askWorkers } from "./worker_reports.ts";
 
 /** The parts of a bus that its groups use. */
 export interface GroupSource {
@@ -40,6 +40,18 @@ export interface GroupSource {
 /** One group, with its present state. */
 interface Group extends Workplace {
   readonly info: ConsumerInfo;
+}
+
+/** The jobs of a group that it has delivered and not finished. */
+interface TriedJobs {
+  /** Number of workers. The holder of a lease counts as one. */
+  readonly workers: number;
+  /** Number of jobs under a lease. */
+  readonly leased: number;
+  /** The jobs that workers have, and those that they have given back, by id. */
+  readonly jobs: ReadonlyMap<string, JobStatus>;
+  /** The records of the jobs that no worker has. */
+  readonly idle: readonly JobRecord[];
 }
 
 /** The groups of one bus. */
@@ -55,11 +67,10 @@ export class NatsGroups implements WorkGroups {
     const { stream, records } = await this.#connect();
     const groups: Group[] = [];
     for await (const info of stream.manager.consumers.list(stream.name)) {
-      const group = GroupConsumer.from(stream, info);
-      if (group !== undefined) groups.push({ group, records, info });
+      const consumer = GroupConsumer.from(stream, info);
+      if (consumer !== undefined) groups.push({ consumer, records, info });
     }
-    groups.sort((one, other) => one.group.group < other.group.group ? -1 : 1);
-    return await Promise.all(groups.map(statusOf));
+    return (await Promise.all(groups.map(readStatus))).sort((one, other) => one.name < other.name ? -1 : 1);
   }
 
   async jobs(name: string, states: readonly JobState[] = OPEN_JOB_STATES): Promise<readonly JobStatus[]> {
@@ -69,9 +80,9 @@ export class NatsGroups implements WorkGroups {
       throw noHistory(`list the ${finished} jobs of the group ${name}`);
     }
     const group = await this.#find(name);
-    const jobs = await triedJobs(group, await findWorkers(group));
-    if (states.includes("waiting")) jobs.push(...await waitingJobs(group));
-    return jobs.filter(({ state }) => states.includes(state)).sort(compareJobs);
+    const { jobs } = await readTriedJobs(group);
+    const waiting = states.includes("waiting") ? await readWaitingJobs(group) : [];
+    return [...jobs.values(), ...waiting].filter(({ state }) => states.includes(state)).sort(compareJobs);
   }
 
   async job(name: string, id: string): Promise<JobDetails | undefined> {
@@ -81,24 +92,24 @@ export class NatsGroups implements WorkGroups {
 
   async payload(name: string, id: string): Promise<Uint8Array | undefined> {
     const group = await this.#find(name);
-    return await findJob(group, id) && (await eventOf(group, id))?.payload;
+    return await findJob(group, id) && (await readEvent(group, id))?.payload;
   }
 
   async settle(name: string, lease: JobLease, action: LeaseAction): Promise<JobStanding> {
     const group = await this.#find(name);
     const { records } = group;
-    const sequence = sequenceOf(group, lease.id);
+    const sequence = findSequence(group, lease.id);
     if (sequence === undefined) return "lost";
-    let held: RecordedLease | undefined;
+    let isHeld = false;
     const { before, after } = await records.update(name, sequence, (record) => {
-      held = record.lease?.secret === lease.secret && record.topic === lease.topic ? findLease(record) : undefined;
-      return held && applyLeaseAction(record, held, action);
+      isHeld = findLease(record)?.secret === lease.secret && record.topic === lease.topic;
+      return isHeld ? applyLeaseAction(record, action) : undefined;
     });
-    if (held === undefined || before === undefined || after === undefined) return "lost";
+    if (!isHeld || before === undefined || after === undefined) return "lost";
     if (action.type === "done") {
       // The record goes last, so that the holder can repeat an acknowledgement that has failed.
       await answer(group, sequence, "+ACK");
-      await Promise.all([records.remove(name, sequence), records.unhandled(name).add(-1)]);
+      await Promise.all([records.remove(name, sequence), records.addUnhandled(name, -1)]);
     } else if (after.lease === undefined || after.due < before.due) {
       // For a longer lease, a worker delays the job again. A message from here could overtake the holder's answer.
       await answer(group, sequence, notNow(after.due - Date.now()));
@@ -108,17 +119,15 @@ export class NatsGroups implements WorkGroups {
 
   async cancel(name: string, ids: readonly string[]): Promise<number> {
     const group = await this.#find(name);
-    const reports = await findWorkers(group);
-    const running = new Set(reports.flat().map(({ id }) => id));
+    const { jobs, idle } = await readTriedJobs(group);
     for (const id of ids) {
-      if (!running.has(id) && await unreadJob(group, id) === undefined) continue;
+      if (jobs.get(id)?.state !== "running" && await findWaitingJob(group, id) === undefined) continue;
       throw new BusError(
         `cannot cancel the job ${JSON.stringify(id)} of the group ${name}: NATS cancels a job only between two ` +
           "attempts; to cancel a waiting or running job, use a directory",
       );
     }
-    const chosen = (await idleJobs(group, reports, ids)).filter(([, { state }]) => state !== "dead");
-    return await terminate(group, chosen);
+    return await terminate(group, chooseRecords(idle, ids).filter(({ state }) => state !== "dead"));
   }
 
   async pause(name: string): Promise<void> {
@@ -133,33 +142,31 @@ export class NatsGroups implements WorkGroups {
 
   async retry(name: string, ids?: readonly string[]): Promise<number> {
     const group = await this.#find(name);
-    const { records, group: { group: own } } = group;
-    const chosen = await idleJobs(group, await findWorkers(group), ids);
-    for (const [sequence, { reason: _, lease: _expired, ...record }] of chosen) {
-      await records.write(own, { ...record, state: "waiting", failures: 0, since: Date.now(), due: Date.now() });
-      await answer(group, sequence, notNow(0));
+    const chosen = chooseRecords((await readTriedJobs(group)).idle, ids);
+    for (const record of chosen) {
+      await group.records.write(name, toRecord({ ...record, failures: 0, reason: undefined }, 0));
+      await answer(group, parseEventId(record.id).sequence, notNow(0));
     }
     return chosen.length;
   }
 
   async drop(name: string, ids?: readonly string[]): Promise<number> {
     const group = await this.#find(name);
-    return await terminate(group, await idleJobs(group, await findWorkers(group), ids));
+    return await terminate(group, chooseRecords((await readTriedJobs(group)).idle, ids));
   }
 
   async delete(name: string): Promise<void> {
-    const found = await this.#find(name);
-    const { group, records } = found;
-    const { length } = await findWorkers(found);
-    if (length > 0) throw groupInUse(name, length);
-    const { manager, name: stream } = group.stream;
-    await manager.consumers.delete(stream, group.name);
+    const group = await this.#find(name);
+    const { consumer: { stream, name: consumer }, records } = group;
+    const { workers } = await readTriedJobs(group);
+    if (workers > 0) throw groupInUse(name, workers);
+    await stream.manager.consumers.delete(stream.name, consumer);
     await records.remove(name, ">");
   }
 
   async #findPausable(action: string, name: string): Promise<GroupConsumer> {
-    const { group } = await this.#find(name);
-    if (group.stream.hasRelease(11)) return group;
+    const { consumer } = await this.#find(name);
+    if (consumer.stream.hasRelease(11)) return consumer;
     throw new BusError(
       `cannot ${action} the group ${name}: this server of NATS cannot pause a consumer; use NATS 2.11 or later`,
     );
@@ -170,51 +177,75 @@ export class NatsGroups implements WorkGroups {
     // The ids of events change if the stream was replaced.
     await stream.info();
     const info = await consumerInfo(stream, name);
-    const group = info && GroupConsumer.from(stream, info);
-    if (info === undefined || group === undefined) throw missingGroup(name);
-    return { group, records, info };
+    const consumer = info && GroupConsumer.from(stream, info);
+    if (info === undefined || consumer === undefined) throw missingGroup(name);
+    return { consumer, records, info };
   }
 }
 
 /** Returns the record after an action under a lease; `undefined` if the action leaves it as it is. */
-function applyLeaseAction(record: JobRecord, lease: RecordedLease, action: LeaseAction): JobRecord | undefined {
-  if (action.type === "done" || action.type === "log") return undefined;
-  const { secret, since, options, lastReason } = lease;
+function applyLeaseAction(record: JobRecord, action: LeaseAction): JobRecord | undefined {
+  if (record.lease === undefined || action.type === "done" || action.type === "log") return undefined;
+  const { secret, since, options, lastReason, leaseMs } = record.lease;
   const job = { ...record, failures: record.failures - 1, reason: lastReason };
   if (action.type !== "extend") return applyAnswer(job, action, options);
-  const extended = applyAnswer(job, { type: "lease", secret, leaseMs: action.leaseMs ?? lease.leaseMs }, options);
+  const extended = applyAnswer(job, { type: "lease", secret, leaseMs: action.leaseMs ?? leaseMs }, options);
   return { ...extended, lease: extended.lease && { ...extended.lease, since } };
 }
 
-/** Returns the jobs of each worker. The holder of a lease counts as a worker. */
-async function findWorkers(group: Group): Promise<WorkerReport[]> {
-  const [reports, leased] = await Promise.all([askWorkers(group.group), leasedJobs(group)]);
-  return [...reports, ...leased.map((job) => [job])];
+async function readTriedJobs({ consumer, records }: Group): Promise<TriedJobs> {
+  const { workers, running } = await askWorkers(consumer);
+  const recorded = await records.list(consumer.group);
+  const { first } = await consumer.stream.info();
+  const jobs = new Map(running.map((job) => [job.id, job]));
+  const idle: JobRecord[] = [];
+  let leased = 0;
+  const removals: Promise<void>[] = [];
+  for (const record of recorded.sort(compareJobs)) {
+    const { sequence } = parseEventId(record.id);
+    // Without its event, no worker can handle a job.
+    if (sequence < first) removals.push(records.remove(consumer.group, sequence));
+    if (sequence < first || jobs.has(record.id)) continue;
+    const job = toJobStatus(record);
+    jobs.set(job.id, job);
+    if (job.state === "running") leased++;
+    else idle.push(record);
+  }
+  await Promise.all(removals);
+  return { workers: workers + leased, leased, jobs, idle };
 }
 
-async function leasedJobs(group: Group): Promise<JobStatus[]> {
-  return [...(await currentRecords(group)).values()].flatMap((record) => {
-    const lease = findLease(record);
-    if (lease === undefined) return [];
-    const { id, time, topic, failures } = record;
-    const { options: { worker }, since, lastReason: reason } = lease;
-    const running = { state: "running", failures: failures - 1, worker, since: timeAt(since) } as const;
-    return [{ id, time, topic, ...running, ...reason === undefined ? {} : { reason } }];
-  });
+function toJobStatus(record: JobRecord): JobStatus {
+  const { deliveries: _, lease: _lease, since, due, reason, ...job } = record;
+  const lease = findLease(record);
+  const shown = lease === undefined ? reason : lease.lastReason;
+  const status = shown === undefined ? job : { ...job, reason: shown };
+  if (lease !== undefined) {
+    const { options: { worker }, since } = lease;
+    return { ...status, state: "running", failures: job.failures - 1, worker, since: timeAt(since) };
+  }
+  if (job.state === "dead") return { ...status, since: timeAt(since) };
+  return job.state === "retrying" ? { ...status, due: timeAt(Math.max(due, Date.now())) } : status;
+}
+
+/** Returns the records with some ids, or else those of all dead jobs. */
+function chooseRecords(records: readonly JobRecord[], ids: readonly string[] | undefined): JobRecord[] {
+  const named = new Set(ids);
+  return records.filter(({ id, state }) => ids === undefined ? state === "dead" : named.has(id));
 }
 
 /** Answers the last delivery of a job in place of the worker that has given it back. */
-async function answer({ group, info }: Group, sequence: number, text: string): Promise<void> {
+async function answer({ consumer, info }: Group, sequence: number, text: string): Promise<void> {
   // JetStream accepts the number of any later delivery.
-  const subject = `$JS.ACK.${group.stream.name}.${group.name}.1.${sequence}.${info.delivered.consumer_seq}.0.0`;
-  await group.answer(subject, text);
+  const subject = `$JS.ACK.${consumer.stream.name}.${consumer.name}.1.${sequence}.${info.delivered.consumer_seq}.0.0`;
+  await consumer.answer(subject, text);
 }
 
 /** Ends jobs that no worker has, and returns their number. */
-async function terminate(group: Group, jobs: readonly [number, JobRecord][]): Promise<number> {
-  for (const [sequence] of jobs) {
+async function terminate(group: Group, jobs: readonly JobRecord[]): Promise<number> {
+  for (const { sequence } of jobs.map(({ id }) => parseEventId(id))) {
     await answer(group, sequence, "+TERM");
-    await group.records.remove(group.group.group, sequence);
+    await group.records.remove(group.consumer.group, sequence);
   }
   return jobs.length;
 }
@@ -225,124 +256,62 @@ async function terminate(group: Group, jobs: readonly [number, JobRecord][]): Pr
  * @throws {BusError} If the group has delivered the job, and neither a worker nor a record has it.
  */
 async function findJob(group: Group, id: string): Promise<JobStatus | undefined> {
-  const tried = await triedJobs(group, await findWorkers(group));
-  const job = tried.find((job) => job.id === id) ?? await unreadJob(group, id);
-  if (job !== undefined) return job;
-  if ((sequenceOf(group, id) ?? Infinity) > group.info.delivered.stream_seq) return undefined;
-  const event = await eventOf(group, id);
-  if (event !== undefined && !group.group.matches(event.topic)) return undefined;
-  throw noHistory(`look up the job ${JSON.stringify(id)} of the group ${group.group.group}`);
+  const job = (await readTriedJobs(group)).jobs.get(id) ?? await findWaitingJob(group, id);
+  if (job !== undefined || (findSequence(group, id) ?? Infinity) > group.info.delivered.stream_seq) return job;
+  const event = await readEvent(group, id);
+  if (event !== undefined && !group.consumer.matches(event.topic)) return undefined;
+  throw noHistory(`look up the job ${JSON.stringify(id)} of the group ${group.consumer.group}`);
 }
 
 /** Returns a job if no worker has had it yet. */
-async function unreadJob(group: Group, id: string): Promise<JobStatus | undefined> {
-  if ((sequenceOf(group, id) ?? 0) <= group.info.delivered.stream_seq) return undefined;
-  const event = await eventOf(group, id);
-  return event !== undefined && group.group.matches(event.topic) ? waitingJob(event) : undefined;
+async function findWaitingJob(group: Group, id: string): Promise<JobStatus | undefined> {
+  if ((findSequence(group, id) ?? 0) <= group.info.delivered.stream_seq) return undefined;
+  const event = await readEvent(group, id);
+  return event !== undefined && group.consumer.matches(event.topic) ? toWaitingJob(event) : undefined;
 }
 
-function waitingJob({ id, time, topic }: BusEvent): JobStatus {
+/** Returns the jobs that no worker has had yet. */
+async function readWaitingJobs({ consumer: { stream, filters, matches }, info }: Group): Promise<JobStatus[]> {
+  if (info.num_pending === 0) return [];
+  const after = info.delivered.stream_seq;
+  const replay = new StreamReplay(stream, stream.subjectsOf(filters), { after }, { headersOnly: true });
+  const toJobs = (events: readonly BusEvent[]) => events.filter(({ topic }) => matches(topic)).map(toWaitingJob);
+  return (await Array.fromAsync(replay.events(), toJobs)).flat();
+}
+
+function toWaitingJob({ id, time, topic }: BusEvent): JobStatus {
   return { id, time, topic, state: "waiting", failures: 0 };
 }
 
 /** Returns the number of an event; `undefined` if the text is not the id of an event in the group's stream. */
-function sequenceOf({ group: { stream } }: Group, id: string): number | undefined {
+function findSequence({ consumer: { stream } }: Group, id: string): number | undefined {
   if (!isEventId(id)) return undefined;
   const { sequence, streamId } = parseEventId(id);
   return streamId === stream.id && sequence > 0 ? sequence : undefined;
 }
 
-async function eventOf(group: Group, id: string): Promise<BusEvent | undefined> {
-  const seq = sequenceOf(group, id);
-  return seq === undefined ? undefined : await storedEvent(group.group.stream, { seq });
+async function readEvent(group: Group, id: string): Promise<BusEvent | undefined> {
+  const seq = findSequence(group, id);
+  return seq === undefined ? undefined : await storedEvent(group.consumer.stream, { seq });
 }
 
-/** Returns the records of jobs that no worker has: those with the given ids, or else all dead ones. */
-async function idleJobs(
-  group: Group,
-  reports: readonly WorkerReport[],
-  ids: readonly string[] | undefined,
-): Promise<[number, JobRecord][]> {
-  const running = new Set(reports.flat().map(({ id }) => id));
-  return [...await currentRecords(group)].filter(([, { id, state }]) => {
-    return !running.has(id) && (ids === undefined ? state === "dead" : ids.includes(id));
-  });
-}
-
-/**
- * Returns the records of a group whose events the stream still holds. Without its event, no worker can handle a job.
- */
-async function currentRecords(
-  { group: { group, stream }, records }: Workplace,
-): Promise<ReadonlyMap<number, JobRecord>> {
-  const all = await records.list(group);
-  if (all.size === 0) return all;
-  const { first } = await stream.info();
-  const removed = [...all.keys()].filter((sequence) => sequence < first);
-  await Promise.all(removed.map((sequence) => records.remove(group, sequence)));
-  return new Map([...all].filter(([sequence]) => sequence >= first));
-}
-
-/** Returns the jobs that workers have, or have given back. */
-async function triedJobs(group: Group, reports: readonly WorkerReport[]): Promise<JobStatus[]> {
-  const running = reports.flat();
-  const ids = new Set(running.map(({ id }) => id));
-  const records = Array.from((await currentRecords(group)).values()).filter(({ id }) => !ids.has(id));
-  return [...running, ...records.map(statusIn)];
-}
-
-function statusIn({ deliveries: _, lease: _expired, state, since, due, ...job }: JobRecord): JobStatus {
-  return {
-    ...job,
-    state,
-    ...state === "dead" ? { since: timeAt(since) } : {},
-    ...state === "retrying" ? { due: timeAt(Math.max(due, Date.now())) } : {},
-  };
-}
-
-/** Returns the jobs that no worker has had yet. */
-async function waitingJobs({ group: { stream, filters, matches }, info }: Group): Promise<JobStatus[]> {
-  const jobs: JobStatus[] = [];
-  if (info.num_pending === 0) return jobs;
-  const after = info.delivered.stream_seq;
-  const replay = new StreamReplay(stream, stream.subjectsOf(filters), { after }, { headersOnly: true });
-  for await (const events of replay.events()) {
-    jobs.push(...events.filter(({ topic }) => matches(topic)).map(waitingJob));
-  }
-  return jobs;
-}
-
-async function statusOf(group: Group): Promise<GroupStatus> {
-  const { group: own, records, info } = group;
-  const [reports, leased] = await Promise.all([askWorkers(own), leasedJobs(group)]);
-  const tried = await triedJobs(group, [...reports, leased]);
+async function readStatus(group: Group): Promise<GroupStatus> {
+  const { consumer: { stream, group: name, filters }, records, info } = group;
+  const { workers, leased, jobs: byId } = await readTriedJobs(group);
+  const tried = [...byId.values()];
   const jobs = { waiting: 0, running: 0, retrying: 0, dead: 0 };
   for (const state of OPEN_JOB_STATES) jobs[state] = tried.filter((job) => job.state === state).length;
   // The jobs of a worker that has vanished are pending, and no worker reports them.
   jobs.running = Math.max(jobs.running, info.num_ack_pending - jobs.waiting - jobs.retrying - jobs.dead);
   jobs.waiting += info.num_pending;
-  const times = tried.filter(({ state }) => state !== "dead").map(({ time }) => time);
-  if (info.num_pending > 0) times.push(...await firstTimes(group));
-  const [oldest] = times.sort();
   // The count of unhandled deliveries includes those of leased jobs.
-  const notDone = await records.unhandled(own.group).read() + jobs.running - leased.length;
-  return {
-    name: own.group,
-    filters: own.filters,
-    order: "none",
-    paused: info.paused ?? false,
-    workers: reports.length + leased.length,
-    jobs,
-    done: Math.max(0, info.delivered.consumer_seq - notDone),
-    ...oldest === undefined ? {} : { oldest },
-  };
-}
-
-/** Returns the times of the first events that no worker has had: one for each subject of the group. */
-async function firstTimes({ group: { stream, filters }, info }: Group): Promise<string[]> {
-  const seq = info.delivered.stream_seq + 1;
-  const first = await Promise.all(
-    stream.subjectsOf(filters).map((subject) => storedEvent(stream, { seq, next_by_subj: subject })),
-  );
-  return first.flatMap((event) => event === undefined ? [] : [event.time]);
+  const notDone = await records.readUnhandled(name) + jobs.running - leased;
+  const done = Math.max(0, info.delivered.consumer_seq - notDone);
+  // The oldest job has been tried, or is the next event of one of the group's subjects.
+  const readNext = (subject: string) =>
+    storedEvent(stream, { seq: info.delivered.stream_seq + 1, next_by_subj: subject });
+  const next = info.num_pending === 0 ? [] : await Promise.all(stream.subjectsOf(filters).map(readNext));
+  const [oldest] = [...tried.filter(({ state }) => state !== "dead"), ...next].flatMap((job) => job?.time ?? []).sort();
+  const paused = info.paused ?? false;
+  return { name, filters, order: "none", paused, workers, jobs, done, ...oldest === undefined ? {} : { oldest } };
 }
