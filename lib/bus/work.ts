@@ -98,6 +98,16 @@ export interface WorkOptions extends GroupSettings {
   readonly signal?: AbortSignal;
 }
 
+/** A request to join a group. */
+export interface WorkRequest {
+  /** Name of the group. */
+  readonly group: string;
+  /** The events of the group; `undefined` stands for those that it has. */
+  readonly filters: readonly string[] | undefined;
+  /** Options of the worker. */
+  readonly options: WorkOptions;
+}
+
 /** Whether a group keeps the events of one topic in order. */
 export type WorkOrder = "none" | "topic";
 

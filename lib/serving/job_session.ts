@@ -17,7 +17,7 @@ import { nameOf } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../bus/errors.ts";
 import { isAnswer, isLost, type Job, type JobAction, type JobLease, type JobStanding } from "../bus/job.ts";
-import type { Jobs, WorkOptions } from "../bus/work.ts";
+import type { Jobs, WorkRequest } from "../bus/work.ts";
 import { VANISHED } from "../work/outcomes.ts";
 
 /**
@@ -25,16 +25,6 @@ import { VANISHED } from "../work/outcomes.ts";
  * perhaps no other worker may read them either.
  */
 const UNREADABLE_DELAY_MS = { first: 10, longest: 10_000 };
-
-/** A request to join a group. */
-export interface WorkRequest {
-  /** Name of the group. */
-  readonly group: string;
-  /** The events of the group; `undefined` stands for those that it has. */
-  readonly filters: readonly string[] | undefined;
-  /** Options of the worker. */
-  readonly options: WorkOptions;
-}
 
 /** The client of a server, which runs the jobs in a process of its own. */
 export interface JobClient {
@@ -85,6 +75,11 @@ export class JobSession {
   /** Resolves once the group exists. Rejects if the worker could not join. */
   get ready(): Promise<void> {
     return this.#jobs.ready;
+  }
+
+  /** Number of jobs so far. */
+  get taken(): number {
+    return this.#taken;
   }
 
   /** Number of unanswered jobs. */

@@ -37,8 +37,6 @@ import { type NoStream, searchStream } from "./stream/search.ts";
 import { Stream } from "./stream/stream.ts";
 import { followStream } from "./stream/tail.ts";
 import { subjectOf } from "./subject.ts";
-import { checkNatsOptions } from "./work/errors.ts";
-import { GroupConsumer } from "./work/group_consumer.ts";
 import { JobRecords } from "./work/job_records.ts";
 import { type GroupSource, NatsGroups } from "./work/nats_groups.ts";
 import { workOnNats } from "./work/nats_worker.ts";
@@ -234,13 +232,9 @@ export class NatsBus extends AbstractBus {
    *
    * @throws {BusError} If NATS cannot honour an option.
    */
-  protected override workOn(name: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
-    checkNatsOptions(name, options);
-    const open = async () => {
-      const { stream, records } = await this.#connectToStream(`work on the group ${name}`);
-      return { consumer: await GroupConsumer.join(stream, name, filters, options), records };
-    };
-    const jobs = workOnNats(open, options, () => this.#workers.delete(jobs));
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+    const connect = () => this.#connectToStream(`work on the group ${group}`);
+    const jobs = workOnNats(connect, { group, filters, options }, () => this.#workers.delete(jobs));
     this.#workers.add(jobs);
     return jobs;
   }

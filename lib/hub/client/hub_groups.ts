@@ -65,9 +65,8 @@ export class HubGroups implements WorkGroups {
 
   async settle(group: string, lease: JobLease, action: LeaseAction): Promise<JobStanding> {
     const { text, reason, ...parameters } = formatJobAction(action);
-    const path = `${formatGroupPath(group)}/${formatLeaseToken(lease)}/${action.type}?${new URLSearchParams(
-      parameters,
-    )}`;
+    const query = new URLSearchParams(parameters);
+    const path = `${formatGroupPath(group)}/${formatLeaseToken(lease)}/${action.type}?${query}`;
     const status = await this.#api.findStatus("POST", path, text ?? reason ?? "", [404, 410]);
     return status === 404 ? "lost" : status === 410 ? "cancelled" : "ok";
   }
@@ -97,17 +96,13 @@ export class HubGroups implements WorkGroups {
   }
 
   async #change(path: string, ids: readonly string[] | undefined): Promise<number> {
-    if (ids === undefined) return await this.#changeSome(path, "*");
+    const send = async (body: string) => (await this.#api.ask<{ readonly jobs: number }>("POST", path, body)).jobs;
+    if (ids === undefined) return await send("*");
     let count = 0;
     for (let at = 0; at < ids.length; at += IDS_A_REQUEST) {
-      count += await this.#changeSome(path, ids.slice(at, at + IDS_A_REQUEST).join("\n"));
+      count += await send(ids.slice(at, at + IDS_A_REQUEST).join("\n"));
     }
     return count;
-  }
-
-  async #changeSome(path: string, ids: string): Promise<number> {
-    const { jobs } = await this.#api.ask<{ readonly jobs: number }>("POST", path, ids);
-    return jobs;
   }
 
   /** Asks for a part of a job. Returns `undefined` if the hub does not have it. */

@@ -69,18 +69,14 @@ interface HubJob {
   loss?: BusError;
 }
 
-/** A request that the hub has yet to answer. */
-interface PendingRequest {
-  readonly answered: PromiseWithResolvers<void>;
-  /** The job that it is about. */
-  readonly job: HubJob | undefined;
-}
+/** A request that the hub has yet to answer, and the job that it is about. */
+type PendingRequest = PromiseWithResolvers<void> & { readonly job: HubJob | undefined };
 
 class HubWorker {
   readonly jobs: WorkerJobs;
   readonly #target: HubGroup;
-  readonly #options: WorkOptions;
-  readonly #onLeft: () => void;
+  /** The options of the worker, as the hub takes them. */
+  readonly #fields: Readonly<Record<string, string>>;
   readonly #client: HubClient;
   readonly #joined = Promise.withResolvers<void>();
   #hasJoined = false;
@@ -91,15 +87,13 @@ class HubWorker {
   readonly #held = new Map<unknown, HubJob>();
   /** Maximum number of jobs at once, as the hub was last told. */
   #capacity = 0;
-  #isUpdateScheduled = false;
   /** The requests that the hub has yet to answer, by their `ref`. */
-  readonly #requests = new Map<string, PendingRequest>();
+  readonly #requests = new Map<unknown, PendingRequest>();
   #lastRef = 0;
 
   constructor(target: HubGroup, options: WorkOptions, onLeft: () => void) {
     this.#target = target;
-    this.#options = options;
-    this.#onLeft = onLeft;
+    this.#fields = formatWorkOptions(options);
     const silenceMs = 2 * (target.transport.idleMs ?? TIMING.idleMs);
     const timing = { idleMs: SILENCE.idle * silenceMs, answerMs: SILENCE.answer * silenceMs };
     this.#client = new HubClient(target.transport, {
@@ -113,7 +107,7 @@ class HubWorker {
     this.jobs = new WorkerJobs({
       join: () => this.#joined.promise,
       wanted: () => this.#updateCapacity(),
-      leave: () => this.#leave(),
+      leave: () => this.#leave().then(onLeft),
     }, options.signal);
   }
 
@@ -129,25 +123,14 @@ class HubWorker {
     if (this.#client.isBare) {
       return this.#fail(new BusError(`cannot join the group ${group} at ${this.#url}: ${lacks("work groups")}`));
     }
-    this.#client.tell(
-      "__work",
-      { ...formatWorkOptions(this.#options), group, topic: filters, jobs: this.#capacity },
-      JOIN,
-    );
+    this.#client.tell("__work", { ...this.#fields, group, topic: filters, jobs: this.#capacity }, JOIN);
   }
 
   /** The connection has closed, and the hub gives the jobs back. The client reconnects. */
   async #disconnected(ending: Ending): Promise<void> {
     this.#loseAllJobs();
-    const pending = [...this.#requests.values()];
-    this.#requests.clear();
-    for (const { answered } of pending) {
-      answered.reject(
-        new BusError(
-          `the connection to ${this.#url} closed before the hub had recorded the answer; another worker may get the job`,
-        ),
-      );
-    }
+    const closed = `the connection to ${this.#url} closed before the hub had recorded the answer`;
+    for (const { reject } of this.#requests.values()) reject(new BusError(`${closed}; another worker may get the job`));
     if (this.#hasJoined && !isForbidden(ending)) return;
     this.#fail(await connectError(this.#target.transport, this.#client, ending));
   }
@@ -168,7 +151,6 @@ class HubWorker {
     this.#loseAllJobs();
     await this.#client.close();
     this.#joined.resolve();
-    this.#onLeft();
   }
 
   /** Also loses the jobs whose answers the hub has yet to record. */
@@ -200,10 +182,7 @@ class HubWorker {
 
   /** Tells the hub how many jobs the worker wants to have at once, after all calls of this turn. */
   #updateCapacity(): void {
-    if (this.#isUpdateScheduled) return;
-    this.#isUpdateScheduled = true;
     queueMicrotask(() => {
-      this.#isUpdateScheduled = false;
       // After a `__leave`, this request would join the group again.
       if (!this.#client.isOpen || this.jobs.signal.aborted || this.#capacity === this.#wanted) return;
       this.#capacity = this.#wanted;
@@ -222,7 +201,7 @@ class HubWorker {
       if (typeof bytes === "number") this.#maxText = Math.max(1, Math.floor((bytes - ACTION_BYTES) / CHARACTER_BYTES));
       this.#hasJoined = true;
       this.#joined.resolve();
-    } else this.#takeRequest(members.ref)?.answered.resolve();
+    } else this.#requests.get(members.ref)?.resolve();
   }
 
   #receiveJob({ job: name, attempt, event }: Readonly<Record<string, unknown>>): void {
@@ -267,12 +246,9 @@ class HubWorker {
     this.#held.delete(job.name);
     this.#capacity = this.#wanted;
     const fields = formatJobAction(answer);
+    const reason = fields.reason?.slice(-this.#maxText);
     try {
-      await this.#send(`__${answer.type}`, job, {
-        ...fields,
-        reason: fields.reason?.slice(-this.#maxText),
-        jobs: this.#capacity,
-      });
+      await this.#send(`__${answer.type}`, job, { ...fields, reason, jobs: this.#capacity });
     } catch (error) {
       // The job can be answered again, unless another worker may have it.
       if (job.loss === undefined) this.#held.set(job.name, job);
@@ -290,25 +266,18 @@ class HubWorker {
 
   #request(type: string, payload: unknown, job?: HubJob): Promise<void> {
     const ref = `work ${++this.#lastRef}`;
-    const answered = Promise.withResolvers<void>();
-    this.#requests.set(ref, { answered, job });
+    const request = { ...Promise.withResolvers<void>(), job };
+    this.#requests.set(ref, request);
     this.#client.tell(type, payload, ref);
-    return answered.promise;
-  }
-
-  #takeRequest(ref: unknown): PendingRequest | undefined {
-    if (typeof ref !== "string") return undefined;
-    const pending = this.#requests.get(ref);
-    this.#requests.delete(ref);
-    return pending;
+    return request.promise.finally(() => this.#requests.delete(ref));
   }
 
   #receiveError(reason: string, ref: unknown, isRefused: boolean | undefined): void {
     const error = new BusError(`${this.#url}: ${reason}`);
     if (ref === JOIN) return this.#fail(error);
-    const pending = this.#takeRequest(ref);
+    const pending = this.#requests.get(ref);
     if (isRefused && pending?.job !== undefined) this.#lose(pending.job, error);
-    pending?.answered.reject(error);
+    pending?.reject(error);
   }
 }
 

@@ -4,9 +4,8 @@
  * @module
  */
 import type { JobAction } from "../../bus/job.ts";
-import { checkGroupName } from "../../bus/work.ts";
+import { checkGroupName, type WorkRequest } from "../../bus/work.ts";
 import type { Work } from "../../internal/async/event_loop.ts";
-import type { WorkRequest } from "../../serving/job_session.ts";
 import { count, type Fields, parseField, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
 import { EnvelopeError } from "./envelope.ts";
 import { membersOf, parseFilters } from "./subscribe_request.ts";

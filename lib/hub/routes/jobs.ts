@@ -8,16 +8,16 @@
  */
 import type { Access } from "../../auth/access.ts";
 import { jsonOf, safeJson } from "../../bus/event/json.ts";
-import type { Timer } from "../../bus/event/time.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../bus/job.ts";
+import type { WorkRequest } from "../../bus/work.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { sizedResponse } from "../../serving/http_app.ts";
 import { encodeHeader, withPlus } from "../../serving/http_event.ts";
-import { findRefusal, JobSession, mayUseLease, type WorkRequest } from "../../serving/job_session.ts";
+import { findRefusal, JobSession, mayUseLease } from "../../serving/job_session.ts";
 import {
   count,
   type Fields,
@@ -52,6 +52,21 @@ const ACTION_PARAMETERS: Readonly<Record<LeaseAction["type"], readonly string[]>
   log: ["skipped"],
 };
 
+/** A request for a path of a group, from a client that may work in that group. */
+export interface GroupRequest extends RequestContext {
+  readonly request: Request;
+  readonly group: string;
+  /** The lease in the path, if it has one. */
+  readonly token: string;
+}
+
+/** The time for which the hub follows the permissions of a lease's client. */
+interface LeaseWatch {
+  /** Begins the time again, with a new length if one is given. */
+  extend(leaseMs?: number): void;
+  end(): void;
+}
+
 /** The jobs of HTTP clients. */
 export class HttpJobs {
   readonly #log: (message: string) => void;
@@ -72,8 +87,8 @@ export class HttpJobs {
    * @throws {HttpError} If a parameter is invalid.
    * @throws {BusError} If the client may not join the group, or the group refuses the worker.
    */
-  async take(request: Request, group: string, context: RequestContext): Promise<Response> {
-    const { address, bus, responses } = context;
+  async take(context: GroupRequest): Promise<Response> {
+    const { request, group, address, bus, responses } = context;
     const parameters = parametersOf(request, ["filter", ...OPTION_NAMES, "wait", "lease", "format"], "filter");
     const fields = toFields(Object.fromEntries(parameters));
     const filters = parameters.has("filter") ? parameters.getAll("filter").map(withPlus) : undefined;
@@ -124,11 +139,8 @@ export class HttpJobs {
    * @throws {HttpError} If a parameter is invalid, or the client does not have the job or should stop it.
    * @throws {BusError} If the group could not record the action.
    */
-  async settle(
-    request: Request,
-    { group, token, type, body }: { group: string; token: string; type: LeaseAction["type"]; body: string },
-    { bus, accessNow }: RequestContext,
-  ): Promise<Response> {
+  async settle(context: GroupRequest, type: LeaseAction["type"], body: string): Promise<Response> {
+    const { request, group, token, bus, accessNow } = context;
     const parameters = Object.fromEntries(parametersOf(request, ACTION_PARAMETERS[type]));
     const action = parseJobAction(type, toFields({ ...parameters, text: body, reason: body.trimEnd() || undefined }));
     const lease = parseLeaseToken(token);
@@ -153,43 +165,26 @@ export class HttpJobs {
   #watch({ group, options }: WorkRequest, lease: JobLease, leaseMs: number, { bus, keep }: RequestContext): void {
     const stop = keep(async (access) => {
       if (access !== undefined && mayUseLease(access, group, lease)) return;
-      watch.end();
+      end();
       const release = { type: "release", delayMs: options.graceMs, reason: "the worker lost its permission" } as const;
       await bus.groups?.settle(group, lease, release).catch((error) => this.#logFailure(group, error));
     });
-    const watch = new LeaseWatch(leaseMs, () => {
+    const end = () => {
+      clearTimeout(timer);
       stop();
       this.#watched.delete(lease.secret);
-    });
-    this.#watched.set(lease.secret, watch);
+    };
+    const extend = (newMs = leaseMs) => {
+      leaseMs = newMs;
+      clearTimeout(timer);
+      timer = setTimeout(end, leaseMs);
+    };
+    let timer = setTimeout(end, leaseMs);
+    this.#watched.set(lease.secret, { extend, end });
   }
 
   #logFailure(group: string, error: unknown): void {
     this.#log(`cannot give back the job of an HTTP client in the group ${group}: ${messageOf(error)}`);
-  }
-}
-
-/** The time for which the hub follows the token of a lease's client. */
-class LeaseWatch {
-  readonly #onEnd: () => void;
-  #leaseMs: number;
-  #timer: Timer | undefined;
-
-  constructor(leaseMs: number, onEnd: () => void) {
-    this.#leaseMs = leaseMs;
-    this.#onEnd = onEnd;
-    this.extend();
-  }
-
-  extend(leaseMs = this.#leaseMs): void {
-    this.#leaseMs = leaseMs;
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(this.#onEnd, leaseMs);
-  }
-
-  end(): void {
-    clearTimeout(this.#timer);
-    this.#onEnd();
   }
 }
 

@@ -27,7 +27,7 @@ import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts
 import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { type BodyLimits, readBody } from "../../serving/http_event.ts";
 import { JoinRefusedError } from "../../serving/job_session.ts";
-import { HttpJobs } from "./jobs.ts";
+import { type GroupRequest, HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY } from "./last_event.ts";
 import { parametersOf, parseLimit, readParameter, type RequestContext } from "./stream.ts";
 
@@ -39,9 +39,6 @@ const CHANGES = ["retry", "drop", "cancel"] as const;
 
 /** Maximum number of jobs that one request names. It takes 10 ms to read so many lines. */
 const MAX_IDS = 100_000;
-
-/** Responds to a client that may work in a group. `token` is the lease in the path, if it has one. */
-type GroupResponder = (request: Request, group: string, context: RequestContext, token: string) => Promise<Response>;
 
 /** Answers the requests for the paths of work groups. */
 export class WorkPaths {
@@ -65,7 +62,7 @@ export class WorkPaths {
    * @param contextOf finds the client of a request
    */
   addTo<Socket>(app: App<Socket>, contextOf: (context: AppContext<Socket>) => Promise<RequestContext>): void {
-    const inGroup = (respond: GroupResponder) => async (routed: AppContext<Socket>) => {
+    const inGroup = (respond: (context: GroupRequest) => Promise<Response>) => async (routed: AppContext<Socket>) => {
       const { group, token } = routed.req.param();
       const context = await contextOf(routed);
       try {
@@ -75,7 +72,7 @@ export class WorkPaths {
       }
       checkMayWork(context.access, group);
       try {
-        return await respond(routed.req.raw, group, context, token);
+        return await respond({ ...context, request: routed.req.raw, group, token });
       } catch (error) {
         if (error instanceof JoinRefusedError) throw new HttpError(403, formatPublicError(error));
         // The group does not exist, has another filter, or the like. An error of the system has a cause.
@@ -86,31 +83,20 @@ export class WorkPaths {
     };
     route(app, "/work", { GET: async (routed) => this.#listGroups(routed.req.raw, await contextOf(routed)) });
     route(app, "/work/:group", {
-      GET: inGroup((request, group, context) => this.#listJobs(request, group, context)),
-      POST: inGroup((request, group, context) => this.#jobs.take(request, group, context)),
-      DELETE: inGroup((request, group, context) => changeGroup(request, group, "delete", context)),
+      GET: inGroup((context) => this.#listJobs(context)),
+      POST: inGroup((context) => this.#jobs.take(context)),
+      DELETE: inGroup((context) => changeGroup(context, "delete")),
     });
-    route(app, "/work/:group/job", {
-      GET: inGroup(async (request, group, context) => json(await this.#findJob(request, group, context))),
-    });
-    route(app, "/work/:group/payload", {
-      GET: inGroup((request, group, context) => this.#readPayload(request, group, context)),
-    });
+    route(app, "/work/:group/job", { GET: inGroup((context) => this.#findJob(context).then(json)) });
+    route(app, "/work/:group/payload", { GET: inGroup((context) => this.#readPayload(context)) });
     for (const action of ["pause", "resume"] as const) {
-      route(app, `/work/:group/${action}`, {
-        POST: inGroup((request, group, context) => changeGroup(request, group, action, context)),
-      });
+      route(app, `/work/:group/${action}`, { POST: inGroup((context) => changeGroup(context, action)) });
     }
     for (const action of CHANGES) {
-      route(app, `/work/:group/${action}`, {
-        POST: inGroup((request, group, context) => this.#change(request, group, action, context)),
-      });
+      route(app, `/work/:group/${action}`, { POST: inGroup((context) => this.#change(context, action)) });
     }
     const settle = (type: typeof ACTIONS[number]) =>
-      inGroup(async (request, group, context, token) => {
-        const body = await this.#readText(request, group, context);
-        return await this.#jobs.settle(request, { group, token, type, body }, context);
-      });
+      inGroup(async (context) => this.#jobs.settle(context, type, await this.#readText(context)));
     route(app, "/work/:group/:token", { DELETE: settle("done") });
     for (const type of ACTIONS) route(app, `/work/:group/:token/${type}`, { POST: settle(type) });
     app.all("/work/*", ({ req }) => {
@@ -134,7 +120,8 @@ export class WorkPaths {
   }
 
   /** Lists the jobs of a group whose events the client may read. */
-  async #listJobs(request: Request, group: string, context: RequestContext): Promise<Response> {
+  async #listJobs(context: GroupRequest): Promise<Response> {
+    const { request, group } = context;
     const parameters = parametersOf(request, ["state", "limit", "order"], "state");
     const limit = readParameter(parameters, "limit", parseLimit, "a number of jobs, at least 1") ?? Infinity;
     const order = parameters.get("order") ?? "oldest";
@@ -144,7 +131,7 @@ export class WorkPaths {
     if (states.length < new Set(named).size) throw new HttpError(400, `state= takes ${JOB_STATES.join(", ")}`);
     const jobs = await this.#lists.get(
       [group, ...states].join(" "),
-      () => groupsOf(context).jobs(group, named.length === 0 ? undefined : states),
+      () => findGroups(context).jobs(group, named.length === 0 ? undefined : states),
     );
     return await this.#lists.inTurn(async () => {
       const listed: string[] = [];
@@ -158,18 +145,20 @@ export class WorkPaths {
   }
 
   /** Looks a job up. A client that may not read its event does not learn that it exists. */
-  async #findJob(request: Request, group: string, context: RequestContext): Promise<JobDetails> {
+  async #findJob(context: GroupRequest): Promise<JobDetails> {
+    const { request, group } = context;
     const id = parametersOf(request, ["id"]).get("id");
     if (id === null) throw new HttpError(400, "cannot look a job up without its id: add ?id=ID");
-    const job = await this.#lists.get(`${group}/job/${id}`, () => groupsOf(context).job(group, id));
+    const job = await this.#lists.get(`${group}/job/${id}`, () => findGroups(context).job(group, id));
     if (job !== undefined && (context.access?.mayRead(job.topic) ?? true)) return job;
     throw new HttpError(404, `the group ${group} has no job ${JSON.stringify(id)}, or does not remember it any more`);
   }
 
   /** Returns the payload of a job as a download, since it may be a web page that a stranger has published. */
-  async #readPayload(request: Request, group: string, context: RequestContext): Promise<Response> {
-    const { id } = await this.#findJob(request, group, context);
-    const payload = await this.#lists.get(`${group}/payload/${id}`, () => groupsOf(context).payload(group, id));
+  async #readPayload(context: GroupRequest): Promise<Response> {
+    const { group } = context;
+    const { id } = await this.#findJob(context);
+    const payload = await this.#lists.get(`${group}/payload/${id}`, () => findGroups(context).payload(group, id));
     if (payload === undefined) throw new HttpError(404, `the bus has removed the event ${JSON.stringify(id)}`);
     return sizedResponse(payload, {
       headers: {
@@ -182,20 +171,16 @@ export class WorkPaths {
   }
 
   /** Reads the body as text. That may take hours, in which the client may have lost the permission for the group. */
-  async #readText(request: Request, group: string, { accessNow }: RequestContext): Promise<string> {
+  async #readText({ request, group, accessNow }: GroupRequest): Promise<string> {
     const text = new TextDecoder().decode(await readBody(request, this.#limits));
     checkMayWork(await accessNow(), group);
     return text;
   }
 
-  async #change(
-    request: Request,
-    group: string,
-    action: typeof CHANGES[number],
-    context: RequestContext,
-  ): Promise<Response> {
+  async #change(context: GroupRequest, action: typeof CHANGES[number]): Promise<Response> {
+    const { request, group, access } = context;
     parametersOf(request, []);
-    const text = await this.#readText(request, group, context);
+    const text = await this.#readText(context);
     const lines = text.trim().split("\n", MAX_IDS + 1);
     if (lines.length > MAX_IDS) {
       throw new HttpError(
@@ -210,8 +195,7 @@ export class WorkPaths {
       const orAll = action === "cancel" ? "" : ", or * for all dead jobs";
       throw new HttpError(400, `no job to ${action}: send the ids of jobs, one a line${orAll}`);
     }
-    const groups = groupsOf(context);
-    const { access } = context;
+    const groups = findGroups(context);
     if (!isAll && access?.mayDoEverything !== false) return json({ jobs: await groups[action](group, ids) });
     const named = new Set(ids);
     const jobs = await groups.jobs(group, isAll ? ["dead"] : JOB_STATES);
@@ -221,18 +205,13 @@ export class WorkPaths {
   }
 }
 
-async function changeGroup(
-  request: Request,
-  group: string,
-  action: "pause" | "resume" | "delete",
-  context: RequestContext,
-): Promise<Response> {
-  parametersOf(request, []);
-  await groupsOf(context)[action](group);
+async function changeGroup(context: GroupRequest, action: "pause" | "resume" | "delete"): Promise<Response> {
+  parametersOf(context.request, []);
+  await findGroups(context)[action](context.group);
   return new Response(null, { status: 204 });
 }
 
-function groupsOf({ bus }: RequestContext): WorkGroups {
+function findGroups({ bus }: RequestContext): WorkGroups {
   if (bus.groups !== undefined) return bus.groups;
   throw new HttpError(409, "the bus of this hub has no work groups; serve a directory, or NATS with a stream");
 }

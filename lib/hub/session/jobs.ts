@@ -9,6 +9,7 @@ import { BusError } from "../../bus/errors.ts";
 import { isLost, type JobAction } from "../../bus/job.ts";
 import { formatPublicError } from "../../bus/public_error.ts";
 import { isTurnOver, longStep, turnToEncode, type Work, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { Wakeup } from "../../internal/async/timers.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { findRefusal, JobSession } from "../../serving/job_session.ts";
 import type { HubContext } from "../context.ts";
@@ -25,7 +26,7 @@ interface Worker {
   /** Maximum number of jobs that the client wants to have at once. */
   capacity: number;
   /** Wakes the loop that sends its jobs, if that waits for capacity. */
-  wake(): void;
+  readonly wakeup: Wakeup;
 }
 
 /** The jobs of one client. */
@@ -76,14 +77,14 @@ export class SessionJobs {
         throw new EnvelopeError(`cannot change the options of a worker in the group ${group}: send __leave first`);
       }
       known.capacity = capacity;
-      known.wake();
+      known.wakeup.notify();
       return this.#confirmWork(group, ref);
     }
     if (this.#workers.size === MAX_GROUPS) {
       throw new EnvelopeError(`a connection may work in ${MAX_GROUPS} groups, and no more`);
     }
     const client = { name: `connection ${this.#session.id}`, access: () => this.#session.access };
-    const worker = { jobs: new JobSession(this.#shared.bus, request, client), capacity, wake() {} };
+    const worker = { jobs: new JobSession(this.#shared.bus, request, client), capacity, wakeup: new Wakeup() };
     this.#workers.set(group, worker);
     this.#sendJobs(group, worker, ref);
   }
@@ -95,7 +96,7 @@ export class SessionJobs {
       this.#confirmWork(group, ref);
       while (this.#isActive(worker)) {
         if (worker.jobs.size < worker.capacity) await this.#sendJob(worker);
-        else await new Promise<void>((resolve) => worker.wake = resolve);
+        else await worker.wakeup.wait();
         // A client can give its jobs back as fast as it gets them, and the bus reads each job again.
         if (isTurnOver()) await yieldToEventLoop();
       }
@@ -126,7 +127,7 @@ export class SessionJobs {
   #reportAbort(worker: Worker, name: string, signal: AbortSignal): void {
     const report = () => {
       if (this.#isActive(worker)) this.#session.tell(isLost({ signal }) ? "__lost" : "__cancelled", { job: name });
-      worker.wake();
+      worker.wakeup.notify();
     };
     if (signal.aborted) report();
     else signal.addEventListener("abort", report);
@@ -150,7 +151,7 @@ export class SessionJobs {
     worker.jobs.settle(name, action).then(
       (standing) => standing === "lost" ? reportLoss() : this.#confirm("__answered", ref, { job: name }),
       (error) => this.#session.tellError(formatPublicError(error), undefined, ref),
-    ).finally(() => worker.wake());
+    ).finally(() => worker.wakeup.notify());
   }
 
   /**
@@ -175,7 +176,7 @@ export class SessionJobs {
     const worker = this.#workers.get(group);
     if (worker === undefined) return;
     this.#workers.delete(group);
-    worker.wake();
+    worker.wakeup.notify();
     const { leavingWorkers } = this.#shared;
     const left = worker.jobs[how]();
     leavingWorkers.add(left);

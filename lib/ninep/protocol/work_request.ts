@@ -4,9 +4,9 @@
  * @module
  */
 import type { JobAction } from "../../bus/job.ts";
+import type { WorkRequest } from "../../bus/work.ts";
 import { filterList } from "../../filter/filter.ts";
 import { parseDuration } from "../../internal/text/duration.ts";
-import type { WorkRequest } from "../../serving/job_session.ts";
 import { type Fields, OPTION_NAMES, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
 import { Errno, NinepError } from "./error.ts";
 import { checkLength } from "./request.ts";

@@ -24,7 +24,6 @@ import { storedEvent } from "../message.ts";
 import type { Stream } from "../stream/stream.ts";
 import { StreamReplay } from "../stream/replay.ts";
 import { notNow, type Workplace } from "./delivered_job.ts";
-import { noHistory } from "./errors.ts";
 import { consumerInfo, GroupConsumer, NEVER_MS } from "./group_consumer.ts";
 import { applyAnswer, findLease, type JobRecord, type JobRecords, toRecord } from "./job_records.ts";
 import { askWorkers } from "./worker_reports.ts";
@@ -181,6 +180,15 @@ export class NatsGroups implements WorkGroups {
     if (info === undefined || consumer === undefined) throw missingGroup(name);
     return { consumer, records, info };
   }
+}
+
+/**
+ * Returns the error for an action that needs finished jobs.
+ *
+ * @param action a verb and its object
+ */
+function noHistory(action: string): BusError {
+  return new BusError(`cannot ${action}: NATS keeps no finished jobs; for a history of jobs, use a directory`);
 }
 
 /** Returns the record after an action under a lease; `undefined` if the action leaves it as it is. */

@@ -9,7 +9,7 @@ import { withinLimit } from "../../../bus/event/payload.ts";
 import type { Timer } from "../../../bus/event/time.ts";
 import { Job } from "../../../bus/job.ts";
 import { warn } from "../../../bus/subscription/subscription.ts";
-import { delayAfterFailure, type Jobs, type WorkOptions } from "../../../bus/work.ts";
+import { delayAfterFailure, type Jobs, type WorkOptions, type WorkRequest } from "../../../bus/work.ts";
 import { sleep, waitAtMost, Wakeup } from "../../../internal/async/timers.ts";
 import { VANISHED } from "../../../work/outcomes.ts";
 import { LEAVE_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
@@ -19,6 +19,7 @@ import type { ConnectionListener } from "../server_connection.ts";
 import { DeliveredJob, type Delivery, type JobHolder, notNow, type Workplace } from "./delivered_job.ts";
 import { GroupConsumer } from "./group_consumer.ts";
 import { findLease, type JobRecord, toRecord } from "./job_records.ts";
+import type { GroupSource } from "./nats_groups.ts";
 import { reportWorker } from "./worker_reports.ts";
 
 /** Number of times that a worker renews its jobs within the group's ack-wait, less its time to stop. */
@@ -33,18 +34,22 @@ const HEARTBEAT_MS = 5000;
 /**
  * Adds a worker to a group.
  *
- * @param open finds the group, or creates it
- * @param options options of the worker
+ * @param connect connects the bus
  * @param onLeft is called when the worker has left
+ * @throws {BusError} If NATS cannot honour an option.
  */
-export function workOnNats(open: () => Promise<Workplace>, options: WorkOptions, onLeft: () => void): Jobs {
+export function workOnNats(connect: () => Promise<GroupSource>, request: WorkRequest, onLeft: () => void): Jobs {
+  const { group, filters, options } = request;
+  checkOptions(group, options);
   let worker: NatsWorker | undefined;
   const jobs: WorkerJobs = new WorkerJobs({
     async join() {
       if (jobs.signal.aborted) return;
-      const place = await open();
-      const recorded = jobs.signal.aborted ? undefined : await place.records.sequences(place.consumer.group);
-      if (recorded !== undefined && !jobs.signal.aborted) worker = new NatsWorker(jobs, place, recorded, options);
+      const { stream, records } = await connect();
+      const consumer = await GroupConsumer.join(stream, group, filters, options);
+      if (jobs.signal.aborted) return;
+      const recorded = await records.sequences(group);
+      if (!jobs.signal.aborted) worker = new NatsWorker(jobs, { consumer, records }, recorded, options);
     },
     wanted: () => worker?.wakeup.notify(),
     async leave() {
@@ -53,6 +58,35 @@ export function workOnNats(open: () => Promise<Workplace>, options: WorkOptions,
     },
   }, options.signal);
   return jobs;
+}
+
+/**
+ * Checks the options of a worker. Ollie uses what JetStream offers, and refuses the rest. A value that turns a feature
+ * off passes.
+ *
+ * @throws {BusError} If NATS cannot honour one of them.
+ */
+function checkOptions(group: string, options: WorkOptions): void {
+  const refusal = (option: string, reason: string) =>
+    new BusError(
+      `cannot work on the group ${group} with the option ${option}: ${reason}; leave it out, or use a directory`,
+    );
+  if (options.rate) throw refusal("rate", "NATS does not limit the rate of jobs");
+  if (options.announce) throw refusal("announce", "NATS does not publish the end of a job");
+  if (options.history) throw refusal("history", "NATS keeps no finished jobs");
+  if (options.sync) throw refusal("sync", "NATS decides by its own configuration when it writes to its disk");
+  if (options.limit) {
+    throw refusal(
+      "limit",
+      "JetStream's max_ack_pending also counts retrying and dead jobs, which would stop the group",
+    );
+  }
+  if (options.order === "topic") {
+    throw new BusError(
+      `cannot work on the group ${group} in the order of topics: JetStream hands the events of one topic to several ` +
+        "workers at a time; leave the order out, or use a directory",
+    );
+  }
 }
 
 /** A request for jobs: the server sends as many as the worker has asked for, as soon as there are some. */
