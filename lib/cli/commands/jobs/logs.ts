@@ -5,12 +5,13 @@
  */
 import type { Attempt } from "../../../bus/work.ts";
 import { hasEnded, lacksAttempts, resultText } from "../../../bus/work_words.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 import { inOneLine, printable } from "../../../internal/text/printable.ts";
 import { logLine } from "../../output/failure.ts";
 import { print } from "../../output/stdout.ts";
 import { type ChosenGroup, WHO } from "./chosen_group.ts";
 
-/** Time between two looks at a job, in milliseconds. */
+/** Time between two polls of a job, in milliseconds. */
 const FOLLOW_MS = 250;
 
 /**
@@ -49,7 +50,7 @@ async function printLog(group: ChosenGroup, id: string, follow: boolean): Promis
     if (isFirst && job.attempts.length === 0) logLine(WHO, `${name} is ${job.state}, and has had no attempt`);
     for (const attempt of job.attempts) await printer.print(attempt);
     if (!follow || hasEnded(job.state)) break;
-    await new Promise((resolve) => setTimeout(resolve, FOLLOW_MS));
+    await sleep(FOLLOW_MS);
   }
   await printer.endLine();
   return true;

@@ -14,6 +14,7 @@
  *
  * @module
  */
+import { sleep } from "../../../internal/async/timers.ts";
 import { awaitFiles } from "../../../internal/files/await_files.ts";
 import { cString } from "../../../internal/libc.ts";
 import type { Child, Children } from "./children.ts";
@@ -83,16 +84,10 @@ export interface Attempt extends Disposable {
    * @param command the program and its arguments
    * @param environment its variables
    * @param input its standard input, which is complete before it starts
-   * @param stdout its standard output
-   * @param stderr its standard error
+   * @param outputs its standard output and standard error
    * @throws {CommandError} If it cannot be started.
    */
-  start(
-    command: readonly string[],
-    environment: readonly Variable[],
-    input: Uint8Array,
-    [stdout, stderr]: readonly Descriptor[],
-  ): Child;
+  start(command: readonly string[], environment: readonly Variable[], input: Uint8Array, outputs: Descriptor[]): Child;
   /** Ends the command and all processes that it has started: with SIGTERM, and after five seconds with SIGKILL. */
   end(): Promise<void>;
 }
@@ -137,16 +132,17 @@ export class Attempts implements AsyncDisposable {
     using held = new DisposableStack();
     const lock = IS_LINUX ? held.use(new Descriptor(libc().socket(AF_UNIX, SOCK_STREAM, 0))) : undefined;
     let isLocked = lock === undefined || tryLock(lock, name);
-    if (!isLocked || isRepeated) {
-      const hasEnded = await endProcesses(async () => {
-        const found = await this.#marked(name);
-        // By now, the job may belong to a later attempt.
-        if (signal.aborted) return undefined;
-        isLocked ||= lock !== undefined && found.length === 0 && tryLock(lock, name);
-        return isLocked && found.length === 0 ? undefined : found;
-      });
-      if (!hasEnded || signal.aborted) return undefined;
-    }
+    const findEarlier = async () => {
+      const found = await this.#marked(name);
+      // By now, the job may belong to a later attempt.
+      if (signal.aborted) return undefined;
+      if (found.length > 0) return found;
+      // A process without a mark may still have the lock.
+      isLocked ||= lock !== undefined && tryLock(lock, name);
+      return isLocked ? undefined : [];
+    };
+    if ((!isLocked || isRepeated) && !await endProcesses(findEarlier)) return undefined;
+    if (signal.aborted) return undefined;
     // The id of this process keeps its guard from killing a later attempt.
     return this.#attempt(`${name}-${Deno.pid}-`, lock, held.move());
   }
@@ -239,7 +235,7 @@ async function endProcesses(find: () => number[] | undefined | Promise<number[] 
     // A process that appears later may be a part of another one's cleanup.
     const signals: Deno.Signal[] = isKilled ? ["SIGKILL"] : polls === 0 ? ["SIGTERM", "SIGCONT"] : [];
     for (const signal of signals) for (const pid of found) send(pid, signal);
-    await new Promise((resolve) => setTimeout(resolve, Math.min(longestMs, firstMs * 2 ** polls)));
+    await sleep(Math.min(longestMs, firstMs * 2 ** polls));
   }
 }
 

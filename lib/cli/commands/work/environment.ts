@@ -7,11 +7,11 @@ import { pathOfBus } from "../../../backends/registry.ts";
 import { CA_VARIABLE } from "../../../bus/ca_option.ts";
 import type { EventHeaders } from "../../../bus/event/event.ts";
 import { wordOfTopic } from "../../../bus/event/topic.ts";
+import type { Job } from "../../../bus/job.ts";
 import { cString } from "../../../internal/libc.ts";
 import type { GivenOptions } from "../../options/args.ts";
 import { BUS_VARIABLE } from "../../options/bus.ts";
 import { optionalVariable, traceOf } from "../../options/environment.ts";
-import type { ReceivedJob } from "./bus_thread.ts";
 import { ownEnvironment, type Variable } from "./system.ts";
 
 /** The variables that a worker sets. If the command of another worker has started it, they describe another job. */
@@ -49,17 +49,16 @@ function absolute(path: string): string {
  * Returns all variables of a command.
  *
  * @param shared those that all commands have
- * @param group name of the group
  * @param job the job
  */
-export function jobEnvironment(shared: readonly Variable[], group: string, job: ReceivedJob): Variable[] {
+export function jobEnvironment(shared: readonly Variable[], job: Job): Variable[] {
   const trace = traceOf(job.headers?.traceparent);
   const own = {
     // A script may have put any characters into the topic, and no variable can hold a NUL.
     OLLIE_TOPIC: wordOfTopic(job.topic),
     OLLIE_ID: job.id,
     OLLIE_ATTEMPT: job.attempt,
-    OLLIE_GROUP: group,
+    OLLIE_GROUP: job.group,
     ...headerVariables(job.headers ?? {}),
     // What the command publishes then belongs to the same trace.
     ...trace === undefined ? {} : { TRACEPARENT: trace },

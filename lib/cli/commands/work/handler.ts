@@ -39,8 +39,8 @@ export const HANDLER_OPTIONS = {
   "no-sync": { help: "do not wait for the disk; a power cut can then repeat the last jobs" },
 } as const satisfies OptionTable;
 
-/** The jobs that a worker takes. */
-export interface WorkerSettings {
+/** A command, and the jobs that it handles. */
+export interface Handler {
   /** Name of the group. */
   readonly group: string;
   /** Filters of the group; `undefined` stands for those that it has. */
@@ -51,10 +51,6 @@ export interface WorkerSettings {
   readonly options: Omit<WorkOptions, "signal">;
   /** Whether the worker stops when its group has no work left. */
   readonly drains?: boolean;
-}
-
-/** A command for jobs. */
-export interface Handler extends WorkerSettings {
   /** The program and its arguments. */
   readonly command: readonly string[];
   /** Maximum time that the command may take, in milliseconds. */
@@ -73,10 +69,7 @@ export interface Handler extends WorkerSettings {
  * @throws {UsageError} If a value is wrong, or there is no group.
  * @throws {FilterError} If one of the filters is invalid.
  */
-export function readHandler(
-  values: OptionValues<typeof HANDLER_OPTIONS>,
-  command: readonly string[],
-): Handler {
+export function readHandler(values: OptionValues<typeof HANDLER_OPTIONS>, command: readonly string[]): Handler {
   const { group, event, jobs, timeout, retries, backoff, order, rate, limit, announce, history, reply } = values;
   if (group === undefined) throw new UsageError("name the work group: -g GROUP");
   if (announce && values["no-announce"]) throw new UsageError("use either --announce or --no-announce");

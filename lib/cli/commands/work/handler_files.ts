@@ -10,13 +10,14 @@
  * @module
  */
 import { isBus } from "../../../backends/directory/presence.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 import { messageOf, reasonOf } from "../../../internal/errors.ts";
 import { resolvePath, unlessMissing } from "../../../internal/files/paths.ts";
 import { isSharedDirectory, openPlain } from "../../../internal/files/plain_file.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkOperands, parseArgs } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";
-import type { GroupWorker } from "./group_worker.ts";
+import type { WorkerOptions } from "./group_worker.ts";
 import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
 import { libc } from "./system.ts";
 
@@ -39,15 +40,11 @@ const WORD = /'([^']*)'|"([^"]*)"|(\S+)/g;
 /** The bits of a file that its users may run. */
 const EXECUTABLE = 0o111;
 
-/** Begins to take jobs for a handler. */
-export type StartHandler = (handler: Handler) => GroupWorker;
-
-/** A handler that runs. */
-interface Running {
-  readonly worker: GroupWorker;
-  /** Its options as text, to compare. */
-  readonly options: string;
-}
+/** Handles the jobs of a handler, as `runWorker` does. */
+export type RunHandler = (
+  handler: Handler,
+  options: Pick<WorkerOptions, "stopped" | "onReady">,
+) => Promise<number | undefined>;
 
 /**
  * Resolves the links in the path of `--handlers` once, so that a later change of one has no effect.
@@ -81,106 +78,78 @@ export function resolveHandlerDirectory(directory: string, bus: string | undefin
  * Runs the handlers in a directory, and follows changes of their files.
  *
  * @param directory the result of {@linkcode resolveHandlerDirectory}
- * @param start begins to take jobs for one
+ * @param run handles the jobs of one
  * @param stopped ends all of them once their jobs are handled
  */
-export async function runHandlerFiles(directory: string, start: StartHandler, stopped: AbortSignal): Promise<void> {
-  const files = new HandlerFiles(directory, libc().getuid(), start);
-  files.poll();
-  const polling = setInterval(() => files.poll(), POLL_INTERVAL_MS);
-  await new Promise<void>((resolve) => {
-    if (stopped.aborted) resolve();
-    stopped.addEventListener("abort", () => resolve());
-  });
-  clearInterval(polling);
-  await files.stop();
+export async function runHandlerFiles(directory: string, run: RunHandler, stopped: AbortSignal): Promise<void> {
+  const running = new Map<string, { readonly options: string; readonly stop: AbortController }>();
+  const unfinished = new Set<Promise<unknown>>();
+  const problems = new Map<string, string>();
+  for (; !stopped.aborted; await sleep(POLL_INTERVAL_MS, stopped)) {
+    const found = readHandlerFiles(directory, problems);
+    for (const [path, { options, stop }] of running) {
+      if (JSON.stringify(found.get(path)) === options) continue;
+      running.delete(path);
+      stop.abort();
+      if (!found.has(path)) logLine("ollie work", `${path} takes no more jobs`);
+    }
+    for (const [path, handler] of found) {
+      if (running.has(path)) continue;
+      const stop = new AbortController();
+      running.set(path, { options: JSON.stringify(handler), stop });
+      const ended = keepRunning(path, handler, run, stop.signal).finally(() => unfinished.delete(ended));
+      unfinished.add(ended);
+    }
+  }
+  for (const { stop } of running.values()) stop.abort();
+  await Promise.all(unfinished);
 }
 
-/** The files of one directory, and the handlers that run. */
-class HandlerFiles {
-  readonly #path: string;
-  readonly #user: number;
-  readonly #start: StartHandler;
-  readonly #running = new Map<string, Running>();
-  readonly #ending = new Set<Promise<unknown>>();
-  /** The last report on each file. */
-  readonly #reported = new Map<string, string>();
-
-  constructor(path: string, user: number, start: StartHandler) {
-    this.#path = path;
-    this.#user = user;
-    this.#start = start;
-  }
-
-  /** Begins the handlers of new files, and ends those of files that are gone. */
-  poll(): void {
-    const found = this.#read();
-    for (const [path, { worker, options }] of this.#running) {
-      const handler = found.get(path);
-      if (handler !== undefined && JSON.stringify(handler) === options) continue;
-      this.#running.delete(path);
-      worker.stop();
-      if (handler === undefined) logLine("ollie work", `${path} takes no more jobs`);
-    }
-    for (const [path, handler] of found) if (!this.#running.has(path)) this.#begin(path, handler);
-  }
-
-  /** Ends all handlers once their jobs are handled. */
-  async stop(): Promise<void> {
-    for (const { worker } of this.#running.values()) worker.stop();
-    await Promise.all(this.#ending);
-  }
-
-  #begin(path: string, handler: Handler): void {
-    const worker = this.#start(handler);
-    const running = { worker, options: JSON.stringify(handler) };
-    this.#running.set(path, running);
-    worker.ready.then(() => logLine("ollie work", `${path} works on the group ${handler.group}`));
-    const ending = worker.ended.catch((error) => {
-      logLine("ollie work", `${path}: ${messageOf(error)}`);
-      setTimeout(() => {
-        if (this.#running.get(path) === running) this.#running.delete(path);
-      }, RESTART_MS);
-    }).finally(() => this.#ending.delete(ending));
-    this.#ending.add(ending);
-  }
-
-  /** Reads the handlers. Reports each file that should be a handler but cannot run, once. */
-  #read(): Map<string, Handler> {
-    const handlers = new Map<string, Handler>();
-    const entries = this.#check(this.#path, () => {
-      checkParents(this.#path, this.#user);
-      checkOwn(this.#path, this.#user);
-      return [...Deno.readDirSync(this.#path)];
-    });
-    for (const { name, isDirectory } of entries ?? []) {
-      const path = `${this.#path}/${name}`;
-      if (isDirectory || name.startsWith(".")) continue;
-      const handler = this.#check(path, () => readHandlerFile(path, this.#user));
-      if (handler !== undefined) handlers.set(path, handler);
-    }
-    return handlers;
-  }
-
-  /** Returns the result of a check; `undefined` if it fails, which is reported. */
-  #check<Result>(path: string, check: () => Result): Result | undefined {
+/** Runs a handler, and restarts it after an error. */
+async function keepRunning(path: string, handler: Handler, run: RunHandler, stopped: AbortSignal): Promise<unknown> {
+  const onReady = () => logLine("ollie work", `${path} works on the group ${handler.group}`);
+  while (!stopped.aborted) {
     try {
-      const result = check();
-      this.#reported.delete(path);
+      return await run(handler, { stopped, onReady });
+    } catch (error) {
+      logLine("ollie work", `${path}: ${messageOf(error)}`);
+      await sleep(RESTART_MS, stopped);
+    }
+  }
+}
+
+/**
+ * Reads the handlers by their paths. Reports each file that should be a handler but cannot run, once.
+ *
+ * @param problems the last report on each file, which this updates
+ */
+function readHandlerFiles(directory: string, problems: Map<string, string>): Map<string, Handler> {
+  function readOrReport<Result>(path: string, read: () => Result): Result | undefined {
+    try {
+      const result = read();
+      problems.delete(path);
       return result;
     } catch (error) {
       const isMissing = error instanceof Deno.errors.NotFound;
-      this.#report(path, isMissing ? "is missing; waiting for it" : `is not run: ${reasonOf(error)}`);
-      return undefined;
+      const problem = isMissing ? "is missing; waiting for it" : `is not run: ${reasonOf(error)}`;
+      if (problems.get(path) !== problem) logLine("ollie work", `${path} ${problem}`);
+      problems.set(path, problem);
     }
   }
-
-  /** Reports on a file, unless this was the last report on it. */
-  #report(path: string, message: string): void {
-    if (this.#reported.get(path) === message) return;
-    this.#reported.set(path, message);
-    logLine("ollie work", `${path} ${message}`);
+  const user = libc().getuid();
+  const entries = readOrReport(directory, () => {
+    checkParents(directory, user);
+    checkOwn(directory, user);
+    return [...Deno.readDirSync(directory)];
+  });
+  const handlers = new Map<string, Handler>();
+  for (const { name, isDirectory } of entries ?? []) {
+    const path = `${directory}/${name}`;
+    if (isDirectory || name.startsWith(".")) continue;
+    const handler = readOrReport(path, () => readHandlerFile(path, user));
+    if (handler !== undefined) handlers.set(path, handler);
   }
+  return handlers;
 }
 
 /**
@@ -225,17 +194,15 @@ const ROOT_USER = 0;
  *
  * @param path the file
  * @param user id of the user
- * @returns the file
  * @throws {CommandError} If it is a link, or another user can change it.
  */
-function checkOwn(path: string, user: number): Deno.FileInfo {
+function checkOwn(path: string, user: number): void {
   const info = Deno.lstatSync(path);
   if (info.isSymlink) throw new CommandError("it is a symbolic link");
   if (info.uid !== user && info.uid !== ROOT_USER) {
     throw new CommandError(`it belongs to the user ${info.uid}, and ollie runs as ${user}`);
   }
   if (isSharedDirectory(info)) throw new CommandError(`other users may write to it; remedy: chmod go-w ${path}`);
-  return info;
 }
 
 /**

@@ -15,8 +15,9 @@
  */
 import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
 import { wordOfTopic } from "../../../bus/event/topic.ts";
-import type { JobOutcome } from "../../../bus/job.ts";
+import type { Job, JobOutcome } from "../../../bus/job.ts";
 import { delayAfterFailure } from "../../../bus/work.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { awaitFiles } from "../../../internal/files/await_files.ts";
 import { oncePerMinute } from "../../../internal/network/accept.ts";
@@ -24,10 +25,9 @@ import { inOneLine } from "../../../internal/text/printable.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
 import type { Attempts } from "./attempts.ts";
-import type { Handled, ReceivedJob } from "./bus_thread.ts";
+import type { Handled } from "./bus_thread.ts";
 import type { Children, ExitStatus } from "./children.ts";
 import { jobEnvironment } from "./environment.ts";
-import type { JobContext } from "./group_worker.ts";
 import type { Handler } from "./handler.ts";
 import { type CommandEnd, runCommand } from "./run_command.ts";
 import { SystemError, type Variable } from "./system.ts";
@@ -74,15 +74,15 @@ export class JobHandler {
   /**
    * Runs the command for a job.
    *
-   * @param job the job
-   * @param context ends the command, and takes its output
+   * @param job its signal ends the command
+   * @param key identifies the job among those of all buses and groups
    * @returns the answer to the job
    * @throws {CommandError} If the command cannot be started.
    */
-  async handle(job: ReceivedJob, context: JobContext): Promise<Handled> {
+  async handle(job: Job, key: string): Promise<Handled> {
     const { command: [program], replies, options } = this.#handler;
     // The commands of other jobs may have taken all file descriptors. Each has three.
-    const end = await awaitFiles(() => this.#run(job, context), () => {
+    const end = await awaitFiles(() => this.#run(job, key), () => {
       this.#warn(
         "files",
         `cannot run ${program}: too many open files; trying again: raise the limit (ulimit -n), or lower -j`,
@@ -92,7 +92,7 @@ export class JobHandler {
       if (!(error instanceof SystemError)) throw error;
       throw new CommandError(`cannot run ${program}: ${reasonOf(error)}`, { cause: error });
     });
-    if (end === undefined && !context.signal.aborted) return { answer: this.#postpone(job) };
+    if (end === undefined && !job.signal.aborted) return { answer: this.#postpone(job) };
     if (end?.endedBy === "signal") this.#log(job, "was stopped: the job is cancelled, or this worker has it no longer");
     if (end === undefined || end.endedBy === "signal") return { answer: { type: "release" } };
     const answer = this.#answerTo(job, end);
@@ -111,13 +111,15 @@ export class JobHandler {
   }
 
   /** Returns `undefined` if the command has not started, since it is not wanted or an earlier attempt still runs. */
-  async #run(job: ReceivedJob, { signal, log }: JobContext): Promise<CommandEnd | undefined> {
-    const { command, group, timeoutMs, replies } = this.#handler;
+  async #run(job: Job, key: string): Promise<CommandEnd | undefined> {
+    const { command, timeoutMs, replies } = this.#handler;
     const { children, attempts } = this.#runner;
+    const { signal } = job;
     if (signal.aborted) return undefined;
-    using attempt = await attempts.begin(job.key, job.attempt > 1, signal);
+    using attempt = await attempts.begin(key, job.attempt > 1, signal);
     if (attempt === undefined || signal.aborted) return undefined;
-    const environment = jobEnvironment(this.#runner.environment, group, job);
+    const environment = jobEnvironment(this.#runner.environment, job);
+    const log = (text: string) => job.log(text);
     const run = { command, input: job.payload, environment, keepsOutput: replies, log, timeoutMs, signal };
     return await runCommand(run, attempt, children);
   }
@@ -126,17 +128,17 @@ export class JobHandler {
   async #isStopping({ code, signal }: ExitStatus): Promise<boolean> {
     const { stopped } = this.#runner;
     const isTerminated = signal === "SIGTERM" || code === TERMINATED;
-    if (isTerminated && !stopped.aborted) await new Promise((resolve) => setTimeout(resolve, SIGNAL_MS));
+    if (isTerminated && !stopped.aborted) await sleep(SIGNAL_MS, stopped);
     return stopped.aborted;
   }
 
-  #postpone(job: ReceivedJob): JobOutcome {
+  #postpone(job: Job): JobOutcome {
     const reason = "a process of an earlier attempt still runs, and cannot be ended";
     this.#log(job, `must wait: ${reason}`);
     return { type: "release", delayMs: this.#nextDelay(job.id), reason };
   }
 
-  #answerTo({ id }: ReceivedJob, { status, endedBy, errors, output }: CommandEnd): JobOutcome {
+  #answerTo({ id }: Job, { status, endedBy, errors, output }: CommandEnd): JobOutcome {
     const { timeoutMs = 0, deadOn, replies } = this.#handler;
     const because = (why: string) => ({ reason: errors === "" ? why : `${why}\n${errors}` });
     if (endedBy === "timeout") return { type: "retry", ...because(`it took more than ${timeoutMs / 1000} s`) };
@@ -162,7 +164,7 @@ export class JobHandler {
     return delayAfterFailure(count, { ...this.#handler.options, retries: Infinity }) ?? 0;
   }
 
-  #log({ id, topic, attempt }: ReceivedJob, outcome: string): void {
+  #log({ id, topic, attempt }: Job, outcome: string): void {
     const event = `${wordOfTopic(topic)} ${inOneLine(id)}`;
     logLine("ollie work", `${this.#handler.group}: attempt ${attempt} of ${event} ${outcome}`);
   }

@@ -7,6 +7,7 @@
  * @module
  */
 import { pathOfBus } from "../../../backends/registry.ts";
+import type { Job } from "../../../bus/job.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";
@@ -22,9 +23,9 @@ import { stopSignals } from "../../signals.ts";
 import { Attempts, END_MS } from "./attempts.ts";
 import { Children } from "./children.ts";
 import { workerEnvironment } from "./environment.ts";
-import { GroupWorker } from "./group_worker.ts";
+import { runWorker } from "./group_worker.ts";
 import { type Handler, HANDLER_OPTIONS, readHandler } from "./handler.ts";
-import { resolveHandlerDirectory, runHandlerFiles, type StartHandler } from "./handler_files.ts";
+import { resolveHandlerDirectory, type RunHandler, runHandlerFiles } from "./handler_files.ts";
 import { JobHandler } from "./job_handler.ts";
 import { checkSystem } from "./system.ts";
 
@@ -94,12 +95,17 @@ export async function run(args: readonly string[]): Promise<number> {
   const graceMs = path === undefined ? GRACE_MS : undefined;
   const { port1: thread, port2: remote } = new MessageChannel();
   let running = 0;
-  const start: StartHandler = (handler) => {
+  const runHandler: RunHandler = (handler, options) => {
     const commands = new JobHandler(handler, { children, attempts, environment, stopped });
-    const options = { ...handler.options, graceMs };
-    return new GroupWorker(thread, { ...handler, options }, cancelled, (job, context) => {
+    const handle = (job: Job, key: string) => {
       running++;
-      return commands.handle(job, context).finally(() => running--);
+      return commands.handle(job, key).finally(() => running--);
+    };
+    return runWorker({ ...handler, options: { ...handler.options, graceMs } }, {
+      ...options,
+      thread,
+      cancelled,
+      handle,
     });
   };
   let failure = 0;
@@ -108,8 +114,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const work = async () => {
     keepPermissions("run", "ffi", ..."directory" in handler ? ["read"] as const : []);
     try {
-      if ("directory" in handler) await runHandlerFiles(handler.directory, start, stopped);
-      else failure = await runHandler(handler, address, start, stopped);
+      if ("directory" in handler) await runHandlerFiles(handler.directory, runHandler, stopped);
+      else failure = await runCommandLine(handler, address, runHandler, stopped);
     } catch (error) {
       failure = reportFailure(WHO, error);
     }
@@ -168,21 +174,11 @@ function checkProgram(program: string): void {
 }
 
 /** Runs the handler of the command line, and returns the exit status. */
-async function runHandler(
-  handler: Handler,
-  address: string,
-  start: StartHandler,
-  stopped: AbortSignal,
-): Promise<number> {
-  const worker = start(handler);
-  if (stopped.aborted) worker.stop();
-  stopped.addEventListener("abort", () => worker.stop());
-  worker.ready.then(() => logLine(WHO, `working on the group ${handler.group}`));
-  const died = await worker.ended;
+async function runCommandLine(handler: Handler, address: string, run: RunHandler, stopped: AbortSignal) {
+  const { group } = handler;
+  const died = await run(handler, { stopped, onReady: () => logLine(WHO, `working on the group ${group}`) });
   if (died === undefined) return 0;
-  const deaths = `; ${died} ${
-    died === 1 ? "job has" : "jobs have"
-  } died: see ollie jobs -g ${handler.group} ${address}`;
-  logLine(WHO, `the group ${handler.group} has no work left${died > 0 ? deaths : ""}`);
+  const deaths = `; ${died} ${died === 1 ? "job has" : "jobs have"} died: see ollie jobs -g ${group} ${address}`;
+  logLine(WHO, `the group ${group} has no work left${died > 0 ? deaths : ""}`);
   return died > 0 ? 1 : 0;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
-import { waitAtMost } from "../../../internal/async/timers.ts";
+import { sleep, waitAtMost } from "../../../internal/async/timers.ts";
 import { concatenated } from "../../../internal/bytes.ts";
 import { reasonOf } from "../../../internal/errors.ts";
 import { logLine } from "../../output/failure.ts";
@@ -87,17 +87,15 @@ export async function runCommand(run: CommandRun, attempt: Attempt, children: Ch
   const child = attempt.start(command, environment, input, [stdout.writer, stderr.writer]);
   for (const pipe of [stdout, stderr]) pipe[Symbol.dispose]();
 
-  const first = Promise.withResolvers<CommandEnd["endedBy"]>();
-  const aborted = Promise.withResolvers<void>();
-  signal.addEventListener("abort", () => aborted.resolve());
-  aborted.promise.then(() => first.resolve("signal"));
-  child.status.then(() => first.resolve(undefined));
-  if (timeoutMs !== undefined) waitAwake(timeoutMs, first.promise).then(() => first.resolve("timeout"));
-  const endedBy = await first.promise;
+  const aborted = new Promise<"signal">((resolve) => signal.addEventListener("abort", () => resolve("signal")));
+  const decided = new AbortController();
+  const timeout = timeoutMs === undefined ? [] : [sleepAwake(timeoutMs, decided.signal).then(() => "timeout" as const)];
+  const endedBy = await Promise.race([child.status.then(() => undefined), aborted, ...timeout]);
+  decided.abort();
 
   if (endedBy !== undefined) await attempt.end();
   const status = await child.status;
-  await Promise.all([stdout.readRest(aborted.promise), stderr.readRest(aborted.promise)]);
+  await Promise.all([stdout.readRest(aborted), stderr.readRest(aborted)]);
   const hasSucceeded = endedBy === undefined && status.code === 0 && status.signal === undefined;
   if (hasSucceeded) {
     for (const pipe of [stdout, stderr]) pipe.keepOpen(environment);
@@ -108,23 +106,15 @@ export async function runCommand(run: CommandRun, attempt: Attempt, children: Ch
 }
 
 /**
- * Waits until a time has passed, or a promise has resolved. The time in which this process is stopped does not count:
+ * Waits until a time has passed, or the signal is aborted. The time in which this process is stopped does not count:
  * a command may have been stopped, too, or have waited for this process to read its output.
  */
-async function waitAwake(milliseconds: number, ended: Promise<unknown>): Promise<void> {
-  const wait = Promise.withResolvers<void>();
-  let rest = milliseconds;
-  let last = performance.now();
-  const tick = () => {
-    const elapsed = performance.now() - last;
-    last += elapsed;
-    rest -= Math.min(elapsed, 2 * TICK_MS);
-    if (rest <= 0) wait.resolve();
-    else timer = setTimeout(tick, Math.min(rest, TICK_MS));
-  };
-  let timer = setTimeout(tick, Math.min(rest, TICK_MS));
-  await Promise.race([wait.promise, ended]);
-  clearTimeout(timer);
+async function sleepAwake(milliseconds: number, signal: AbortSignal): Promise<void> {
+  for (let rest = milliseconds; rest > 0 && !signal.aborted;) {
+    const start = performance.now();
+    await sleep(Math.min(rest, TICK_MS), signal);
+    rest -= Math.min(performance.now() - start, 2 * TICK_MS);
+  }
 }
 
 /** Returns a function that logs bytes, and writes them to a stream. Without a reader of the stream, the job goes on. */
@@ -158,7 +148,7 @@ class OutputPipe implements Disposable {
    *
    * @param aborted ends the wait for a slow reader of this process's output
    */
-  async readRest(aborted: Promise<void>): Promise<void> {
+  async readRest(aborted: Promise<unknown>): Promise<void> {
     // The time for that reader does not count. One more piece empties the pipe.
     await Promise.race([this.#taking, aborted]);
     await waitAtMost(REST_MS, this.#reading);
