@@ -13,8 +13,6 @@ export interface GroupDatabase {
   readonly sql: Sqlite;
   /** Whether the disk is full, and little of the room for the groups is left. They then give up their history. */
   readonly lacksRoom: boolean;
-  /** Runs a query. Returns `undefined` in the rare moments in which another process keeps readers out. */
-  read<Result>(query: () => Result): Result | undefined;
   /**
    * Runs a transaction. It waits for other processes, and for room on the disk.
    *

@@ -39,6 +39,7 @@ import {
   type WorkOptions,
   type WorkOrder,
 } from "../bus/work.ts";
+import { SingleFlight } from "../internal/async/single_flight.ts";
 import type { Sqlite } from "../internal/sqlite.ts";
 import { compileSelector, endEvent } from "./end_events.ts";
 import type { GroupDatabase, GroupHost, GroupPlace } from "./group_host.ts";
@@ -150,7 +151,7 @@ export class JobStore {
   readonly #ended = new Map<string, number>();
   /** The last of the forgotten events that was looked for on the bus. */
   #swept = { name: "", id: "" };
-  #announcing: Promise<void> | undefined;
+  readonly #announcing = new SingleFlight();
 
   /** Returns the store that the workers and the operators of this process share. */
   static of(host: GroupHost, database: GroupDatabase): JobStore {
@@ -304,9 +305,7 @@ export class JobStore {
     const findExpired = () => this.#sql.all<WorkerRow & { duration: number }>(sql, Date.now());
     if (findExpired().length === 0) return;
     await this.write(() => {
-      for (const row of findExpired()) {
-        this.leave(row.name, toMember(row), toExpiry(row.duration));
-      }
+      for (const row of findExpired()) this.leave(row.name, toMember(row), toExpiry(row.duration));
     });
   }
 
@@ -401,7 +400,7 @@ export class JobStore {
   // Attempts.
 
   /** Returns the groups in which a worker might get a job now, apart from new events. */
-  readyGroups(): Set<string> {
+  readyGroups(): string[] {
     const now = Date.now();
     const rows = this.#sql.all<{ name: string }>(
       `SELECT name FROM groups WHERE NOT paused AND (clock > ? OR EXISTS (
@@ -409,7 +408,7 @@ export class JobStore {
       now + MAX_SKEW_MS,
       now,
     );
-    return new Set(rows.map(({ name }) => name));
+    return rows.map(({ name }) => name);
   }
 
   /** Returns the numbers of the running jobs that an operator has cancelled. */
@@ -640,8 +639,7 @@ export class JobStore {
 
   /** Publishes the ends of jobs. Several processes may do so at once, since the bus takes each id once. */
   announce(): Promise<void> {
-    const publish = () => this.#publishEnds();
-    return this.#announcing = this.#announcing?.then(publish, publish) ?? publish();
+    return this.#announcing.get("", () => this.#publishEnds());
   }
 
   async #publishEnds(): Promise<void> {

@@ -6,14 +6,14 @@
  */
 import { BusError } from "../bus/errors.ts";
 import type { BusEvent } from "../bus/event/event.ts";
-import type { Timer } from "../bus/event/time.ts";
 import { Job, type JobAnswer, JobCancelledError } from "../bus/job.ts";
 import { formatPublicError } from "../bus/public_error.ts";
 import { warn } from "../bus/subscription/subscription.ts";
 import type { Jobs, WorkOptions } from "../bus/work.ts";
 import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { waitAtMost, Wakeup } from "../internal/async/timers.ts";
+import { sleep, waitAtMost, Wakeup } from "../internal/async/timers.ts";
 import { isOutOfFiles, messageOf } from "../internal/errors.ts";
+import { isLocked } from "../internal/sqlite.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { type JobRow, JobStore, type Member, type Refusal } from "./job_store.ts";
 import { LEAVE_MS, WorkerJobs } from "./worker_jobs.ts";
@@ -65,7 +65,8 @@ interface Change {
 interface Resources {
   readonly store: JobStore;
   readonly lock: ProcessLock;
-  readonly timer: Timer;
+  /** Ends the polls. */
+  readonly released: AbortController;
 }
 
 /** The workers of all groups of one bus. */
@@ -79,7 +80,6 @@ export class Workers {
   /** The workers that have not left completely. */
   readonly #present = new Set<Worker>();
   #resources: Promise<Resources> | undefined;
-  #isRecovering = false;
   #hasWarned = false;
 
   constructor(host: GroupHost) {
@@ -130,7 +130,11 @@ export class Workers {
   async #acquire(): Promise<Resources> {
     const store = JobStore.of(this.#host, await this.#host.create());
     const lock = this.#host.lockProcess();
-    return { store, lock, timer: setInterval(() => this.#poll(store, lock), POLL_INTERVAL_MS) };
+    const released = new AbortController();
+    this.#poll(() => this.#findChanges(store, lock), released.signal);
+    // This may wait for the database for long, and must not delay the cancelling of a job.
+    this.#poll(() => store.removeVanished().then(() => this.#announce(store)), released.signal);
+    return { store, lock, released };
   }
 
   /** Follows the events of a group, and dispatches its jobs. */
@@ -176,7 +180,7 @@ export class Workers {
     const ended = this.#resources;
     this.#resources = undefined;
     const resources = await ended?.catch(() => {});
-    clearInterval(resources?.timer);
+    resources?.released.abort();
     resources?.lock[Symbol.dispose]();
   }
 
@@ -192,34 +196,28 @@ export class Workers {
 
   // The changes of other processes.
 
-  #poll(store: JobStore, lock: ProcessLock): void {
-    try {
-      if (!lock.renew()) throw new BusError(`cannot use the work groups of ${this.#host.name}: they were removed`);
-      const seen = store.database.read(() => ({
-        cancelling: this.#held.size === 0 ? [] : store.cancelling(),
-        ready: store.readyGroups(),
-      }));
-      for (const number of seen?.cancelling ?? []) {
-        const held = this.#held.get(number);
-        held?.stop.abort(new JobCancelledError(held.id));
+  /** Repeats a step until the signal is aborted. */
+  async #poll(step: () => void | Promise<void>, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      await sleep(POLL_INTERVAL_MS, signal);
+      if (signal.aborted) return;
+      try {
+        await step();
+      } catch (error) {
+        // In rare moments, another process keeps even readers out.
+        if (!isLocked(error)) this.#fail(this.#present, error);
       }
-      for (const name of seen?.ready ?? []) this.#groups.get(name)?.wakeup.notify();
-      if (seen !== undefined && !this.#isRecovering) this.#recover(store);
-    } catch (error) {
-      this.#fail(this.#present, error);
     }
   }
 
-  /** Takes back the jobs of killed processes, and publishes the ends that are left. */
-  async #recover(store: JobStore): Promise<void> {
-    this.#isRecovering = true;
-    try {
-      await store.removeVanished();
-      await this.#announce(store);
-    } catch (error) {
-      this.#fail(this.#present, error);
+  /** Aborts the jobs that an operator has cancelled, and wakes the groups whose jobs are due. */
+  #findChanges(store: JobStore, lock: ProcessLock): void {
+    if (!lock.renew()) throw new BusError(`cannot use the work groups of ${this.#host.name}: they were removed`);
+    for (const number of this.#held.size === 0 ? [] : store.cancelling()) {
+      const held = this.#held.get(number);
+      held?.stop.abort(new JobCancelledError(held.id));
     }
-    this.#isRecovering = false;
+    for (const name of store.readyGroups()) this.#groups.get(name)?.wakeup.notify();
   }
 
   /** Publishes the ends of jobs. After a failure they stay in the database, and the jobs go on. */
@@ -235,7 +233,7 @@ export class Workers {
 
   // Transactions.
 
-  /** Changes the groups in the next transaction. `apply` may refuse with a `BusError` before it has changed anything. */
+  /** Changes the groups in the next transaction. `apply` may refuse with a `BusError` before it changes anything. */
   #change<Result>(apply: (store: JobStore) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
       const applyOrRefuse = (store: JobStore) => {

@@ -65,12 +65,8 @@ export class MemoryHost implements GroupHost {
     if (this.#database === undefined) {
       const sql = new Sqlite(":memory:");
       sql.exec(SCHEMA.join(";"));
-      this.#database = {
-        sql,
-        lacksRoom: false,
-        read: (query) => query(),
-        write: (change) => new Promise((resolve) => resolve(sql.transaction(change))),
-      };
+      const write: GroupDatabase["write"] = (change) => new Promise((resolve) => resolve(sql.transaction(change)));
+      this.#database = { sql, lacksRoom: false, write };
     }
     return this.#database;
   }

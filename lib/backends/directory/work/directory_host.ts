@@ -14,6 +14,7 @@
 import type { SubscribeOptions, Subscription } from "../../../bus/bus.ts";
 import type { BusEvent, EventHead } from "../../../bus/event/event.ts";
 import { formatTime, systemClock } from "../../../bus/event/time.ts";
+import { SingleFlight } from "../../../internal/async/single_flight.ts";
 import { isDiskFull } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { openPlain } from "../../../internal/files/plain_file.ts";
@@ -57,7 +58,8 @@ export class DirectoryHost implements GroupHost {
   #database: DirectoryGroupDatabase | undefined;
   /** The index that the last update has filled. */
   #updated: EventIndex | undefined;
-  #opening: Promise<unknown> = Promise.resolve();
+  /** Opens and closes the database one call at a time. */
+  readonly #calls = new SingleFlight();
 
   constructor(bus: GroupBus) {
     this.#bus = bus;
@@ -80,21 +82,18 @@ export class DirectoryHost implements GroupHost {
   }
 
   #open(create: boolean): Promise<DirectoryGroupDatabase> {
-    const opened = this.#opening.then(async () => {
+    return this.#calls.inTurn(async () => {
       if (this.#database?.isRemoved) this.#close();
       if (create) {
         for (const part of ["events", ...PARTS] as const) makePart(this.name, part);
       }
       return this.#database ??= await DirectoryGroupDatabase.open(this.name, create);
     });
-    this.#opening = opened.catch(() => {});
-    return opened;
   }
 
   /** Closes the database. The next use opens it again. */
-  async close(): Promise<void> {
-    await this.#opening;
-    this.#close();
+  close(): Promise<void> {
+    return this.#calls.inTurn(() => Promise.resolve(this.#close()));
   }
 
   #close(): void {

@@ -117,14 +117,6 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     return syncIfReadable(`${this.#path}-wal`);
   }
 
-  read<Result>(query: () => Result): Result | undefined {
-    try {
-      return query();
-    } catch (error) {
-      if (!isLocked(error)) throw error;
-    }
-  }
-
   write<Result>(change: () => Result): Promise<Result> {
     return this.#retried(() => {
       const result = this.sql.transaction(change);
