@@ -113,10 +113,10 @@ export class WorkPaths {
   }
 
   /** Lists the groups that the client may work in. */
-  async #listGroups(request: Request, { bus, access }: RequestContext): Promise<Response> {
+  async #listGroups(request: Request, context: RequestContext): Promise<Response> {
     parametersOf(request, []);
-    const groups = await this.#lists.get("", async () => await bus.groups?.list() ?? []);
-    return json(groups.filter(({ name }) => access?.mayWork(name) ?? true));
+    const groups = await this.#lists.get("", () => findGroups(context).list());
+    return json(groups.filter(({ name }) => context.access?.mayWork(name) ?? true));
   }
 
   /** Lists the jobs of a group whose events the client may read. */

@@ -153,8 +153,8 @@ export class NinepBus extends AbstractBus {
   /** Refuses a worker. Over 9P, a program takes jobs from the files in `work/`. */
   protected override workOn(group: string): never {
     throw new BusError(
-      `cannot work on the group ${group}: ${this.#address} is a 9P server; use the directory or a hub, ` +
-        `or read the jobs from its file work/${group}`,
+      `cannot work on the group ${group}: a 9P server offers jobs only as files; use the directory or a hub on it, ` +
+        `or read the file work/${group}`,
     );
   }
 

@@ -1,5 +1,7 @@
 /** `ollie serve9p` and `ollie 9p` as a user runs them, and a 9P server as the BUS of `ollie pub` and `ollie sub`. */
 import assert from "node:assert/strict";
+import { serveHub } from "../../../lib/hub/mod.ts";
+import { NinepBus } from "../../../lib/ninep/mod.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -323,8 +325,12 @@ Deno.test("ollie work, ollie jobs and the file groups name another way at a 9P s
   using directory = temporaryDirectory();
   const { running, address } = await startServer("--listen", `unix:${directory.path}/s`);
   await using _ = running;
+  await using ninep = new NinepBus(address);
+  await using hub = await serveHub(ninep, { port: 0, dashboard: false });
   await Promise.all(([
-    [["work", "-g", "g", address, "--", "cat"], /use the directory or a hub, or read the jobs from its file work\/g/],
+    [["work", "-g", "g", hub.url.replace("http", "ws"), "--", "cat"], /a 9P server offers jobs only as files; use/],
+    [["jobs", hub.url.replace("http", "ws")], /has no work groups; serve a directory/],
+    [["work", "-g", "g", address, "--", "cat"], /use the directory or a hub on it, or read the file work\/g/],
     [["jobs", address], /this bus has no work groups; use a directory/],
     [["9p", "read", "groups"], /use ollie jobs with the directory or a hub/],
   ] as const).map(async ([args, remedy]) => {

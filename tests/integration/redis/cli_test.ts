@@ -80,6 +80,7 @@ Deno.test("each subcommand for jobs or delayed events names NATS and a directory
     const commands = [
       ["work", "-g", "g", bus, "--", "cat"],
       ["work", "--drain", "-g", "g", bus, "--", "cat"],
+      ["jobs", bus],
       ["jobs", "pause", "-g", "g", bus],
       ["pub", "--in", "1h", "-d", "x", bus, "n"],
       ["later", bus],

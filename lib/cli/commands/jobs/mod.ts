@@ -80,7 +80,7 @@ export const command: Command = {
   name: "jobs",
   operands: [
     { value: "ACTION", words: ACTIONS, skippable: true },
-    { value: "BUS", backends: ["directory", "9p", "hub", "iroh", "nats"], optional: true },
+    { value: "BUS", backends: ["directory", "hub", "iroh", "nats"], optional: true },
     { value: "ID...", optional: true },
   ],
   description: `Look up and change the jobs that the IDs name. Without an ACTION, list the work groups of a bus, or

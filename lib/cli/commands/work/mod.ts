@@ -52,7 +52,7 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "work",
-  operands: [{ value: "BUS", backends: ["directory", "9p", "hub", "iroh", "nats"] }, { value: "-- COMMAND [ARG...]" }],
+  operands: [{ value: "BUS", backends: ["directory", "hub", "iroh", "nats"] }, { value: "-- COMMAND [ARG...]" }],
   description:
     `Run COMMAND for each event: the payload is its input. Exit status 0 is success, 75 means "later", and others are failures.
 Each event goes to one worker of each group.`,
