@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { UsageError } from "./lib/cli/errors.ts";
-import { listed, nearest } from "./lib/cli/options/args.ts";
+import { HelpRequest, UsageError } from "./lib/cli/errors.ts";
+import { listed, nearest, printHelp } from "./lib/cli/options/args.ts";
 import type { Subcommands } from "./lib/cli/options/command.ts";
 
 /**
@@ -123,7 +123,10 @@ export async function main(args: readonly string[]): Promise<number> {
       );
       zone.settleTimeZone();
     }
-    return await subcommand.run(rest, SUBCOMMANDS);
+    return await subcommand.run(rest, SUBCOMMANDS).catch((error) => {
+      if (error instanceof HelpRequest) return printHelp(subcommand.command);
+      throw error;
+    });
   } catch (error) {
     const { reportFailure } = await import("./lib/cli/output/failure.ts");
     return reportFailure(known ? `ollie ${name}` : "ollie", error);

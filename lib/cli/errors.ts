@@ -15,3 +15,6 @@ export class CommandError extends Error {
   /** `"CommandError"`. */
   override name = "CommandError";
 }
+
+/** The command line has `--help`. The subcommand ends, and its help is printed. */
+export class HelpRequest extends Error {}

@@ -69,7 +69,6 @@ export class Tails<Offset> {
   readonly #follow: Follow<Offset>;
   readonly #filtersAtServer: boolean;
   readonly #running = new Set<Tail<Offset>>();
-  readonly #backlog = new Backlog(MAX_QUEUE_BYTES);
 
   /**
    * @param follow follows the log
@@ -81,9 +80,9 @@ export class Tails<Offset> {
   }
 
   /** Adds a reader to a tail that has all events for some filters. */
-  join(subscriber: TailSubscriber, filters: readonly string[], log: OffsetOrder<Offset>): TailReader<Offset> {
+  join(subscriber: TailSubscriber, filters: readonly string[], order: OffsetOrder<Offset>): TailReader<Offset> {
     const tail = this.#running.values().find(({ readers }) => readers.covers(filters)) ?? this.#start(filters);
-    return new TailReader({ tail, subscriber, filters, log, backlog: this.#backlog });
+    return new TailReader(tail, subscriber, filters, order);
   }
 
   #start(filters: readonly string[]): Tail<Offset> {
@@ -100,6 +99,7 @@ class Tail<Offset> implements TailListener<Offset> {
   readonly readers: SharedReaders<TailReader<Offset>>;
   /** The offset up to which the readers have received all entries. It is set before `started` resolves. */
   reached!: Offset;
+  readonly backlog = new Backlog(MAX_QUEUE_BYTES);
   readonly started = Promise.withResolvers<void>();
   readonly #stop = new AbortController();
   readonly #onStop: () => void;
@@ -151,14 +151,6 @@ function toTailEntry<Offset>(
   return { before, offset, content: event, bytes: queuedBytes(event), queues: 0 };
 }
 
-interface TailReaderParts<Offset> {
-  readonly tail: Tail<Offset>;
-  readonly subscriber: TailSubscriber;
-  readonly filters: readonly string[];
-  readonly log: OffsetOrder<Offset>;
-  readonly backlog: Backlog;
-}
-
 /**
  * The queue of one subscription at a tail. It goes through three states, again and again:
  *
@@ -169,19 +161,21 @@ interface TailReaderParts<Offset> {
 export class TailReader<Offset> implements BudgetedQueue {
   state: "detached" | "attached" | "following" = "detached";
   heldBytes = 0;
-  readonly #parts: TailReaderParts<Offset>;
+  readonly subscriber: TailSubscriber;
+  readonly #tail: Tail<Offset>;
+  readonly #filters: readonly string[];
+  readonly #order: OffsetOrder<Offset>;
   readonly #queue = new Queue<TailEntry<Offset>>();
   /** The offset of the subscription, if the tail cannot supply it: while it is detached, or ahead of the tail. */
   #ownOffset: Offset | undefined;
 
-  constructor(parts: TailReaderParts<Offset>) {
-    this.#parts = parts;
-    parts.tail.readers.add(this, parts.filters);
-    parts.backlog.join(this);
-  }
-
-  get subscriber(): TailSubscriber {
-    return this.#parts.subscriber;
+  constructor(tail: Tail<Offset>, subscriber: TailSubscriber, filters: readonly string[], order: OffsetOrder<Offset>) {
+    this.#tail = tail;
+    this.subscriber = subscriber;
+    this.#filters = filters;
+    this.#order = order;
+    tail.readers.add(this, filters);
+    tail.backlog.join(this);
   }
 
   /** The next entry. */
@@ -191,28 +185,28 @@ export class TailReader<Offset> implements BudgetedQueue {
 
   /** The offset after the entries that the subscription has taken, once it has begun to follow. */
   get offset(): Offset {
-    const shared = this.#queue.first?.before ?? this.#parts.tail.reached;
+    const shared = this.#queue.first?.before ?? this.#tail.reached;
     if (this.#ownOffset === undefined) return shared;
     return this.state === "detached" || this.#isAfter(shared) ? this.#ownOffset : shared;
   }
 
   /** Whether the subscription has taken exactly the entries that the tail has; `undefined` if the tail is filtered. */
   get isCaughtUp(): boolean | undefined {
-    const { readers, reached } = this.#parts.tail;
+    const { readers, reached } = this.#tail;
     if (!readers.hasAllEvents) return undefined;
     return this.state === "following" && this.#queue.size === 0 && !this.#isAfter(reached);
   }
 
   /** Resolves with the end of the log, once no later entry can be missed. */
   async head(): Promise<Offset> {
-    await this.#parts.tail.started.promise;
-    return this.#parts.tail.reached;
+    await this.#tail.started.promise;
+    return this.#tail.reached;
   }
 
   /** Begins to queue entries. Returns the offset after which it has all. */
   attach(): Offset {
     this.state = "attached";
-    return this.#parts.tail.reached;
+    return this.#tail.reached;
   }
 
   /** Supplies the entries after an offset. The subscription has read the log at least up to where it attached. */
@@ -233,7 +227,7 @@ export class TailReader<Offset> implements BudgetedQueue {
     if (this.#queue.size > 0 && this.heldBytes + entry.bytes > MAX_QUEUE_BYTES) return this.evict();
     this.#queue.push(entry);
     this.heldBytes += entry.bytes;
-    this.#parts.backlog.add(entry);
+    this.#tail.backlog.add(entry);
     if (this.state === "attached") return;
     this.#ownOffset = undefined;
     this.subscriber.wakeIn(turn);
@@ -244,7 +238,7 @@ export class TailReader<Offset> implements BudgetedQueue {
     const entry = this.#queue.shift();
     if (entry === undefined) return;
     this.heldBytes -= entry.bytes;
-    this.#parts.backlog.delete(entry);
+    this.#tail.backlog.delete(entry);
   }
 
   /** Drops the queued entries, and detaches. */
@@ -254,10 +248,9 @@ export class TailReader<Offset> implements BudgetedQueue {
 
   /** Leaves the tail. {@linkcode offset} stays as it is. */
   close(): void {
-    const { tail, filters, backlog } = this.#parts;
     this.evict();
-    backlog.leave(this);
-    tail.leave(this, filters);
+    this.#tail.backlog.leave(this);
+    this.#tail.leave(this, this.#filters);
   }
 
   #detach(offset: Offset | undefined): void {
@@ -269,10 +262,10 @@ export class TailReader<Offset> implements BudgetedQueue {
 
   #hasRead({ offset }: TailEntry<Offset>): boolean {
     return this.state === "following" && this.#ownOffset !== undefined &&
-      this.#parts.log.compare(this.#ownOffset, offset) >= 0;
+      this.#order.compare(this.#ownOffset, offset) >= 0;
   }
 
   #isAfter(offset: Offset): boolean {
-    return this.#ownOffset !== undefined && this.#parts.log.compare(this.#ownOffset, offset) > 0;
+    return this.#ownOffset !== undefined && this.#order.compare(this.#ownOffset, offset) > 0;
   }
 }

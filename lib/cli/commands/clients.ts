@@ -14,7 +14,7 @@ import { formatDuration } from "../../internal/text/duration.ts";
 import { formatPortableJson } from "../../internal/text/json.ts";
 import type { ConnectionStatus } from "../../serving/connection_status.ts";
 import { UsageError } from "../errors.ts";
-import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
@@ -66,7 +66,6 @@ sub=__presence, which hides the addresses. A client that polls is listed until t
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
-  if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
   const address = busAddress(operands[0]);
   const backend = findBackend(address);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { HELP_OPTION, printHelp } from "../options/args.ts";
+import { HELP_OPTION } from "../options/args.ts";
 import { parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { onlyBus } from "../options/filters.ts";
@@ -55,7 +55,6 @@ BUS is a directory, or another address whose bus keeps events (default: $OLLIE_B
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
-  if (values.help) return await printHelp(command);
   const address = onlyBus("ollie events", operands);
   return await printEvents("ollie events", address, given, { ...values, all: true, endsLines: true });
 }

@@ -8,7 +8,7 @@ import { keyedIdOf } from "../../bus/recurrence.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { splitAction } from "../options/action.ts";
-import { formatOptions, HELP_OPTION, printHelp } from "../options/args.ts";
+import { formatOptions, HELP_OPTION } from "../options/args.ts";
 import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { UsageError } from "../errors.ts";
@@ -59,7 +59,6 @@ zone. If the output is not a terminal, tabs separate them.`,
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
-  if (values.help) return await printHelp(command);
   const [action, [operand, ...ids]] = splitAction(ACTIONS, operands);
   const isCancelling = action === "cancel";
   if (isCancelling && ids.length === 0) throw new UsageError("name the events to cancel: cancel BUS ID...");

@@ -8,7 +8,7 @@ import { hasIdentity } from "../../backends/directory/identity.ts";
 import { isBus } from "../../backends/directory/presence.ts";
 import { link } from "../../link/link.ts";
 import { openBus } from "../../backends/open.ts";
-import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { UsageError } from "../errors.ts";
 import { backendOptionsOf, checkShared, readLinkOptions } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
@@ -66,7 +66,6 @@ Links may form a circle: an event carries the buses that it has been on, and oll
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, args, backendOptionsOf(command));
-  if (values.help) return await printHelp(command);
   checkOperands(operands, 2);
   if (operands.length < 2) throw new UsageError("name two buses: FROM TO");
   const [from, to] = operands.map((operand) => busAddress(operand));

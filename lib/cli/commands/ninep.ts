@@ -10,7 +10,7 @@ import { NinepError } from "../../ninep/protocol/error.ts";
 import { DMDIR, type Stat } from "../../ninep/protocol/message.ts";
 import { parseGap, UNREADABLE } from "../../ninep/protocol/bus_error.ts";
 import { reasonOf } from "../../internal/errors.ts";
-import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord, printHelp } from "../options/args.ts";
+import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../options/args.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import type { Command } from "../options/command.ts";
 import { wildcardHint } from "../options/filters.ts";
@@ -128,7 +128,6 @@ const ACTIONS: Readonly<Record<ActionWord, Action>> = {
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
-  if (values.help) return await printHelp(command);
   checkOperands(operands, 2);
   if (operands.length === 0) throw new UsageError(`name an action: ${listed(Object.keys(ACTIONS), "or")}`);
   const action = parseWord(ACTION_WORDS, operands[0], "ACTION");

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { parseArgs, printHelp } from "../options/args.ts";
+import { parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS } from "../options/backend.ts";
 import type { Command } from "../options/command.ts";
 import { parseListenPort } from "../options/network.ts";
@@ -37,7 +37,6 @@ priority and the tags of a message are headers of the event.`,
  */
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(SERVER_OPTIONS, args, BACKEND_OPTIONS);
-  if (parsed.values.help) return await printHelp(command);
   useLogFormat(parsed.values.log);
   const address = parseListenPort("--listen", parsed.values.listen ?? "2586");
   return await runServer(await prepareServer("ollie ntfy", parsed, [{ protocol: "ntfy", ...address }]));

@@ -6,7 +6,7 @@
 import { pathOfBus } from "../../backends/registry.ts";
 import { prune, type Pruned } from "../../backends/directory/prune/prune.ts";
 import { hasLimit } from "../../backends/directory/prune/rules.ts";
-import { checkOperands, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { UsageError } from "../errors.ts";
 import { resolveAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
@@ -63,7 +63,6 @@ On most disks, each event takes 4 KB or more. So where payloads are small, give 
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
-  if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
   const [address] = operands;
   if (address === undefined) throw new UsageError("name the directory: ollie prune DIR");

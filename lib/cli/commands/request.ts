@@ -6,7 +6,7 @@
 import { RequestError } from "../../bus/request.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { HELP_OPTION, printHelp } from "../options/args.ts";
+import { HELP_OPTION } from "../options/args.ts";
 import { findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { UsageError } from "../errors.ts";
@@ -61,7 +61,6 @@ const TIMED_OUT = 124;
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
-  if (values.help) return await printHelp(command);
   const address = targetOf("ollie request", operands, values);
   const topic = operands[1] ?? values.topic;
   if (topic === undefined) throw new UsageError("name the bus and the topic: BUS TOPIC, or -t TOPIC");

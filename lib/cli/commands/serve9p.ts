@@ -4,7 +4,7 @@
  * @module
  */
 import { UsageError } from "../errors.ts";
-import { HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { HELP_OPTION, parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS } from "../options/backend.ts";
 import type { Command } from "../options/command.ts";
 import { RETENTION_OPTION } from "../options/limits.ts";
@@ -68,7 +68,6 @@ here: every client that can connect can read, publish and take jobs.`,
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(options, args, BACKEND_OPTIONS);
   const { values } = parsed;
-  if (values.help) return await printHelp(command);
   useLogFormat(values.log);
   if (values.debug && values.log === "json") throw new UsageError("--debug prints text: leave out --log json");
   if (values.listen.length === 0) {

@@ -11,7 +11,7 @@ import { type KnownCursor, knownCursors } from "../../backends/directory/known_c
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { formatPortableJson } from "../../internal/text/json.ts";
 import { printable } from "../../internal/text/printable.ts";
-import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../options/args.ts";
+import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
@@ -56,7 +56,6 @@ type Description = Readonly<Record<string, string | number | readonly KnownCurso
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
-  if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
   const address = busAddress(operands[0]);
   const found = await findAnyBus(address, given, { isOneShot: true });

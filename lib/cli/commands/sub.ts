@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { HELP_OPTION, JSON_OPTION, printHelp } from "../options/args.ts";
+import { HELP_OPTION, JSON_OPTION } from "../options/args.ts";
 import { parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, onlyBus } from "../options/filters.ts";
@@ -96,7 +96,6 @@ directory.`,
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
-  if (values.help) return await printHelp(command);
   // Like inotify-sub, it waits for a bus in the current directory.
   return await printEvents("ollie sub", onlyBus("ollie sub", operands, "."), given, values);
 }

@@ -5,7 +5,7 @@
  */
 import { DuePublisher } from "../../backends/directory/delayed/due_publisher.ts";
 import { messageOf } from "../../internal/errors.ts";
-import { checkOperands, HELP_OPTION, printHelp } from "../options/args.ts";
+import { checkOperands, HELP_OPTION } from "../options/args.ts";
 import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { UsageError } from "../errors.ts";
@@ -44,7 +44,6 @@ processes may run it at once: each event is published once.`,
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
-  if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
   const address = busAddress(operands[0]);
   const found = await findBus(address, given);

@@ -8,7 +8,7 @@ import { addToken, listTokens, revokeTokens } from "../../auth/token_file.ts";
 import { type TokenLine, TokensError } from "../../auth/tokens.ts";
 import { reasonOf } from "../../internal/errors.ts";
 import { resolveParents } from "../../internal/files/paths.ts";
-import { checkOperands, formatOptions, HELP_OPTION, parseArgs, parseWord, printHelp } from "../options/args.ts";
+import { checkOperands, formatOptions, HELP_OPTION, parseArgs, parseWord } from "../options/args.ts";
 import type { Command, OptionValues } from "../options/command.ts";
 import { parseFilter, TOPIC_NAMES } from "../options/filters.ts";
 import { CommandError, UsageError } from "../errors.ts";
@@ -77,7 +77,6 @@ secret into the file of tokens.`,
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
-  if (values.help) return await printHelp(command);
   const [word, path, name] = operands;
   if (word === undefined) throw new UsageError("name an action: add FILE NAME, list FILE or revoke FILE NAME");
   const action = parseWord(ACTIONS, word, "ACTION");

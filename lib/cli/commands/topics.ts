@@ -10,7 +10,7 @@ import { formatTime } from "../../bus/event/time.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { compileFilters } from "../../filter/filter.ts";
 import { UsageError } from "../errors.ts";
-import { formatOptions, HELP_OPTION, printHelp } from "../options/args.ts";
+import { formatOptions, HELP_OPTION } from "../options/args.ts";
 import type { FoundBus } from "../options/backend.ts";
 import { findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
@@ -55,7 +55,6 @@ events for this.`,
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
-  if (values.help) return await printHelp(command);
   const address = onlyBus("ollie topics", operands);
   const filters = parseFilters(values.event);
   if (values.watch && (values.json || !Deno.stdout.isTerminal())) {

@@ -8,7 +8,7 @@
  */
 import { resolveParents } from "../../internal/files/paths.ts";
 import type { Command, Option, OptionTable, OptionValues, Words } from "./command.ts";
-import { UsageError } from "../errors.ts";
+import { HelpRequest, UsageError } from "../errors.ts";
 
 /** The option of every subcommand. */
 export const HELP_OPTION = { help: { short: "h", help: "show this help" } } as const satisfies OptionTable;
@@ -71,6 +71,7 @@ export interface ParsedArgs<Table extends OptionTable> {
  * @param others options of backends
  * @throws {UsageError} If an option is unknown, or has a value too many or too few. The error suggests the nearest
  * option.
+ * @throws {HelpRequest} If the arguments have `--help`.
  */
 export function parseArgs<const Table extends OptionTable>(
   table: Table,
@@ -136,6 +137,7 @@ export function parseArgs<const Table extends OptionTable>(
   if (values.help && args.some((arg, at) => args[at - 1] === "-h" && operands.includes(arg))) {
     throw new UsageError(`-h shows the help, and takes no value; ${habitHint("--host", all)}`);
   }
+  if (values.help) throw new HelpRequest();
   // The loops above have given each name a value of the type in the table, and only valid words.
   return { values: values as OptionValues<Table>, given, operands };
 }

@@ -16,7 +16,7 @@ import { type ResumableSubscription, subscribeResumably } from "../../serving/re
 import { Errno, NinepError } from "../protocol/error.ts";
 import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
 import type { Counters } from "./counters.ts";
-import { gapToNinepError, textIn, toNinepError } from "../protocol/bus_error.ts";
+import { gapToNinepError, textIn } from "../protocol/bus_error.ts";
 import { REJECT } from "../../bus/subscription/subscription.ts";
 import { RecordReads } from "./records.ts";
 import { type EventRequest, EVERY_EVENT, parseRequest } from "../protocol/request.ts";
@@ -105,7 +105,7 @@ export class EventStream implements OpenFile {
       this.#resumeAt = undefined;
       this.#owesPosition = asked.tellsPosition;
     } catch (error) {
-      return request.fail(toNinepError(error));
+      return request.fail(error);
     }
     this.#end();
     request.done();
@@ -136,7 +136,7 @@ export class EventStream implements OpenFile {
       await subscription.ready;
     } catch (error) {
       if (subscription === this.#subscription) this.#unsubscribe();
-      throw toNinepError(error);
+      throw error;
     }
   }
 
@@ -151,7 +151,7 @@ export class EventStream implements OpenFile {
     } catch (error) {
       // The bus cannot fulfil this request.
       if (error instanceof BusError) throw new NinepError(formatPublicError(error), Errno.EINVAL, { cause: error });
-      throw toNinepError(error);
+      throw error;
     }
     this.#counters.subscriptions++;
     return this.#subscription;
@@ -191,7 +191,7 @@ export class EventStream implements OpenFile {
         this.#resumeAt = resumeAt ?? this.#resumeAt;
         this.#unsubscribe();
       }
-      throw toNinepError(error);
+      throw error;
     };
     // If a long event cannot be read again, the next subscription must resume before it.
     const before = subscription.position;
@@ -220,7 +220,7 @@ export class EventStream implements OpenFile {
       return new TextEncoder().encode(`${JSON.stringify(bounds)}\n`);
     } catch (error) {
       if (request !== this.#request) return undefined;
-      throw toNinepError(error);
+      throw error;
     }
   }
 

@@ -13,7 +13,7 @@ import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/a
 import { concatenated } from "../../internal/bytes.ts";
 import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
 import { JobSession, type TakenJob } from "../../serving/job_session.ts";
-import { textIn, toNinepError } from "../protocol/bus_error.ts";
+import { textIn } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { type FileRequest, parseAction, parseWorkRequest } from "../protocol/work_request.ts";
@@ -54,11 +54,7 @@ export function workDirectory(bus: Bus, stat: Stat): Directory {
         return isGroupName(group) ? groupFile(bus, group, isJson ? toJson : toText, groupStat(name)) : undefined;
       },
       async *list() {
-        try {
-          for (const name of bus.groups === undefined ? [] : await groupNames(bus.groups)) yield [groupStat(name)];
-        } catch (error) {
-          throw toNinepError(error);
-        }
+        for (const name of bus.groups === undefined ? [] : await groupNames(bus.groups)) yield [groupStat(name)];
       },
     },
   };
@@ -126,7 +122,7 @@ class WorkerFile implements OpenFile, MemoryOwner {
       await (action === undefined ? this.#rejoin(line) : this.#settle(action));
       request.done();
     } catch (error) {
-      request.fail(toNinepError(error));
+      request.fail(error);
     }
   }
 

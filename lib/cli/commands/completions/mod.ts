@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord, printHelp } from "../../options/args.ts";
+import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../../options/args.ts";
 import { UsageError } from "../../errors.ts";
 import { backendOptionsOf } from "../../options/backend.ts";
 import { type Command, describeAll, type DescribedCommand, type Subcommands } from "../../options/command.ts";
@@ -58,7 +58,6 @@ fraction of the time. It runs ollie pub only for what it cannot do itself.`,
  */
 export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {
   const { values, operands } = parseArgs(options, args);
-  if (values.help) return await printHelp(command);
   checkOperands(operands, values.pub ? 0 : 1);
   if (values.pub) {
     const script = await Deno.readTextFile(new URL("ollie_pub.sh", import.meta.url));

@@ -8,7 +8,7 @@ import { findBackend, pathOfBus } from "../../../backends/registry.ts";
 import { withoutSecrets } from "../../../bus/address.ts";
 import { formatPortableJson } from "../../../internal/text/json.ts";
 import { printable } from "../../../internal/text/printable.ts";
-import { checkOperands, formatOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared, readBusOptions } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
@@ -52,7 +52,6 @@ it checks whether the server answers. For a hub, it also checks your token, the 
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
-  if (values.help) return await printHelp(command);
   checkOperands(operands, 1);
   const address = busAddress(operands[0], { otherwise: "." });
   const findings = await examine(address, given);

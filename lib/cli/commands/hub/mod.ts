@@ -9,7 +9,7 @@ import { AddressRange, hostAndPort } from "../../../internal/network/address.ts"
 import { certificateProblem, isAnsweredWithoutTls } from "../../../internal/network/certificates.ts";
 import { formatNinepAddress } from "../../../ninep/address.ts";
 import { CommandError, UsageError } from "../../errors.ts";
-import { type GivenOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { type GivenOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { readOptionFile } from "../../options/file.ts";
@@ -133,7 +133,6 @@ bus. MQTT and ntfy use the hub's tokens, certificate and origins. 9P has neither
 export async function run(args: readonly string[]): Promise<number> {
   const parsed = parseArgs(options, args, BACKEND_OPTIONS);
   const { values } = parsed;
-  if (values.help) return await printHelp(command);
   useLogFormat(values.log);
   const { hostname, port: asked } = parseListenPort("--listen", values.listen ?? "8080");
   if (values.check) {

@@ -10,7 +10,7 @@ import { safeJson } from "../../../bus/event/json.ts";
 import { JOB_STATES, type JobState, type WorkGroups } from "../../../bus/work.ts";
 import { UsageError } from "../../errors.ts";
 import { splitAction } from "../../options/action.ts";
-import { formatOptions, HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { formatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../../options/backend.ts";
 import { busAddress, mayBeBus } from "../../options/bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
@@ -109,7 +109,6 @@ export async function run(args: readonly string[]): Promise<number> {
   const isFormat = (word?: string) => word !== undefined && Object.hasOwn(options.format.words, word);
   const spelt = args.map((arg, at) => arg === "-f" && isFormat(args[at + 1]) ? "--format" : arg);
   const { values, given, operands } = parseArgs(options, spelt, BACKEND_OPTIONS);
-  if (values.help) return await printHelp(command);
   const [action, rest] = splitAction(ACTIONS, operands);
   const [operand, ...ids] = action === undefined ? rest : withBus(action, rest);
   checkIds(values, action, operand ?? "BUS", ids);

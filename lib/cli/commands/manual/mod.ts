@@ -6,7 +6,7 @@
 import { BACKENDS } from "../../../backends/registry.ts";
 import type { Backend } from "../../../bus/backend.ts";
 import { VERSION } from "../../../internal/version.ts";
-import { checkOperands, HELP_OPTION, namesOf, parseArgs, printHelp } from "../../options/args.ts";
+import { checkOperands, HELP_OPTION, namesOf, parseArgs } from "../../options/args.ts";
 import {
   type Command,
   describeAll,
@@ -42,8 +42,7 @@ export const command: Command = {
  * @returns the exit status
  */
 export async function run(args: readonly string[], subcommands: Subcommands): Promise<number> {
-  const { values, operands } = parseArgs(options, args);
-  if (values.help) return await printHelp(command);
+  const { operands } = parseArgs(options, args);
   checkOperands(operands, 0);
   const commands = await describeAll(subcommands);
   keepPermissions();

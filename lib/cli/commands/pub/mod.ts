@@ -11,7 +11,7 @@ import { checkTopic } from "../../../bus/event/topic.ts";
 import { RETAIN_HEADER } from "../../../bus/retained.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
 import { reasonOf } from "../../../internal/errors.ts";
-import { HELP_OPTION, JSON_OPTION, printHelp } from "../../options/args.ts";
+import { HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
 import { BUS_VARIABLE, busAddress, findBus, looksLikeBus, parseBusArgs, shellWord } from "../../options/bus.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
@@ -100,7 +100,6 @@ their time. It does not store an event again that it already has, even if a hub 
  */
 export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = await parseBusArgs(options, args);
-  if (values.help) return await printHelp(command);
   if (values.cron !== undefined && !values.cron.includes(" ") && operands.length > 2) {
     throw new UsageError("--cron takes one argument; put the expression in quotes, as in --cron '0 3 * * *'");
   }

@@ -9,7 +9,7 @@
 import { pathOfBus } from "../../../backends/registry.ts";
 import type { Job } from "../../../bus/job.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
-import { HELP_OPTION, parseArgs, printHelp } from "../../options/args.ts";
+import { HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
 import { requireBus } from "../../options/missing_bus.ts";
@@ -73,7 +73,6 @@ Each event goes to one worker of each group.`,
 export async function run(args: readonly string[]): Promise<number> {
   const end = args.indexOf("--");
   const { values, given, operands } = parseArgs(options, end < 0 ? args : args.slice(0, end), BACKEND_OPTIONS);
-  if (values.help) return await printHelp(command);
   if (operands.length > 1) throw new UsageError(`write -- before the command: -- ${operands.slice(1).join(" ")}`);
   const address = busAddress(operands[0]);
   const handler = findHandler(values, end < 0 ? [] : args.slice(end + 1), address);
