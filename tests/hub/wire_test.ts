@@ -316,7 +316,7 @@ Deno.test("the hub selects a subprotocol from a list in any notation", async () 
   }
 });
 
-const NOT_A_REPLAY = /"replay" takes "all", "latest", "retained", or a number/;
+const NOT_A_REPLAY = /"replay" takes all, latest, retained or a number/;
 
 /** Each kind of invalid input with the error that answers it: the reason, and the input that it names. */
 const BAD: readonly (readonly [sent: string, reason: RegExp, topic?: unknown, ref?: unknown])[] = [

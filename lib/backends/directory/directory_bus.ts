@@ -122,8 +122,6 @@ export class DirectoryBus extends AbstractBus {
   /** The readers with private indexes, by the queries of their subscriptions. */
   readonly #privateReaders = new Map<LogQuery, DirectoryReader>();
   #identity: string | undefined;
-  /** Aborted when the bus closes. */
-  #closing = new AbortController();
   #dueSchedule: DueSchedule | undefined;
   #stopped: Promise<unknown> = Promise.resolve();
 
@@ -194,14 +192,9 @@ export class DirectoryBus extends AbstractBus {
     for (const beginning of this.#beginnings) beginning.firstPublished ??= event.id;
   }
 
-  /**
-   * Subscribes as any bus does. {@linkcode DirectoryBus.close} also cancels a subscription that is still opening its
-   * cursor.
-   */
+  /** Subscribes as any bus does, and records the path of a cursor for `ollie stat`. */
   override subscribe(filter: string | readonly string[], options: SubscribeOptions = {}): Subscription {
-    if (options.cursor === undefined) return super.subscribe(filter, options);
-    const signals = [this.#closing.signal, ...options.signal === undefined ? [] : [options.signal]];
-    const subscription = super.subscribe(filter, { ...options, signal: AbortSignal.any(signals) });
+    const subscription = super.subscribe(filter, options);
     const { cursor } = options;
     // A failure reaches next(), too.
     if (typeof cursor === "string") subscription.ready.then(() => recordCursor(this.#path, cursor), () => {});
@@ -320,9 +313,6 @@ export class DirectoryBus extends AbstractBus {
   protected override async closeBackend(): Promise<void> {
     await this.#workers.close();
     await this.#host.close();
-    this.#closing.abort();
-    // The bus can be used again.
-    this.#closing = new AbortController();
     for (const subscription of this.#subscriptions) subscription.end();
     await this.#publisher.close();
     await Promise.all([this.#stopped, this.#reader.follower.close(), this.#fallback.follower.close()]);

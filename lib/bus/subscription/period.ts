@@ -1,6 +1,6 @@
 /**
  * Parses the options that select events, which are the same on all interfaces: `replay=latest`, `since=10m`,
- * `until=now`. Each interface has its own error messages.
+ * `until=now`.
  *
  * @module
  */
@@ -8,13 +8,49 @@ import type { SubscribeOptions } from "../bus.ts";
 import { parseTime } from "../event/parse_time.ts";
 import type { StartPosition } from "../position/position.ts";
 
+/** The options that say where a subscription begins. A request has one of them at most. */
+export const START_OPTIONS = ["after", "replay", "since"] as const;
+
+const TIMES = "a length of time such as 10m, or a time";
+
+/** The options of a request, as an interface has them. */
+export interface PeriodOptions {
+  /** Returns the text of an option; `undefined` if the request lacks it. */
+  get(name: typeof START_OPTIONS[number] | "until"): string | undefined;
+  /** Returns an option's name as a client writes it. `@default NAME=` */
+  spell?(name: string): string;
+  /** Returns the interface's error. */
+  refuse(message: string): Error;
+}
+
 /**
- * Reads how many stored events to replay.
+ * Parses where a subscription begins and ends. Each is `undefined` if the request does not say.
  *
- * @param text `all`, `latest`, `retained`, or a number of events
- * @returns `undefined` if it is none of them
+ * @throws {Error} The interface's error, if an option is invalid, or two do not go together.
  */
-export function parseReplay(text: string): StartPosition | undefined {
+export function parsePeriod(options: PeriodOptions): Pick<SubscribeOptions, "from" | "until"> {
+  const { get, spell = (name) => `${name}=`, refuse } = options;
+  const [first, second] = START_OPTIONS.filter((name) => get(name) !== undefined);
+  if (second !== undefined) {
+    throw refuse(`${spell(first)} and ${spell(second)} both say where to begin; use one of them`);
+  }
+  const parse = <Value>(name: "replay" | "since" | "until", parser: (text: string) => Value, expected: string) => {
+    const text = get(name);
+    const value = text === undefined ? undefined : parser(text);
+    if (text === undefined || value !== undefined) return value;
+    throw refuse(`${spell(name)} takes ${expected}, not ${JSON.stringify(text.slice(0, 100))}`);
+  };
+  const after = get("after");
+  const replay = parse("replay", parseReplay, "all, latest, retained or a number of events");
+  const since = parse("since", parseTime, TIMES);
+  const until = parse("until", (text) => text === "now" ? text : parseTime(text), `now, ${TIMES}`);
+  return {
+    from: after !== undefined ? { after } : since !== undefined ? { since } : replay,
+    until: until === undefined || until === "now" ? until : { before: until },
+  };
+}
+
+function parseReplay(text: string): StartPosition | undefined {
   if (text === "all") return "start";
   if (text === "latest" || text === "retained") return text;
   const last = /^\d+$/.test(text) ? Number(text) : NaN;
@@ -22,25 +58,8 @@ export function parseReplay(text: string): StartPosition | undefined {
   return last === 0 ? "now" : { last };
 }
 
-/**
- * Reads the time from which a client wants events.
- *
- * @param text a time, or a length of time before now, such as `10m`
- * @returns `undefined` if it is neither
- */
-export function parseSince(text: string): StartPosition | undefined {
-  const since = parseTime(text);
-  return since === undefined ? undefined : { since };
-}
-
-/**
- * Reads where a subscription ends.
- *
- * @param text `now`, or as {@linkcode parseSince} takes it
- * @returns `undefined` if it is neither
- */
-export function parseUntil(text: string): SubscribeOptions["until"] {
-  if (text === "now") return "now";
-  const before = parseTime(text);
-  return before === undefined ? undefined : { before };
+/** Returns the option for a start position, which {@linkcode parsePeriod} reads. */
+export function formatStart(from: StartPosition): { after?: string; replay?: string | number; since?: string } {
+  if (typeof from === "object") return "last" in from ? { replay: from.last } : from;
+  return { replay: from === "now" ? 0 : from === "start" ? "all" : from };
 }

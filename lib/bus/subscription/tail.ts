@@ -69,6 +69,7 @@ export class Tails<Offset> {
   readonly #follow: Follow<Offset>;
   readonly #filtersAtServer: boolean;
   readonly #running = new Set<Tail<Offset>>();
+  readonly #backlog = new Backlog(MAX_QUEUE_BYTES);
 
   /**
    * @param follow follows the log
@@ -88,7 +89,8 @@ export class Tails<Offset> {
   #start(filters: readonly string[]): Tail<Offset> {
     const isFiltered = this.#filtersAtServer && !filters.includes("*") && filters.length <= MAX_COMPARED_FILTERS &&
       this.#running.size < MAX_TAILS;
-    const tail: Tail<Offset> = new Tail(this.#follow, isFiltered ? filters : [">"], () => this.#running.delete(tail));
+    const onStop = () => this.#running.delete(tail);
+    const tail: Tail<Offset> = new Tail(this.#follow, isFiltered ? filters : [">"], this.#backlog, onStop);
     this.#running.add(tail);
     return tail;
   }
@@ -99,12 +101,13 @@ class Tail<Offset> implements TailListener<Offset> {
   readonly readers: SharedReaders<TailReader<Offset>>;
   /** The offset up to which the readers have received all entries. It is set before `started` resolves. */
   reached!: Offset;
-  readonly backlog = new Backlog(MAX_QUEUE_BYTES);
+  readonly backlog: Backlog;
   readonly started = Promise.withResolvers<void>();
   readonly #stop = new AbortController();
   readonly #onStop: () => void;
 
-  constructor(follow: Follow<Offset>, filters: readonly string[], onStop: () => void) {
+  constructor(follow: Follow<Offset>, filters: readonly string[], backlog: Backlog, onStop: () => void) {
+    this.backlog = backlog;
     this.readers = new SharedReaders(filters);
     this.#onStop = onStop;
     follow(this, this.#stop.signal, filters).catch((error) => {

@@ -9,9 +9,9 @@ import { RESERVED_PREFIX } from "../../bus/event/topic.ts";
 import { partsOf, topicOf, topicOfJoined } from "../../bus/event/type_and_id.ts";
 import { isLiteral } from "../../filter/filter.ts";
 import { ExactJson } from "../../internal/text/json.ts";
-import { payloadOf } from "../protocol/envelope.ts";
+import { membersOf, payloadOf } from "../protocol/envelope.ts";
 import { foundingEnvelopeOf } from "../protocol/founding.ts";
-import { membersOf, type Received, receivedIn } from "./received.ts";
+import { type Received, receivedIn } from "./received.ts";
 
 const utf8 = new TextEncoder();
 

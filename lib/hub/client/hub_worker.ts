@@ -19,7 +19,8 @@ import type { Ending } from "./connection.ts";
 import { connectError, isForbidden } from "./connect_error.ts";
 import { HubClient } from "./hub_client.ts";
 import { TIMING } from "./options.ts";
-import { eventPartsOf, membersOf, receivedIn } from "./received.ts";
+import { eventPartsOf, receivedIn } from "./received.ts";
+import { membersOf } from "../protocol/envelope.ts";
 import type { Transport } from "./transport.ts";
 
 /** `ref` of the `__work` that joins the group. */

@@ -9,7 +9,7 @@ import { isHeaders } from "../../bus/event/headers.ts";
 import { isIdentity, isVia } from "../../bus/identity.ts";
 import { millisecondsOf } from "../../bus/event/time.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { type Envelope, EnvelopeError, payloadOf } from "../protocol/envelope.ts";
+import { type Envelope, EnvelopeError, membersOf, payloadOf } from "../protocol/envelope.ts";
 
 const utf8 = new TextEncoder();
 
@@ -157,10 +157,4 @@ function timeIn(value: unknown): string | undefined {
   if (typeof value !== "string") return undefined;
   const milliseconds = millisecondsOf(value);
   return milliseconds >= 0 && milliseconds < YEAR_10000 ? value : undefined;
-}
-
-/** Returns the members of a JSON value; none, if it is not an object. */
-export function membersOf(value: unknown): Readonly<Record<string, unknown>> {
-  // The members of any object have names.
-  return typeof value === "object" && value !== null ? value as Readonly<Record<string, unknown>> : {};
 }

@@ -14,6 +14,7 @@
  */
 import { BusError } from "../../bus/errors.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
+import { formatStart } from "../../bus/subscription/period.ts";
 import { FilterTree, isLiteral } from "../../filter/filter.ts";
 import { joinedOf } from "../protocol/founding.ts";
 import { filterRefusal } from "./bare_server.ts";
@@ -441,12 +442,4 @@ function hasStart(member: Member): member is Subscriber & { readonly from: Start
 
 function isInForce({ state }: Track): boolean {
   return state === "answered" || state === "live";
-}
-
-/** Returns the member of a `__subscribe` that selects the first event. */
-function formatStart(from: StartPosition): object {
-  if (from === "now") return { replay: 0 };
-  if (from === "start") return { replay: "all" };
-  if (typeof from === "string") return { replay: from };
-  return "last" in from ? { replay: from.last } : from;
 }

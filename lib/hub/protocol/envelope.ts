@@ -266,3 +266,9 @@ export function searchedText(line: string): string {
   const end = line.lastIndexOf(',"at":"');
   return line.slice(start, end < start ? -1 : end).replace(BASE64, "");
 }
+
+/** Returns the members of a JSON value; none, if it is not an object. */
+export function membersOf(value: unknown): Readonly<Record<string, unknown>> {
+  // The members of any object have names.
+  return typeof value === "object" && value !== null ? value as Readonly<Record<string, unknown>> : {};
+}

@@ -6,10 +6,10 @@
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import { topicOf, topicOfJoined } from "../../bus/event/type_and_id.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
+import { parsePeriod } from "../../bus/subscription/period.ts";
 import { checkFilter, FilterError, isLiteral } from "../../filter/filter.ts";
 import type { Work } from "../../internal/async/event_loop.ts";
-import { type Envelope, EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS } from "./envelope.ts";
+import { type Envelope, EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS, membersOf } from "./envelope.ts";
 
 /**
  * Maximum characters of an `after` or an `end`, as JSON. The hub keeps it until the replay is done, and a client
@@ -51,23 +51,36 @@ export function* parseSubscribe(payload: unknown, ref: unknown, isFounding = fal
   if (typeof via !== "boolean") throw new EnvelopeError('"via" takes true or false');
   // A list may name a filter a hundred thousand times.
   const named = typeof topic === "string" ? topic : filters;
-  const asked = {
+  const texts = text === undefined ? undefined : textsIn(text);
+  if (texts !== undefined && until === undefined) throw new EnvelopeError('"text" needs an "until"');
+  const options = {
+    after: after === undefined ? undefined : parsePosition("after", after ?? ""),
+    // A time already means all events from then on.
+    replay: replay === "all" && since !== undefined ? undefined : replay,
+    since,
+    until,
+  };
+  const period = parsePeriod({
+    get: (name) => name === "after" ? options.after : toOptionText(options[name]),
+    spell: JSON.stringify,
+    refuse: (message) => new EnvelopeError(message),
+  });
+  const from = after === null ? "start" : period.from;
+  return {
+    ...period,
+    from,
     topic: named,
     ref,
     filters,
     via,
-    until: until === undefined ? undefined : untilIn(until),
-    end: end === undefined ? undefined : parsePosition("end", end),
-    texts: text === undefined ? undefined : textsIn(text),
+    texts,
+    end: end === undefined ? end : parsePosition("end", end),
   };
-  if (asked.texts !== undefined && asked.until === undefined) throw new EnvelopeError('"text" needs an "until"');
-  if (after === undefined) return { ...asked, from: storedIn(replay, since) };
-  if (replay !== undefined || since !== undefined) {
-    throw new EnvelopeError(
-      `"after" and "${replay === undefined ? "since" : "replay"}" both say where to begin; use one of them`,
-    );
-  }
-  return { ...asked, from: after === null ? "start" : { after: parsePosition("after", after) } };
+}
+
+/** Returns a member as the text of an option. A number in a string keeps its quotes, and so is refused. */
+function toOptionText(value: unknown): string | undefined {
+  return typeof value === "string" && !/^\d+$/.test(value) ? value : JSON.stringify(value);
 }
 
 function parsePosition(member: "after" | "end", value: unknown): Position {
@@ -140,23 +153,6 @@ function checkFilterOfMany(filter: string): void {
   }
 }
 
-/** Reads which stored events to replay; `undefined` if the client names none. */
-function storedIn(replay: unknown, since: unknown): SubscribeOptions["from"] {
-  if (since === undefined) return replay === undefined ? undefined : replayIn(replay);
-  if (replay !== undefined && replay !== "all") {
-    throw new EnvelopeError('"since" replays all events from a time on: "replay" can only be "all" beside it');
-  }
-  const from = typeof since === "string" ? parseSince(since) : undefined;
-  if (from !== undefined) return from;
-  throw new EnvelopeError('"since" takes a time, such as "2026-12-01T08:00Z" or "10m"');
-}
-
-function untilIn(until: unknown): SubscribeOptions["until"] {
-  const end = typeof until === "string" ? parseUntil(until) : undefined;
-  if (end !== undefined) return end;
-  throw new EnvelopeError('"until" takes "now", or a time such as "2026-12-01T08:00Z"');
-}
-
 function textsIn(text: unknown): readonly string[] {
   const texts: readonly unknown[] = Array.isArray(text) ? text : [text];
   if (texts.length <= MAX_TEXTS && texts.every(isSearchable)) return texts;
@@ -167,23 +163,4 @@ function textsIn(text: unknown): readonly string[] {
 
 function isSearchable(text: unknown): text is string {
   return typeof text === "string" && text !== "" && text.length <= MAX_TEXT_CHARACTERS;
-}
-
-/**
- * Reads how many stored events to replay.
- *
- * @param replay `"all"`, `"latest"`, `"retained"`, or a number of events
- * @throws {EnvelopeError} If it is none of them.
- */
-function replayIn(replay: unknown): SubscribeOptions["from"] {
-  // A number in a string is not accepted.
-  const words = typeof replay === "string" ? replay.replace(/^\d+$/, "") : JSON.stringify(replay);
-  const from = parseReplay(words);
-  if (from !== undefined) return from;
-  throw new EnvelopeError('"replay" takes "all", "latest", "retained", or a number of events');
-}
-
-/** Returns the members of a payload; none, if it is not an object. */
-export function membersOf(payload: unknown): Readonly<Record<string, unknown>> {
-  return typeof payload === "object" && payload !== null ? payload as Readonly<Record<string, unknown>> : {};
 }

@@ -7,8 +7,8 @@ import type { JobAction } from "../../bus/job.ts";
 import { checkGroupName, type WorkRequest } from "../../bus/work.ts";
 import type { Work } from "../../internal/async/event_loop.ts";
 import { count, type Fields, parseField, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
-import { EnvelopeError } from "./envelope.ts";
-import { membersOf, parseFilters } from "./subscribe_request.ts";
+import { EnvelopeError, membersOf } from "./envelope.ts";
+import { parseFilters } from "./subscribe_request.ts";
 
 /** The number of jobs that a client wants to have at once in one group. */
 const CAPACITY = count(0, 1000);

@@ -10,7 +10,7 @@ import { BusError } from "../../bus/errors.ts";
 import { formatTime, systemClock } from "../../bus/event/time.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { formatPublicError } from "../../bus/public_error.ts";
-import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
+import { parsePeriod, START_OPTIONS } from "../../bus/subscription/period.ts";
 import { filterList } from "../../filter/filter.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
@@ -158,9 +158,7 @@ const FORMATS: ReadonlyMap<string, StreamFormatName> = new Map([
   [CLOUD_EVENT_TYPE, "cloudevents"],
 ]);
 
-/** The parameters that say where a stream begins. */
-const START_PARAMETERS = ["after", "replay", "since"];
-const PARAMETERS = ["topic", ...START_PARAMETERS, "until", "limit", "wait", "format"];
+const PARAMETERS = ["topic", ...START_OPTIONS, "until", "limit", "wait", "format"];
 
 /**
  * Reads a request.
@@ -174,8 +172,10 @@ function parseStreamRequest(request: Request, filter: string | undefined): Strea
   const parameters = parametersOf(request, PARAMETERS);
   const filters = [...filter === undefined ? [] : [filter], ...parameters.getAll("topic").map(withPlus)];
   if (filters.length === 0) throw new HttpError(400, "the filter is missing; write /sub/FILTER or /sub?topic=FILTER");
-  const from = startPositionOf(parameters);
-  const until = readParameter(parameters, "until", parseUntil, "now, a length of time such as 10m, or a time");
+  const { from, until } = parsePeriod({
+    get: (name) => parameters.getAll(name).map(withPlus).at(0),
+    refuse: (message) => new HttpError(400, message),
+  });
   const wait = readParameter(parameters, "wait", parseWait, `a number of seconds, at most ${MAX_WAIT_SECONDS}`);
   if (until !== undefined && wait !== undefined) {
     throw new HttpError(400, "until= and wait= both say where to end; use one of them");
@@ -224,17 +224,6 @@ export function formatOf(request: Request, parameters: URLSearchParams): StreamF
   const named = readParameter(parameters, "format", (text) => names.find((name) => name === text), names.join(", "));
   const accepted = (request.headers.get("accept") ?? "").split(",").map((type) => type.split(";", 1)[0].trim());
   return named ?? accepted.map((type) => FORMATS.get(type.toLowerCase())).find((name) => name !== undefined) ?? "sse";
-}
-
-function startPositionOf(parameters: URLSearchParams): StartPosition | undefined {
-  const [first, second] = START_PARAMETERS.filter((name) => parameters.has(name));
-  if (second !== undefined) {
-    throw new HttpError(400, `${first}= and ${second}= both say where to begin; use one of them`);
-  }
-  const after = parameters.get("after");
-  if (after !== null) return { after: withPlus(after) };
-  return readParameter(parameters, "replay", parseReplay, "all, latest, retained or a number of events") ??
-    readParameter(parameters, "since", parseSince, "a length of time such as 10m, or a time");
 }
 
 /** Refuses a stream that could have no event. */

@@ -8,9 +8,9 @@ import { RefusedEventError } from "../../bus/errors.ts";
 import { topicOf } from "../../bus/event/type_and_id.ts";
 import { checkFilter, FilterTree } from "../../filter/filter.ts";
 import { messageOf } from "../../internal/errors.ts";
-import { EnvelopeError, isControl, withMembers } from "../protocol/envelope.ts";
+import { EnvelopeError, isControl, membersOf, withMembers } from "../protocol/envelope.ts";
 import type { HubClient } from "../client/hub_client.ts";
-import { membersOf, readReceived, type Received } from "../client/received.ts";
+import { readReceived, type Received } from "../client/received.ts";
 import { connect, toTransport } from "./connect.ts";
 import type { SpokeOptions } from "./spoke.ts";
 

@@ -6,6 +6,7 @@
 import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
 import { withinLimit } from "../../bus/event/payload.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
+import { formatStart } from "../../bus/subscription/period.ts";
 import { RemoteSubscription } from "../../bus/subscription/remote.ts";
 import type { Arrival, ReaderOptions } from "../../bus/subscription/subscription.ts";
 import { concatenated } from "../../internal/bytes.ts";
@@ -131,7 +132,7 @@ export class NinepSubscription extends RemoteSubscription {
     this.#begunBytes = 0;
     const { filters, from, address, options: { until } } = this.#options;
     const words = [...filters, "payload=base64"];
-    words.push(...wordsFrom(this.#received === undefined ? from : { after: this.#received }));
+    words.push(...formatStartWords(this.#received === undefined ? from : { after: this.#received }));
     if (until !== undefined) words.push(`until=${until === "now" ? until : until.before}`);
     if (this.#end !== undefined) words.push(`end=${this.#end}`);
     await ask(file, [...words, "tell=position"].join(" "));
@@ -221,13 +222,9 @@ export class NinepSubscription extends RemoteSubscription {
 }
 
 /** Returns the option of a request that says where the events begin. */
-function wordsFrom(from: StartPosition): string[] {
-  if (from === "now") return [];
-  if (from === "start") return ["replay=all"];
-  if (from === "latest" || from === "retained") return [`replay=${from}`];
-  if ("since" in from) return [`since=${from.since}`];
-  if ("last" in from) return [`replay=${from.last}`];
-  return [`after=${/[\s"]/.test(from.after) ? JSON.stringify(from.after) : from.after}`];
+function formatStartWords(from: StartPosition): string[] {
+  const quote = (text: string) => /[\s"]/.test(text) ? JSON.stringify(text) : text;
+  return from === "now" ? [] : Object.entries(formatStart(from)).map(([name, value]) => `${name}=${quote(`${value}`)}`);
 }
 
 /**

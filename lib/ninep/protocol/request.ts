@@ -4,7 +4,7 @@
  * @module
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
-import { parseReplay, parseSince, parseUntil } from "../../bus/subscription/period.ts";
+import { parsePeriod } from "../../bus/subscription/period.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { filterList } from "../../filter/filter.ts";
 import { Errno, NinepError } from "./error.ts";
@@ -48,9 +48,6 @@ export function isOption(word: string): boolean {
   return OPTION.test(word);
 }
 
-/** The options of a request, as far as they have been read. */
-type Options = Partial<EventRequest>;
-
 /**
  * Parses a request:
  * `FILTER... [replay=all | replay=latest | replay=retained | replay=N | since=TIME | after=ID | after=POSITION]
@@ -70,15 +67,24 @@ export function parseRequest(text: string): EventRequest {
   const [filters, optionWords] = firstOption < 0
     ? [words, []]
     : [words.slice(0, firstOption), words.slice(firstOption)];
-  let options: Options = {};
+  const options = new Map<string, string>();
   for (const word of optionWords) {
     const [, name, value] = OPTION.exec(word) ?? [];
     if (name === undefined) {
       throw invalid(`${JSON.stringify(word)} stands after an option: write filters before options`);
     }
-    options = { ...options, ...optionIn(name, value, options) };
+    if (options.has(name)) throw invalid(`${name}= is there more than once; write it once`);
+    options.set(name, name === "after" ? parseId(value) : value);
   }
-  return { ...EVERY_EVENT, ...options, filters: filterList(filters.length > 0 ? filters : ">") };
+  const { from = "now", until } = parsePeriod({ get: (name) => options.get(name), refuse: invalid });
+  if (options.get("end") === "") throw invalid("end= takes a position");
+  const isSet = (name: string, word: string) => {
+    const value = options.get(name) ?? word;
+    if (value !== word) throw invalid(`${name}= takes ${word}, not ${JSON.stringify(value)}`);
+    return options.has(name);
+  };
+  const format = { base64: isSet("payload", "base64"), tellsPosition: isSet("tell", "position") };
+  return { filters: filterList(filters.length > 0 ? filters : ">"), from, until, end: options.get("end"), ...format };
 }
 
 /**
@@ -91,44 +97,11 @@ export function checkLength(text: string): void {
   throw invalid(`the request has ${text.length} characters, and ${MAX_CHARACTERS} are allowed`);
 }
 
-/** Parses one option. `before` has those before it. */
-function optionIn(name: string, value: string, before: Options): Options {
-  const text = JSON.stringify(value);
-  switch (name) {
-    case "payload":
-      if (value !== "base64") throw invalid(`payload= takes base64, not ${text}`);
-      return { base64: true };
-    case "tell":
-      if (value !== "position") throw invalid(`tell= takes position, not ${text}`);
-      return { tellsPosition: true };
-    case "end":
-      if (value === "") throw invalid("end= takes a position");
-      return { end: value };
-    case "until": {
-      if (before.until !== undefined) throw invalid("a request has one end: write one until=");
-      const until = parseUntil(value);
-      if (until === undefined) throw invalid(`until= takes now, ${TIMES}, not ${text}`);
-      return { until };
-    }
-  }
-  if (before.from !== undefined) throw invalid("a request has one start: write one replay=, since= or after=");
-  if (name === "after") return { from: parseAfter(value) };
-  const from = name === "since" ? parseSince(value) : parseReplay(value);
-  if (from !== undefined) return { from };
-  throw invalid(
-    name === "since"
-      ? `since= takes ${TIMES}, not ${text}`
-      : `replay= takes all, latest, retained or a number of events, not ${text}`,
-  );
-}
-
-const TIMES = "a time such as 2026-12-01T08:00Z, or 10m for ten minutes ago";
-
-function parseAfter(value: string): StartPosition {
+function parseId(value: string): string {
   if (value === "" || value === '""') throw invalid("after= takes the id of an event, or a position");
-  if (!value.startsWith('"')) return { after: value };
+  if (!value.startsWith('"')) return value;
   try {
-    return { after: JSON.parse(value) };
+    return JSON.parse(value);
   } catch {
     throw invalid(`after= takes an id, or a JSON string, not ${value}`);
   }
