@@ -48,7 +48,7 @@ const CHUNK_BYTES = 16 * 1024;
  * Stands for the first position on a bus that keeps no events, and for that of a retained event. A client that
  * reconnects with it learns that it cannot resume.
  */
-const NO_POSITION = "__none";
+export const NO_POSITION = "__none";
 
 /** One event stream of a client. */
 export class EventStream {

@@ -3,7 +3,7 @@
  * messages.
  */
 import assert from "node:assert/strict";
-import { membersOf } from "../../lib/hub/client/received.ts";
+import { membersOf } from "../../lib/hub/protocol/envelope.ts";
 import { BATCH_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
 import { Queue } from "../../lib/internal/async/queue.ts";
 import { within } from "../support/deadline.ts";

@@ -87,6 +87,8 @@ export class DirectoryLog implements Log<Offset> {
   // Where a subscription begins.
 
   async locate(head: Offset): Promise<Start<Offset>> {
+    // Thousands of subscriptions may have waited for the same update.
+    if (isTurnOver()) await yieldToEventLoop();
     const { from } = this.#query;
     const after = typeof from === "object" && "after" in from ? from.after : undefined;
     if (after !== undefined && !isEventName(after)) return { after: parsePosition(after) };

@@ -8,7 +8,6 @@ import { BusError } from "../../bus/errors.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import type { Entry, EventReference } from "../../bus/subscription/page.ts";
 import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { RETRY_MS, sleep } from "../../internal/async/timers.ts";
 import { reasonOf } from "../../internal/errors.ts";
 import { Follower, type FollowerOptions } from "./follower.ts";
@@ -86,7 +85,6 @@ export class DirectoryReader {
     read: (index: EventIndex) => Result | Promise<Result>,
   ): Promise<Result | undefined> {
     const { follower } = this;
-    if (isTurnOver()) await yieldToEventLoop();
     for (;; await sleep(RETRY_MS, signal)) {
       signal.throwIfAborted();
       if (follower.index === undefined) await follower.update();

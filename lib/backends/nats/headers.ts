@@ -29,7 +29,7 @@ import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 export const MESSAGE_ID = "Nats-Msg-Id";
 /** The server stores a message only if the last one of its subject has this number. */
 export const EXPECTED = "Nats-Expected-Last-Subject-Sequence";
-/** In the copy of a retained event: the id of that event. */
+/** In the copy of a retained event: the id and the time of that event. */
 export const ORIGINAL = "Ollie-Original";
 const TIME = "Ollie-Time";
 const VIA = "Ollie-Via";

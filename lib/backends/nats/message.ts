@@ -12,7 +12,7 @@ import type { Msg } from "./library.ts";
 import type { Stream } from "./stream/stream.ts";
 import { topicOfSubject } from "./subject.ts";
 
-/** The subjects of the copies of retained events begin with this. A copy has the id of its event. */
+/** The subjects of the copies of retained events begin with this. A copy has the id and the time of its event. */
 const RETAINED_PREFIX = "_ollie.retained.";
 
 /** An event of a stream, with its position. */
@@ -84,10 +84,11 @@ function eventOf(
     readonly stored: () => string;
   },
 ): BusEvent {
-  const { time = stored(), originalTime, via, headers } = readHeaders(lines);
+  const { time: ownTime = stored(), originalTime, via, headers } = readHeaders(lines);
+  const original = stream.prefix.startsWith(RETAINED_PREFIX) ? valueOf(lines, ORIGINAL) : undefined;
+  const [id = formatEventId({ sequence, streamId: stream.id }), time = ownTime] = original?.split(" ") ?? [];
   return new BusEvent({
-    id: (stream.prefix.startsWith(RETAINED_PREFIX) ? valueOf(lines, ORIGINAL) : undefined) ??
-      formatEventId({ sequence, streamId: stream.id }),
+    id,
     time,
     topic: topicOfSubject(stream.prefix, message.subject),
     payload: message.data,

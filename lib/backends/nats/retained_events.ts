@@ -29,8 +29,7 @@ import { subjectOf, topicOfSubject } from "./subject.ts";
 const COPY_MS = 5000;
 
 /** A retained event that the stream of the bus has stored. */
-interface Original {
-  readonly id: string;
+interface Original extends Published {
   readonly payload: Uint8Array;
   readonly options: PublishOptions;
 }
@@ -72,7 +71,7 @@ export class NatsRetainedEvents {
     const copy = subjectOf(this.#side.prefix, `${prefix}.${topicOfSubject(prefix, subject)}`);
     try {
       const side = await opening;
-      if (side !== undefined) await this.#storeInTurn(side, copy, { id: published.id, payload, options });
+      if (side !== undefined) await this.#storeInTurn(side, copy, { ...published, payload, options });
       return published;
     } catch (error) {
       throw new BusError(`published ${published.id}, but cannot retain it: ${messageOf(error)}`, { cause: error });
@@ -92,15 +91,15 @@ export class NatsRetainedEvents {
   }
 
   /** Stores the copy of an event, unless its subject has the copy of a later one. */
-  async #store({ stream, publisher }: OpenSideStream, subject: string, { id, payload, options }: Original) {
+  async #store({ stream, publisher }: OpenSideStream, subject: string, { id, time, payload, options }: Original) {
     const until = performance.now() + PATIENCE_MS;
     const ask = <Answer>(request: () => Promise<Answer>) => stream.insist(request, () => performance.now() < until);
     for (;;) {
       const last = await ask(() => stream.manager.streams.getMessage(stream.name, { last_by_subj: subject }));
-      const other = (last && valueOf(headersOfStored(last), ORIGINAL)) ?? "";
+      const [other] = ((last && valueOf(headersOfStored(last), ORIGINAL)) ?? "").split(" ");
       // After a power cut, the stream of the bus may lack that event, and use earlier numbers again.
       if (!replaces(id, other) && parseEventId(other).sequence <= (await ask(() => this.#bus.info())).last) return;
-      const reserved = [[ORIGINAL, id], [EXPECTED, `${last?.seq ?? 0}`]] as const;
+      const reserved = [[ORIGINAL, `${id} ${time}`], [EXPECTED, `${last?.seq ?? 0}`]] as const;
       try {
         await publisher.publish(subject, payload, { ...options, deduplicationId: undefined }, reserved);
         return;
@@ -111,7 +110,7 @@ export class NatsRetainedEvents {
   }
 
   /**
-   * Reads the retained events. They have the times of their copies.
+   * Reads the retained events.
    *
    * @param upTo the sequence after which a live subscription continues in the stream of the bus
    */

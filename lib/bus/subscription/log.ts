@@ -51,8 +51,10 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
   /**
    * Reads the entries between two offsets. It may return entries that the query does not want. It reports a gap for
    * removed events, and also if the store has lost `after`. In that case it may continue at an earlier offset.
+   *
+   * @param hadEvents whether the tail has seen events for the query there. If none is left, they were removed
    */
-  scan(after: Offset, end: Offset): AsyncIterable<Page<Offset>>;
+  scan(after: Offset, end: Offset, hadEvents: boolean): AsyncIterable<Page<Offset>>;
 
   /**
    * Reads the event of an `EventReference`, when the subscriber asks for it.

@@ -118,15 +118,17 @@ export class LogSubscription<Offset> extends PulledSubscription {
     if (snapshot !== undefined) await this.#deliverPages(snapshot.pages);
 
     if (tail !== undefined) {
+      this.#stored.reached ??= after;
       do {
-        after = await this.#deliverPages(log.scan(after, tail.attach())) ?? after;
+        const { hasDropped } = tail;
+        after = await this.#deliverPages(log.scan(after, tail.attach(), hasDropped)) ?? after;
         after = await this.#followTail(tail, after);
       } while (!this.isPast);
       // The tail may lack events that were published a moment before the end.
       tail.close();
       head = await log.head();
     }
-    await this.#deliverPages(log.scan(after, head));
+    await this.#deliverPages(log.scan(after, head, tail?.hasDropped === true));
     this.#isComplete = true;
     this.wake();
   }
@@ -143,6 +145,7 @@ export class LogSubscription<Offset> extends PulledSubscription {
       // The next page is read while the subscriber takes the second half of this one.
       const half = page.entries.length / 2;
       if (queue.size > half) await this.#waitForSubscriber(() => queue.size <= half);
+      if (isTurnOver()) await yieldToEventLoop();
     }
     return reached;
   }

@@ -163,6 +163,8 @@ function toTailEntry<Offset>(
  */
 export class TailReader<Offset> implements BudgetedQueue {
   state: "detached" | "attached" | "following" = "detached";
+  /** Whether it has dropped entries since it was last attached. */
+  hasDropped = false;
   heldBytes = 0;
   readonly subscriber: TailSubscriber;
   readonly #tail: Tail<Offset>;
@@ -209,6 +211,7 @@ export class TailReader<Offset> implements BudgetedQueue {
   /** Begins to queue entries. Returns the offset after which it has all. */
   attach(): Offset {
     this.state = "attached";
+    this.hasDropped = false;
     return this.#tail.reached;
   }
 
@@ -225,7 +228,7 @@ export class TailReader<Offset> implements BudgetedQueue {
     if (this.state === "detached") return;
     if (entry.content instanceof GapError) {
       // A gap applies to a subscription that is where the tail is. Any other finds its own gap in the log.
-      if (this.state === "attached" || this.#isAfter(entry.before)) return this.#detach(this.#ownOffset);
+      if (this.state === "attached" || this.#isAfter(entry.before)) return this.#detach(this.#ownOffset, true);
     } else if (this.#hasRead(entry)) return;
     if (this.#queue.size > 0 && this.heldBytes + entry.bytes > MAX_QUEUE_BYTES) return this.evict();
     this.#queue.push(entry);
@@ -246,7 +249,7 @@ export class TailReader<Offset> implements BudgetedQueue {
 
   /** Drops the queued entries, and detaches. */
   evict(): void {
-    if (this.state !== "detached") this.#detach(this.offset);
+    if (this.state !== "detached") this.#detach(this.offset, this.#queue.size > 0);
   }
 
   /** Leaves the tail. {@linkcode offset} stays as it is. */
@@ -256,8 +259,9 @@ export class TailReader<Offset> implements BudgetedQueue {
     this.#tail.leave(this, this.#filters);
   }
 
-  #detach(offset: Offset | undefined): void {
+  #detach(offset: Offset | undefined, hasDropped: boolean): void {
     this.state = "detached";
+    this.hasDropped = hasDropped;
     this.#ownOffset = offset;
     while (this.#queue.size > 0) this.shift();
     this.subscriber.wakeIn(Promise.resolve());

@@ -47,6 +47,8 @@ interface Track {
   position?: Position;
   /** The end of the stored events when it began, if the hub has reported it. */
   end?: Position;
+  /** Whether it has received an event. That can happen before the hub answers, and none may be missed from then on. */
+  hasEvent?: boolean;
   /** The retained events that it has received. They have no positions, so they come again after a reconnect. */
   retained?: Set<string>;
   /** Why it could not resume, or why the hub has refused it. */
@@ -191,10 +193,14 @@ export class ClientSubscriptions {
   disconnected(): void {
     const { position } = this.#live;
     const reason = position === undefined ? NO_POSITIONS : undefined;
-    this.#move(this.#listMembers(this.#live), { state: "unsent", from: "now", position, reason });
+    const following = [...this.#tracks].filter(([, track]) => {
+      return track === this.#live || (track.hasEvent && this.#isFromNow(track));
+    });
+    this.#move(following.map(([member]) => member), { state: "unsent", from: "now", position, reason });
     this.#live.position = this.#added = undefined;
     for (const { track } of this.#requests.values()) {
-      const isLost = track.state === "answered" && track.from === "retained" && !this.#resumesRetained(track);
+      const hasBegun = track.state === "answered" || track.hasEvent;
+      const isLost = hasBegun && track.from === "retained" && !this.#resumesRetained(track);
       track.state = "unsent";
       if (isLost) this.#move(this.#listMembers(track), { state: "unsent", from: "now", reason: NO_POSITIONS });
     }
@@ -361,7 +367,10 @@ export class ClientSubscriptions {
       (track.retained ??= new Set()).add(toKey(received));
     }
     for (const subscriber of this.#subscribers.match(topic)) {
-      if (this.#isFor(subscriber, received.ref)) subscriber.event(topic, received, text);
+      const own = this.#tracks.get(subscriber);
+      if (own === undefined || !this.#isFor(subscriber, received.ref)) continue;
+      own.hasEvent = true;
+      subscriber.event(topic, received, text);
     }
     if (this.#handlers.event !== undefined && this.#isNew(received)) this.#handlers.event(topic, received, text);
   }

@@ -12,7 +12,7 @@ import { checkedPayload } from "../../bus/event/payload.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
-import { isTurnOver, LONG_BYTES } from "../../internal/async/event_loop.ts";
+import { isTurnOver, LONG_BYTES, queueMacrotask } from "../../internal/async/event_loop.ts";
 import type { HubContext } from "../context.ts";
 import { guarded } from "../guarded.ts";
 import type { ClientSession } from "../session/session.ts";
@@ -51,6 +51,8 @@ export class FanOut {
   /** The same, if the hub reads only what its clients want. */
   #selection: Selection | undefined;
   /** Events that have yet to be delivered, and to whom. */
+  /** The call of `next()` that waits for the bus, if there is one. */
+  #reading: Promise<unknown> | undefined;
   #group: DeliveryGroup | undefined;
   #receivers: readonly ClientSession[] = [];
   /** Bytes published through the hub since it last had received every event. */
@@ -143,9 +145,10 @@ export class FanOut {
    */
   async run(subscription: Subscription): Promise<never> {
     for (;;) {
-      const next = subscription.next();
+      const next = this.#reading = subscription.next();
       if (subscription.caughtUp) this.#reportCaughtUp();
       const { value, done } = await next;
+      this.#reading = undefined;
       if (done) throw new Error("the bus has closed");
       // The hub may have parsed the same large event in this turn.
       if (value.payload.length > LONG_BYTES && isTurnOver()) await this.#shared.scheduler.turn();
@@ -153,6 +156,17 @@ export class FanOut {
       const bytes = this.#gather(value);
       const pause = this.#shared.scheduler.pause(bytes);
       if (pause !== undefined) await pause;
+    }
+  }
+
+  /** Takes over a position that the subscription has reached without an event. Resolves in the next turn. */
+  async updatePosition(): Promise<void> {
+    const [reading, position] = [this.#reading, this.#subscription?.position];
+    // This may be the position of an event that is on its way to the hub. That shows in the next turn.
+    await new Promise<void>(queueMacrotask);
+    const isIdle = reading !== undefined && reading === this.#reading;
+    if (isIdle && position === this.#subscription?.position && position !== this.recent.head) {
+      this.recent.reset(position);
     }
   }
 

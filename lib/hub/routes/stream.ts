@@ -16,7 +16,7 @@ import { HttpError } from "../../internal/network/http_error.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import type { ActiveResponses } from "../../serving/active_responses.ts";
-import { EventStream, type StreamFormat, type StreamSelection } from "../../serving/event_stream.ts";
+import { EventStream, NO_POSITION, type StreamFormat, type StreamSelection } from "../../serving/event_stream.ts";
 import { decodeHeader, withPlus } from "../../serving/http_event.ts";
 import { CLOUD_EVENT_TYPE, cloudEventSource } from "../protocol/cloud_event.ts";
 import { JsonLines, SERVER_SENT_EVENTS } from "./stream_format.ts";
@@ -92,6 +92,8 @@ export async function streamResponse(
 
   const lastId = request.headers.get("last-event-id") || undefined;
   try {
+    // A bus in another process would refuse it too late, when the stream has begun.
+    if (lastId === NO_POSITION) throw new BusError("the last event was a retained one, or the bus keeps no events");
     return await open(lastId === undefined ? asked.from : { after: decodeHeader(lastId) });
   } catch (error) {
     if (!(error instanceof BusError)) throw error;

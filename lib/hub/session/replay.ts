@@ -14,7 +14,7 @@ import type { Timer } from "../../bus/event/time.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { formatPublicError } from "../../bus/public_error.ts";
 import { FilterTree } from "../../filter/filter.ts";
-import { isTurnOver, queueMacrotask, turnToEncode, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { isTurnOver, turnToEncode, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { type ResumableSubscription, subscribeResumably } from "../../serving/resumable_subscription.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
@@ -170,7 +170,7 @@ export class Replay {
     this.#pollTimer = setTimeout(async () => {
       const [reading, position] = [this.#reading, subscription.position];
       // This may be the position of an event that is on its way to the replay. That shows in the next turn.
-      await new Promise<void>(queueMacrotask);
+      await this.#fanOut.updatePosition();
       if (isTurnOver()) await yieldToEventLoop();
       const isIdle = reading !== undefined && reading === this.#reading && !this.#hasEnded;
       if (isIdle) this.#tryToJoin(position, subscription.caughtUp === true);

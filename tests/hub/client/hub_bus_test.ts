@@ -1,5 +1,5 @@
 /** HubBus, which uses a hub as a bus. */
-import { membersOf } from "../../../lib/hub/client/received.ts";
+import { membersOf } from "../../../lib/hub/protocol/envelope.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";
 import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";

@@ -61,7 +61,6 @@ export class NatsLog implements Log<Offset> {
   readonly #stream: Stream;
   /** The last event that was stored when the subscription began. */
   #lastStored = 0;
-  #scans = 0;
 
   constructor(query: LogQuery, options: NatsLogOptions) {
     this.#query = query;
@@ -84,10 +83,8 @@ export class NatsLog implements Log<Offset> {
     return offsetAt(this.#stream.id, last);
   }
 
-  async *scan(after: Offset, end: Offset): AsyncGenerator<Page<Offset>> {
+  async *scan(after: Offset, end: Offset, hasMore: boolean): AsyncGenerator<Page<Offset>> {
     const { filters, from, signal } = this.#query;
-    // A later scan follows an overflow of the tail's queue. So there were events, and it is a gap if none is left.
-    const hasMore = this.#scans++ > 0;
     if (after.passed >= end.passed) return;
     const last = await this.#findEnd(end.passed);
     if (after.passed >= last) return;
