@@ -20,6 +20,8 @@ const BATCH_BYTES = 1024 * 1024;
 const FIRST_BATCH = 64;
 /** Maximum number of new consumers in a row that check whether the stream has no more events. */
 const MAX_RECOUNTS = 3;
+/** Time between two questions whether an unanswered request has any events left, in milliseconds. */
+const RECOUNT_MS = 100;
 /** Maximum time without an event in a batch, in milliseconds. The check may take twice as long. */
 const STALL_MS = 2500;
 
@@ -246,6 +248,11 @@ export class StreamReplay implements Disposable {
       if (isLate) messages.length > 0 ? resolve(messages) : reject(new Error("the server does not answer"));
       isLate = true;
     }, STALL_MS);
+    // NATS 2.9 can count too many events for a filter, and then lets the request wait for one that does not exist.
+    const recountTimer = this.#stream.hasRelease(10) ? undefined : setInterval(async () => {
+      const info = await manager.consumers.info(name, consumer.name).catch(() => undefined);
+      if (info?.num_pending === 0 && info.delivered.consumer_seq === consumer.delivered) resolve(messages);
+    }, RECOUNT_MS);
     const inbox = connection.nats.subscribe(`_INBOX.${crypto.randomUUID()}`, {
       callback: (error, message) => {
         isLate = false;
@@ -265,6 +272,7 @@ export class StreamReplay implements Disposable {
     else ask(BATCH, { max_bytes: BATCH_BYTES });
     return promise.finally(() => {
       clearInterval(timer);
+      clearInterval(recountTimer);
       inbox.unsubscribe();
       connection.delete(user);
     });
