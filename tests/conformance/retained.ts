@@ -1,6 +1,8 @@
 /** Retained events: which ones a bus returns, and that they outlast the removal of old events. */
 import assert from "node:assert/strict";
+import { subscribeResumably } from "../../lib/serving/resumable_subscription.ts";
 import type { Bus } from "../../mod.ts";
+import { within } from "../support/deadline.ts";
 import { REJECT, take, textsOf } from "../support/reading.ts";
 import { type Backend, type StoringBackend, testOn } from "./backend.ts";
 
@@ -56,6 +58,12 @@ export function testRetained(backend: Backend): void {
     assert.deepEqual([[...event.payload], event.headers, retained.position], [[...payload], headers, undefined]);
   });
 
+  testOn(backend, "a retained event has the id and the time with which it was published", async (bus) => {
+    const { id, time } = await bus.publish("lamp", "on", RETAIN);
+    const [event] = await take(bus.subscribe("lamp", { from: "retained", until: "now" }), 1);
+    assert.deepEqual([event.id, event.time], [id, time]);
+  });
+
   testOn(backend, "live events follow the retained ones", async (bus) => {
     await bus.publish("home.lamp", "on", RETAIN);
     await bus.publish("home.door", "toggle");
@@ -99,6 +107,31 @@ export function testRetainedAfterRemoval(backend: StoringBackend): void {
     const latest = await take(stack.use(bus.subscribe(">", { from: "latest" })), topics.length);
     assert.deepEqual(await retainedOn(bus), latest.map((event) => `${event.topic} ${event.text()}`).sort());
   });
+
+  testOn(
+    backend,
+    "a topic does not go back to an earlier state for a client that resumes its retained events",
+    async (bus) => {
+      const topics = Array.from({ length: 200 }, (_, number) => `lamp.${number}`);
+      const publishAll = (text: string) => Promise.all(topics.map((topic) => bus.publish(topic, text, RETAIN)));
+      await publishAll("1");
+      const request = { filters: ["lamp.*"], from: "retained" } as const;
+      const first = subscribeResumably(bus, request, REJECT);
+      await first.ready;
+      await first.return();
+      const resumed = subscribeResumably(bus, { ...request, end: first.end }, REJECT);
+      await resumed.ready;
+      for (const text of ["2", "3", "4"]) await publishAll(text);
+      const states = new Map<string, string>();
+      for (let finished = 0; finished < topics.length;) {
+        const { value } = await within(resumed.next(), "an event");
+        assert(value !== undefined && value.text() > (states.get(value.topic) ?? ""));
+        states.set(value.topic, value.text());
+        if (value.text() === "4") finished++;
+      }
+      await resumed.return();
+    },
+  );
 
   Deno.test(`${backend.name}: retained events outlast the removal of old events, also a delayed one`, async () => {
     await using stack = new AsyncDisposableStack();

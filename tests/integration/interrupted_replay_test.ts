@@ -57,6 +57,14 @@ for (const [name, access] of Object.entries({ "a hub": hub, "a 9P server": ninep
     });
   }
 
+  Deno.test(`a client of ${name} gets all events before "now" if the index is lost when it reconnects`, async () => {
+    const found = await readAcrossRestart(access, { from: "start", until: "now" }, async (bus, path) => {
+      await bus.close();
+      Deno.removeSync(`${path}/index`, { recursive: true });
+    });
+    assert.deepEqual(found.slice(found.indexOf("GAP")), ["GAP", ...STORED]);
+  });
+
   Deno.test(`a client of ${name} gets a gap for a latest event that was pruned before it resumed`, async () => {
     const found = await readAcrossRestart(access, { from: "latest" }, async (bus, path) => {
       await prune(path, { keep: 1 });

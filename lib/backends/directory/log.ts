@@ -178,6 +178,7 @@ export class DirectoryLog implements Log<Offset> {
       }) ?? [];
       yield toUnpositionedPage(rows.filter((row) => !isBelowFloor(selection, row.seq, row.key)));
       key = rows[PAGE - 1]?.key ?? LAST_KEY;
+      if (isTurnOver()) await yieldToEventLoop();
     }
   }
 
@@ -194,6 +195,7 @@ export class DirectoryLog implements Log<Offset> {
       if (page === undefined) return;
       yield page;
       after = page.reached;
+      if (isTurnOver()) await yieldToEventLoop();
     }
   }
 

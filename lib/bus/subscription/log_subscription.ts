@@ -145,7 +145,6 @@ export class LogSubscription<Offset> extends PulledSubscription {
       // The next page is read while the subscriber takes the second half of this one.
       const half = page.entries.length / 2;
       if (queue.size > half) await this.#waitForSubscriber(() => queue.size <= half);
-      if (isTurnOver()) await yieldToEventLoop();
     }
     return reached;
   }

@@ -89,3 +89,14 @@ Deno.test("a subscriber that prune overtakes gets one gap, and looks for at most
   assert.deepEqual(await told(events, 2), [gap(names[0], names[1998]), names[1999]]);
   assert(looked.size < 500, `${looked.size} files were looked at`);
 });
+
+Deno.test("a subscriber gets a gap for a live event that is removed before it has read any stored one", async () => {
+  using directory = temporaryDirectory();
+  make(directory.path, names.slice(0, 1));
+  await using bus = new DirectoryBus(directory.path);
+  await using events = bus.subscribe(">", { ...REJECT, from: "start" });
+  await events.ready;
+  const [removed, kept] = [await bus.publish("n", ""), await bus.publish("n", "")];
+  await prune(directory.path, { keep: 1 });
+  assert.deepEqual(await told(events, 2), [gap(undefined, removed.id), kept.id]);
+});

@@ -309,3 +309,31 @@ Deno.test("a Spoke accepts an empty object, and an empty Map with toJSON", async
     assert.equal(spoke.dispatchEvent(new CustomEvent("n", { detail })), true);
   }
 });
+
+Deno.test("a subscriber resumes after its event if the connection closes before the hub has answered", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  spoke.addEventListener(">", () => {});
+  await peer.accept("p0");
+  await spoke.subscribe(">").ready;
+  const events = spoke.subscribe("n");
+  await peer.expect("__subscribe");
+  peer.events(1);
+  assert.equal((await within(events.next(), "the event")).value?.detail, 1);
+  peer.close();
+  assert.deepEqual(await (await hub.next()).accept("p1"), { topic: [">", "n"], after: "p1" });
+});
+
+Deno.test("a subscriber gets a gap if the connection closes among retained events that cannot be resumed", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  const events = spoke.subscribe("n", { from: "retained" });
+  const { ref } = await peer.expect("__subscribe");
+  peer.send({ type: "n", payload: 1, at: "1", time: timeOf(1), ref });
+  assert.equal((await within(events.next(), "the event")).value?.detail, 1);
+  peer.close();
+  await (await hub.next()).accept();
+  await assert.rejects(within(events.next(), "the gap"), /cannot receive every event of "n"/);
+});

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { headers, NatsConnectionImpl } from "../../../lib/backends/nats/library.ts";
 import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { until } from "../../support/deadline.ts";
+import { freePort } from "../../support/ports.ts";
 import { REJECT, take, textsOf } from "../../support/reading.ts";
 import { testOnNats } from "./test_on_nats.ts";
 
@@ -64,4 +67,33 @@ testOnNats("a subscriber gets a retained event whose copy is still on its way", 
   await events.ready;
   await bus.publish("lamp", "live");
   assert.deepEqual(await textsOf(events, 2), ["new", "live"]);
+});
+
+testOnNats("a subscription gets no gap at its end for removed events of other topics", STREAM, async (bus, server) => {
+  await bus.publish("quiet", "old");
+  const end = Date.now() + 500;
+  await using events = bus.subscribe("quiet", { ...REJECT, until: { before: new Date(end).toISOString() } });
+  await events.ready;
+  for (const text of "123") await bus.publish("other", text);
+  await server.administer(({ streams }) => streams.purge("EVENTS", { keep: 1 }));
+  assert.deepEqual(await textsOf(events, Infinity), []);
+});
+
+testOnNats("a replay at a hub in front of a restarted hub joins the live events", STREAM, async (bus) => {
+  await using stack = new AsyncDisposableStack();
+  const options = { port: await freePort(), dashboard: false };
+  let upstream = await serveHub(bus, options);
+  stack.defer(() => upstream.close());
+  const front = stack.use(await serveHub(stack.use(new HubBus(upstream.url.replace("http", "ws"))), { port: 0 }));
+  const client = stack.use(new HubBus(front.url.replace("http", "ws")));
+  const live = client.subscribe("other");
+  await live.ready;
+  await bus.publish("other", "");
+  await take(live, 1);
+  await upstream.close();
+  upstream = await serveHub(bus, options);
+  const hasOneConnection = async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 1;
+  await until("the front hub", hasOneConnection);
+  await client.subscribe("quiet", { from: "start" }).ready;
+  await until("the end of the replay", hasOneConnection);
 });
