@@ -29,6 +29,8 @@ const MAX_QUEUE_BYTES = 1024 * 1024;
 const TOO_LARGE = 1009;
 /** Close code of a hub that refused a hundred requests within a minute. */
 const TOO_MANY_ERRORS = 1008;
+/** `ref` of an `__identify`. */
+const IDENTIFY_REF = "identify";
 
 /**
  * A client of a hub. It connects at once.
@@ -46,7 +48,10 @@ export class HubClient {
   readonly #timing: ClientTiming;
   readonly #subscriptions: ClientSubscriptions;
   readonly #queue: PublishQueue;
-  readonly #identification = new Identification((envelope) => this.#connection?.send(envelope));
+  /** The identity that the hub has reported on this connection. The next one may lead to another bus. */
+  #identity: string | undefined;
+  /** Exists while callers wait for the identity. */
+  #identifying: PromiseWithResolvers<string> | undefined;
   #connection: ClientConnection | undefined;
   #retry: Timer | undefined;
   #attempts = 0;
@@ -162,7 +167,16 @@ export class HubClient {
   identity(): Promise<string> {
     if (this.#closing !== undefined) throw this.#closedError();
     if (this.isBare) throw this.#noIdentityError();
-    return this.#identification.ask();
+    if (this.#identity !== undefined) return Promise.resolve(this.#identity);
+    if (this.#identifying === undefined) this.tell("__identify", null, IDENTIFY_REF);
+    this.#identifying ??= Promise.withResolvers();
+    return this.#identifying.promise;
+  }
+
+  #settleIdentity(result: string | BusError): void {
+    if (typeof result === "string") this.#identifying?.resolve(result);
+    else this.#identifying?.reject(result);
+    this.#identifying = undefined;
   }
 
   // Closing the connection, to reconnect or for ever.
@@ -212,7 +226,7 @@ export class HubClient {
     this.#failure ??= error;
     this.#subscriptions.fail(this.#failure);
     this.#queue.fail(this.#failure);
-    this.#identification.fail(this.#failure);
+    this.#settleIdentity(this.#failure);
     return this.#leave();
   }
 
@@ -234,7 +248,7 @@ export class HubClient {
         agreedLate: () => {
           this.#hasAgreed = true;
           this.#subscriptions.agreedLate();
-          this.#identification.connected();
+          if (this.#identifying !== undefined) this.tell("__identify", null, IDENTIFY_REF);
         },
         received: (text) => this.isBare ? this.#receiveBare(text) : this.#receive(text),
         ended: (ending) => this.#ended(ending),
@@ -248,12 +262,12 @@ export class HubClient {
     if (this.isBare) {
       // No answer will show that the server works.
       this.#attempts = 0;
-      this.#identification.fail(this.#noIdentityError());
+      this.#settleIdentity(this.#noIdentityError());
     } else {
       this.#hasAgreed = true;
     }
     this.#subscriptions.sync();
-    if (this.#hasAgreed) this.#identification.connected();
+    if (this.#identifying !== undefined) this.tell("__identify", null, IDENTIFY_REF);
     this.#handlers.opened?.();
   }
 
@@ -288,7 +302,7 @@ export class HubClient {
   #forgetConnection(wasTooLarge: boolean): void {
     this.#connection = undefined;
     this.#subscriptions.disconnected();
-    this.#identification.disconnected();
+    this.#identity = undefined;
     if (!this.#hasAgreed) this.#queue.abandonSent("the connection closed while it was sent; it may have arrived");
     this.#queue.reset(wasTooLarge);
   }
@@ -351,7 +365,8 @@ export class HubClient {
       this.#queue.answered(answer.ref, { id, time });
       this.flush();
     } else if (type === "__identity") {
-      this.#identification.answered(answer.identity);
+      this.#identity = answer.identity;
+      if (answer.identity !== undefined) this.#settleIdentity(answer.identity);
     } else if (type === "__ended") {
       this.#handlers.finished?.();
     } else if (type === "__gap") {
@@ -375,7 +390,7 @@ export class HubClient {
     const { ref, topic, reason, refused } = answer;
     const failure = new (refused ? RefusedEventError : BusError)(`${this.name}: ${reason}`);
     if (this.#queue.answered(ref, failure)) return this.flush();
-    if (this.#identification.rejected(ref, failure)) return;
+    if (ref === IDENTIFY_REF) return this.#settleIdentity(failure);
     if (topic !== undefined && String(ref).startsWith(SUBSCRIBE_REF)) {
       // If a replay has failed, reconnecting shows whether the cause has passed.
       if (this.#subscriptions.rejected(answer)) this.#connection?.fail(reason);
@@ -395,74 +410,5 @@ export class HubClient {
       return this.#connection?.fail(`it sent an envelope without a topic: ${error.message}`);
     }
     if (this.#closing === undefined) this.#subscriptions.deliver(topic, received, text);
-  }
-}
-
-/** `ref` of the question. */
-const REF = "identify";
-
-const QUESTION = JSON.stringify({ type: "__identify", id: "", payload: null, ref: REF });
-
-/**
- * Asks a hub for the identity of its bus, once for each connection: the hub may be restarted on another bus.
- */
-class Identification {
-  readonly #send: (envelope: string) => void;
-  #isConnected = false;
-  /** The question, which may have been answered. */
-  #asked: PromiseWithResolvers<string> | undefined;
-  #isAnswered = false;
-
-  /** @param send sends the question on the present connection */
-  constructor(send: (envelope: string) => void) {
-    this.#send = send;
-  }
-
-  /** Returns the identity, from the present connection or the next one. */
-  ask(): Promise<string> {
-    if (this.#asked === undefined) {
-      this.#asked = Promise.withResolvers();
-      this.#isAnswered = false;
-      if (this.#isConnected) this.#send(QUESTION);
-    }
-    return this.#asked.promise;
-  }
-
-  /** A connection has opened. */
-  connected(): void {
-    this.#isConnected = true;
-    if (this.#asked !== undefined) this.#send(QUESTION);
-  }
-
-  /** The connection has closed. The next one may lead to another bus. */
-  disconnected(): void {
-    this.#isConnected = false;
-    if (this.#isAnswered) this.#asked = undefined;
-  }
-
-  /** The hub has answered. */
-  answered(identity: string | undefined): void {
-    if (identity === undefined) return;
-    this.#isAnswered = true;
-    this.#asked?.resolve(identity);
-  }
-
-  /**
-   * The hub has answered a request with an error.
-   *
-   * @param ref `ref` of the request
-   * @param error the error
-   * @returns whether the request was this question
-   */
-  rejected(ref: unknown, error: BusError): boolean {
-    if (ref !== REF) return false;
-    this.fail(error);
-    return true;
-  }
-
-  /** Rejects the question. */
-  fail(error: BusError): void {
-    if (!this.#isAnswered) this.#asked?.reject(error);
-    this.#asked = undefined;
   }
 }
