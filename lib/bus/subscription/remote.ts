@@ -17,8 +17,6 @@ interface Queued {
 /** A queue of the events that a server has sent. */
 export abstract class RemoteSubscription extends PulledSubscription {
   readonly #ahead = new Queue<Queued>();
-  /** The end of the queue, unless it is empty. */
-  #last: Queued | undefined;
   /** Whether the server has sent the last event. */
   #isWhole = false;
   #aheadBytes = 0;
@@ -45,15 +43,14 @@ export abstract class RemoteSubscription extends PulledSubscription {
    */
   protected put(arrival: Arrival, position?: Position): void {
     this.#aheadBytes += queuedBytes(arrival);
-    this.#last = { arrival, position };
-    this.#ahead.push(this.#last);
+    this.#ahead.push({ arrival, position });
     this.wake();
   }
 
   /** Adds a position that the server has sent without an event. It holds once the events before it have been taken. */
   protected putPosition(position: Position): void {
-    if (this.#last === undefined) this.#position = position;
-    else this.#last.position = position;
+    if (this.#ahead.last === undefined) this.#position = position;
+    else this.#ahead.last.position = position;
   }
 
   /** Records that the server has sent the last event of the subscription. */
@@ -74,7 +71,6 @@ export abstract class RemoteSubscription extends PulledSubscription {
       return undefined;
     }
     const { arrival, position } = next;
-    if (next === this.#last) this.#last = undefined;
     this.#position = position ?? this.#position;
     this.#aheadBytes -= queuedBytes(arrival);
     this.taken();

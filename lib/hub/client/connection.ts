@@ -103,7 +103,7 @@ export class ClientConnection {
     this.#mustBeHub = mustBeHub;
     this.#proxy = transport.proxy;
     this.#fallback = transport.connectWithoutSubprotocol?.bind(transport);
-    this.#timer = setTimeout(() => this.#end(`it did not answer within ${timing.connectMs} ms`), timing.connectMs);
+    this.#timer = setTimeout(() => this.fail(`it did not answer within ${timing.connectMs} ms`), timing.connectMs);
     this.#connect(() => transport.connect());
   }
 
@@ -148,17 +148,12 @@ export class ClientConnection {
     if (isOpen) await waitAtMost(CLOSE_MS, this.#closed.promise);
   }
 
-  /** Closes it and reports a reason as if the hub had given it. */
-  fail(reason: string): void {
-    this.#end(reason);
-  }
-
   #connect(connect: () => ClientSocket): void {
     try {
       this.#socket = connect();
     } catch (error) {
       // Such as a missing permission.
-      return queueMicrotask(() => this.#end(messageOf(error)));
+      return queueMicrotask(() => this.fail(messageOf(error)));
     }
     this.#listen(this.#socket);
   }
@@ -174,7 +169,7 @@ export class ClientConnection {
     if ("start" in socket) socket.start();
     const state = "send" in socket ? socket.readyState : OPEN;
     if (state === CONNECTING) return;
-    queueMicrotask(() => state === OPEN ? this.#greet(socket) : this.#end("it is closed"));
+    queueMicrotask(() => state === OPEN ? this.#greet(socket) : this.fail("it is closed"));
   }
 
   /** The socket has failed or closed. */
@@ -185,7 +180,7 @@ export class ClientConnection {
     // A browser does not report why a handshake has failed.
     if (fallback !== undefined && !this.#ended && more.status === undefined) return this.#connect(fallback);
     this.#closed.resolve();
-    this.#end(reason, more);
+    this.fail(reason, more);
   }
 
   /** The socket has opened. */
@@ -224,7 +219,7 @@ export class ClientConnection {
     if (data === AGREEMENT) return this.#agree();
     this.#heardAt = performance.now();
     this.#pings = 0;
-    if (typeof data !== "string") return this.#end("it sent a frame that is not text, so it is not a hub");
+    if (typeof data !== "string") return this.fail("it sent a frame that is not text, so it is not a hub");
     const socket = this.#socket;
     const isBatch = socket !== undefined && "protocol" in socket && socket.protocol === BATCH_PROTOCOL;
     if (!isBatch) return this.#handlers.received(data);
@@ -241,7 +236,7 @@ export class ClientConnection {
       const { idleMs, answerMs } = this.#timing;
       const quietMs = performance.now() - this.#heardAt;
       // After a pause of the process, as in a debugger, this runs before the answer is read. So one ping is not enough.
-      if (this.#pings === 2) return this.#end(`nothing has come from it for ${Math.round(quietMs)} ms`);
+      if (this.#pings === 2) return this.fail(`nothing has come from it for ${Math.round(quietMs)} ms`);
       if (quietMs < idleMs) return this.#watch(idleMs - quietMs);
       this.#pings++;
       this.send('{"type":"__ping","id":"","payload":null}');
@@ -249,7 +244,8 @@ export class ClientConnection {
     }, ms);
   }
 
-  #end(reason: string, more: Pick<Ending, "code" | "status"> = {}): void {
+  /** Closes it, and reports the reason to `ended`. */
+  fail(reason: string, more: Pick<Ending, "code" | "status"> = {}): void {
     if (this.#ended) return;
     const opened = this.#opened;
     this.#stop();

@@ -34,22 +34,15 @@ export class HubGroups implements WorkGroups {
     return await this.#api.ask("GET", "work");
   }
 
-  jobs(group: string, states?: readonly JobState[]): Promise<readonly JobStatus[]> {
-    return this.#listJobs(group, states, {});
-  }
-
   /** Lists up to `limit` jobs in some states, the newest first. */
   newestJobs(group: string, states: readonly JobState[], limit: number): Promise<readonly JobStatus[]> {
-    return this.#listJobs(group, states, { order: "newest", limit: String(limit) });
+    return this.jobs(group, states, { order: "newest", limit: String(limit) });
   }
 
-  async #listJobs(
-    group: string,
-    states: readonly JobState[] | undefined,
-    others: Record<string, string>,
-  ): Promise<readonly JobStatus[]> {
+  /** @param query further parameters of the request */
+  async jobs(group: string, states?: readonly JobState[], query?: Record<string, string>): Promise<JobStatus[]> {
     if (states?.length === 0) return [];
-    const parameters = new URLSearchParams(others);
+    const parameters = new URLSearchParams(query);
     for (const state of states ?? []) parameters.append("state", state);
     return await this.#api.ask("GET", `${formatGroupPath(group)}?${parameters}`);
   }

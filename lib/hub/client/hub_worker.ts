@@ -98,7 +98,6 @@ class HubWorker {
     const silenceMs = 2 * (target.transport.idleMs ?? TIMING.idleMs);
     const timing = { idleMs: SILENCE.idle * silenceMs, answerMs: SILENCE.answer * silenceMs };
     this.#client = new HubClient(target.transport, {
-      event() {},
       opened: () => this.#join(),
       control: (type, payload) => this.#receive(type, payload),
       error: (reason, ref, isRefused) => this.#receiveError(reason, ref, isRefused),

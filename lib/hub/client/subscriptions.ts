@@ -349,9 +349,7 @@ export class ClientSubscriptions {
   }
 
   /** Records the position in a message: that of a replay, or without a `ref`, that of the live track. */
-  moved(
-    { ref, position, end }: { readonly ref?: unknown; readonly position?: Position; readonly end?: Position },
-  ): void {
+  moved({ ref, position, end }: Partial<Pick<Answer, "ref" | "position" | "end">>): void {
     const track = ref === undefined ? this.#live : this.#requests.get(ref)?.track;
     if (track === undefined) return;
     track.position = position ?? track.position;
