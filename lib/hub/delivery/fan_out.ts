@@ -50,9 +50,9 @@ export class FanOut {
   #subscription: Subscription | undefined;
   /** The same, if the hub reads only what its clients want. */
   #selection: Selection | undefined;
-  /** Events that have yet to be delivered, and to whom. */
   /** The call of `next()` that waits for the bus, if there is one. */
   #reading: Promise<unknown> | undefined;
+  /** Events that have yet to be delivered, and to whom. */
   #group: DeliveryGroup | undefined;
   #receivers: readonly ClientSession[] = [];
   /** Bytes published through the hub since it last had received every event. */

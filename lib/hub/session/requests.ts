@@ -39,17 +39,8 @@ import { ClientPublisher } from "./publisher.ts";
 import type { ClientSession } from "./session.ts";
 import { SessionSubscriptions } from "./subscriptions.ts";
 
-/** The actions on a job, by the types of their messages. */
-const ACTIONS = {
-  __done: "done",
-  __retry: "retry",
-  __fail: "fail",
-  __release: "release",
-  __abandon: "abandon",
-  __lease: "lease",
-  __extend: "extend",
-  __log: "log",
-} as const;
+/** The actions on a job. The type of a message has two underscores before the name. */
+const ACTIONS = ["done", "retry", "fail", "release", "abandon", "lease", "extend", "log"] as const;
 
 /** Options of {@linkcode ClientRequests}. */
 export interface ClientRequestsOptions {
@@ -280,6 +271,8 @@ export class ClientRequests implements FilterOwner {
     // The request concerns the events that come after it.
     this.#shared.scheduler.distribute();
     try {
+      const action = ACTIONS.find((name) => type === `__${name}`);
+      if (action !== undefined) return this.#jobs.act(action, payload, ref);
       switch (type) {
         case "__subscribe":
           return yield* this.#subscribe(payload, ref, this.#isFounding(envelope));
@@ -289,15 +282,6 @@ export class ClientRequests implements FilterOwner {
         }
         case "__work":
           return yield* this.#jobs.work(payload, ref);
-        case "__done":
-        case "__retry":
-        case "__fail":
-        case "__release":
-        case "__abandon":
-        case "__lease":
-        case "__extend":
-        case "__log":
-          return this.#jobs.act(ACTIONS[type], payload, ref);
         case "__leave":
           return this.#jobs.leave(payload, ref);
         case "__ping":
@@ -397,8 +381,7 @@ function isRefusal(error: unknown): error is Error {
 /** The topic or filter of a refused message. */
 function subjectOf(envelope: Envelope): unknown {
   if (!isControl(envelope)) return envelope.id === "" ? envelope.type : `${envelope.type}:${envelope.id}`;
-  const { payload } = envelope;
-  return typeof payload === "object" && payload !== null && "topic" in payload ? payload.topic : undefined;
+  return membersOf(envelope.payload).topic;
 }
 
 /**

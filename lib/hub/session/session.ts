@@ -202,9 +202,7 @@ export class ClientSession implements HubConnection {
     const { group, attempt } = job;
     const head = JSON.stringify({ group, job: name, attempt }).slice(0, -1);
     const frame = frameOf(`{"type":"__job","id":"","payload":${head},"event":${text}}}`);
-    this.#count(1, frame.bytes);
-    this.#shared.scheduler.distribute();
-    this.#send(frame);
+    this.tellFrame(this.#counted(frame));
   }
 
   /** Whether the client may receive an event that one of its filters matches. */
