@@ -107,6 +107,7 @@ function parseId(value: string): string {
   }
 }
 
-function invalid(message: string): NinepError {
+/** Returns the error for a request that is malformed. */
+export function invalid(message: string): NinepError {
   return new NinepError(message, Errno.EINVAL);
 }

@@ -8,8 +8,7 @@ import type { WorkRequest } from "../../bus/work.ts";
 import { filterList } from "../../filter/filter.ts";
 import { parseDuration } from "../../internal/text/duration.ts";
 import { type Fields, OPTION_NAMES, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
-import { Errno, NinepError } from "./error.ts";
-import { checkLength } from "./request.ts";
+import { checkLength, invalid } from "./request.ts";
 
 /** The request of one fid. */
 export interface FileRequest extends Omit<WorkRequest, "group"> {
@@ -84,8 +83,4 @@ function unquote(word: string): string {
 
 function toFields(values: Readonly<Record<string, string | undefined>>): Fields {
   return { get: (name) => values[name], refuse: (name, problem) => invalid(`${name} ${problem}`) };
-}
-
-function invalid(message: string): NinepError {
-  return new NinepError(message, Errno.EINVAL);
 }

@@ -28,12 +28,6 @@ export interface NinepServerOptions {
    * @default {16_384}
    */
   readonly maxFids?: number;
-  /**
-   * How long a client may take for its Tversion before the server closes the connection, in milliseconds.
-   *
-   * @default {10_000}
-   */
-  readonly versionTimeoutMs?: number;
   /** Receives each message, and the number of its connection, counted from 1. */
   readonly trace?: (connection: number, direction: "<-" | "->", message: Message) => void;
   /**
@@ -49,6 +43,9 @@ const MAX_MESSAGE_BYTES = 256 * 1024 * 1024;
 const MAX_FILE_BYTES = 512 * 1024 * 1024;
 /** Maximum memory of the fids, filters and unanswered requests of all clients, in kilobytes. */
 const MAX_HELD_KILOBYTES = 1_000_000;
+
+/** Maximum time for a client's Tversion, in milliseconds. The server then closes the connection. */
+const VERSION_TIMEOUT_MS = 10_000;
 
 /**
  * Serves a tree of files.
@@ -114,7 +111,7 @@ export class NinepServer {
    * @param stream the connection, which the server closes in the end
    */
   async serve(stream: ByteStream): Promise<void> {
-    const { maxMessageBytes = 1024 * 1024, maxFids = 16_384, versionTimeoutMs = 10_000, trace } = this.#options;
+    const { maxMessageBytes = 1024 * 1024, maxFids = 16_384, trace } = this.#options;
     const number = ++this.#served;
     const session = new Session(stream, {
       root: this.#root,
@@ -134,10 +131,8 @@ export class NinepServer {
       },
     });
     this.#sessions.add(session);
-    this.#silent.set(
-      session,
-      setTimeout(() => session.abandon("the client sent no Tversion in time"), versionTimeoutMs),
-    );
+    const timer = setTimeout(() => session.abandon("the client sent no Tversion in time"), VERSION_TIMEOUT_MS);
+    this.#silent.set(session, timer);
     try {
       await session.run();
     } finally {

@@ -1,5 +1,5 @@
 /**
- * Answers the reads of files whose content has an end: a fixed text, a stored event, or the reply to a write.
+ * Answers the reads of files whose content has an end: a fixed text, a stored event, or a job.
  *
  * @module
  */
@@ -18,9 +18,8 @@ export class FixedContent implements OpenFile {
   }
 
   read(request: ReadRequest): void {
-    const { offset, count } = request;
-    const start = offset > this.#content.length ? this.#content.length : Number(offset);
-    request.answer(this.#content.subarray(start, start + count));
+    const start = Number(request.offset);
+    request.answer(this.#content.subarray(start, start + request.count));
   }
 
   /** Every read is answered at once. */
@@ -70,44 +69,5 @@ export class ContentReads {
   close(): void {
     for (const request of this.#waiting) request.fail(new NinepError("the file was closed", Errno.EBADF));
     this.#waiting.clear();
-  }
-}
-
-/**
- * The content of a file in `work`, which each answer replaces. In a mount, reads and writes move
- * the same offset. So the offset of the first read stands for the start of the content. From there on, a client reads
- * it as an ordinary file, in any pieces and more than once.
- */
-export class ReplyContent {
-  readonly #bytes: Uint8Array;
-  #start: bigint | undefined;
-
-  /**
-   * @param bytes the whole content
-   * @param start the offset of its start `@default the offset of the first read`
-   */
-  constructor(bytes: Uint8Array, start?: bigint) {
-    this.#bytes = bytes;
-    this.#start = start;
-  }
-
-  /** The offset that stands for the start; `undefined` until the first read. */
-  get start(): bigint | undefined {
-    return this.#start;
-  }
-
-  /** Length of the content in bytes. */
-  get bytes(): number {
-    return this.#bytes.length;
-  }
-
-  /**
-   * Returns the bytes that a read asks for; none at the end. A client that seeks back to before the start reads from
-   * the start.
-   */
-  at({ offset, count }: Pick<ReadRequest, "offset" | "count">): Uint8Array {
-    if (this.#start === undefined || offset < this.#start) this.#start = offset;
-    const begin = Number(offset - this.#start);
-    return this.#bytes.subarray(begin, begin + count);
   }
 }

@@ -93,9 +93,8 @@ class OpenEvent implements OpenFile, MemoryOwner {
       const payload = this.#payload;
       if (payload === undefined) return this.load();
       this.#keep(payload);
-      const { offset, count } = request;
-      const start = offset > payload.length ? payload.length : Number(offset);
-      return payload.subarray(start, start + count);
+      const start = Number(request.offset);
+      return payload.subarray(start, start + request.count);
     });
   }
 

@@ -31,7 +31,7 @@ import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { FixedContent } from "./content.ts";
 import type { Counters } from "./counters.ts";
-import { type EventFormat, type EventSource, EventStream } from "./event.ts";
+import { type EventFormat, EventStream } from "./event.ts";
 import type { Directory, File, FixedEntries, OpenFile, OpenMode } from "./file.ts";
 import { FILE_NAMES, type FileName } from "./file_names.ts";
 import { logDirectory } from "./log.ts";
@@ -87,7 +87,7 @@ function once(record: (event: BusEvent) => Uint8Array): (event: BusEvent) => Uin
   const records = new WeakMap<BusEvent, Uint8Array>();
   return (event) => {
     let shown = records.get(event);
-    if (shown === undefined) records.set(event, shown = terminated(record(event)));
+    if (shown === undefined) records.set(event, shown = concatenated([record(event), NEWLINE]));
     return shown;
   };
 }
@@ -105,10 +105,6 @@ function withPosition(plain: Uint8Array, position: Position | undefined): Uint8A
   return line;
 }
 
-function terminated(record: Uint8Array): Uint8Array {
-  return concatenated([record, NEWLINE]);
-}
-
 function readOnly(open: File["open"]): FileEntry {
   return [0o444, (how) => {
     if (how.write) throw refusal("permission");
@@ -123,7 +119,6 @@ export class EventTree {
   readonly #bus: Bus;
   /** Counts of subscriptions and events. */
   readonly counters: Counters = { subscriptions: 0, published: 0, delivered: 0 };
-  readonly #source: EventSource;
   readonly #latest: LatestEvents;
 
   /**
@@ -132,7 +127,6 @@ export class EventTree {
    */
   constructor(bus: Bus, options: EventTreeOptions = {}) {
     this.#bus = bus;
-    this.#source = { bus, counters: this.counters };
     const begun = new MemoryBudget(MAX_BEGUN_BYTES);
     const stored = new SubscribedCatalog(bus);
     const catalog = bus.catalog ?? stored;
@@ -208,7 +202,7 @@ export class EventTree {
 
   #openEvents(format: EventFormat, how: OpenMode, refused: string): OpenFile | Promise<OpenFile> {
     if (!how.read) throw new NinepError(refused, Errno.EACCES);
-    return EventStream.open(this.#source, format, how);
+    return EventStream.open({ bus: this.#bus, counters: this.counters }, format, how);
   }
 
   #statsText(more: Readonly<Record<string, number>> = {}): string {

@@ -151,7 +151,7 @@ export class RecordReads {
    * ten thousand fids may wait, and a suspended call takes half a kilobyte.
    */
   #serve(): void {
-    for (let request; !this.#asking && (request = first(this.#waiting)) !== undefined;) {
+    for (let request; !this.#asking && (request = this.#waiting.values().next().value) !== undefined;) {
       const room = request.room();
       if (room !== undefined) {
         this.#asking = true;
@@ -232,8 +232,4 @@ export class RecordReads {
     }
     this.#begun.keepFor(this);
   }
-}
-
-function first<Element>(set: ReadonlySet<Element>): Element | undefined {
-  for (const element of set) return element;
 }

@@ -17,7 +17,7 @@ import { textIn } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { type FileRequest, parseAction, parseWorkRequest } from "../protocol/work_request.ts";
-import { ContentReads, ReplyContent } from "./content.ts";
+import { ContentReads } from "./content.ts";
 import { LONG_BYTES } from "./event.ts";
 import type { CloseCause, Directory, File, OpenFile, ReadRequest, WriteRequest } from "./file.ts";
 import { pathOf, statOf } from "./stat.ts";
@@ -100,8 +100,12 @@ class WorkerFile implements OpenFile, MemoryOwner {
   #session: JobSession | undefined;
   /** The job that the client has not answered. */
   #taken: TakenJob | undefined;
-  /** That job as the client reads it, and the offset of its start in a content that was dropped. */
-  #content: ReplyContent | undefined;
+  /** That job as the client reads it. */
+  #content: Uint8Array | undefined;
+  /**
+   * The offset that stands for the start of the content: that of the first read, or of a later one before it. In a
+   * mount, reads and writes move the same offset.
+   */
   #start: bigint | undefined;
   /** The wait for the content, which all reads share. */
   #loading: Promise<void> | undefined;
@@ -111,8 +115,12 @@ class WorkerFile implements OpenFile, MemoryOwner {
   }
 
   read(request: ReadRequest): void {
-    const load = () => this.#loading ??= this.#load().finally(() => this.#loading = undefined);
-    this.#reads.answer(request, () => this.#content?.at(request) ?? load());
+    this.#reads.answer(request, () => {
+      if (this.#content === undefined) return this.#loading ??= this.#load().finally(() => this.#loading = undefined);
+      if (this.#start === undefined || request.offset < this.#start) this.#start = request.offset;
+      const begin = Number(request.offset - this.#start);
+      return this.#content.subarray(begin, begin + request.count);
+    });
   }
 
   async write(request: WriteRequest): Promise<void> {
@@ -140,7 +148,6 @@ class WorkerFile implements OpenFile, MemoryOwner {
   }
 
   drop(): void {
-    this.#start = this.#content?.start;
     this.#content = undefined;
   }
 
@@ -159,8 +166,8 @@ class WorkerFile implements OpenFile, MemoryOwner {
     if (isTurnOver()) await ((event?.payload.length ?? 0) > LONG_BYTES ? yieldForLongStep() : yieldToEventLoop());
     if (this.#taken?.name !== name) return;
     if (event === undefined) throw refusal("missing");
-    this.#content = new ReplyContent(format(event, job.attempt, this.#request), this.#start);
-    memory.take(this, this.#content.bytes);
+    this.#content = format(event, job.attempt, this.#request);
+    memory.take(this, this.#content.length);
   }
 
   /** Waits for a job. Returns `undefined` if the worker has left in the meantime. */
