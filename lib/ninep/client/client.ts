@@ -47,7 +47,6 @@ interface Pending {
   readonly reject: (error: unknown) => void;
   /** Whether a Tflush is in flight. The tag is in use until it is answered. */
   flushing: boolean;
-  answered: boolean;
 }
 
 /** Time between two looks at whether the server has sent anything, in milliseconds. */
@@ -288,7 +287,7 @@ export class NinepClient implements AsyncDisposable {
     // Send it first: this throws if a name is too long, and then no reply will come.
     this.#output.send(message);
     const { promise, resolve, reject } = Promise.withResolvers<Message>();
-    this.#pending.set(tag, { resolve, reject, flushing: false, answered: false });
+    this.#pending.set(tag, { resolve, reject, flushing: false });
     return promise;
   }
 
@@ -304,7 +303,7 @@ export class NinepClient implements AsyncDisposable {
       return;
     }
     this.#pending.delete(tag);
-    if (!pending.answered) pending.reject(reason);
+    pending.reject(reason);
   }
 
   #freeTag(type: Request): number {
@@ -339,7 +338,6 @@ export class NinepClient implements AsyncDisposable {
       this.#end(`it sent ${message.type} without a request`);
       return;
     }
-    pending.answered = true;
     if (!pending.flushing) this.#pending.delete(message.tag);
     // The next frame overwrites this one.
     pending.resolve(message.type === "Rread" ? { ...message, data: message.data.slice() } : message);

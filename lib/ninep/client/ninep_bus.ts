@@ -8,7 +8,7 @@ import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { dueTime } from "../../bus/event/parse_time.ts";
 import { recurrenceOf } from "../../bus/recurrence.ts";
-import { BusError, RefusedEventError, UnreadableEventError } from "../../bus/errors.ts";
+import { BusError } from "../../bus/errors.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { isIdentity } from "../../bus/identity.ts";
@@ -16,7 +16,7 @@ import { checkedPayload } from "../../bus/event/payload.ts";
 import { parseNinepAddress } from "../address.ts";
 import type { NinepClient, RemoteFile } from "./client.ts";
 import { NinepError, SERVER_ENDING } from "../protocol/error.ts";
-import { parseGap, REFUSED, UNREADABLE } from "../protocol/bus_error.ts";
+import { toBusError } from "../protocol/bus_error.ts";
 import { Connections, type NinepConnection } from "./connections.ts";
 import { recordOf } from "./record.ts";
 import { NinepSubscription } from "./subscription.ts";
@@ -141,7 +141,6 @@ export class NinepBus extends AbstractBus {
       reads: this.#subscriptions.size < MANY_SUBSCRIPTIONS ? READS : FEW_READS,
       address: this.#address,
       connections: this.#connections,
-      asBusError: (error) => this.#asBusError(error),
       release: () => this.#subscriptions.delete(subscription),
     });
     this.#subscriptions.add(subscription);
@@ -190,7 +189,7 @@ export class NinepBus extends AbstractBus {
         this.#connections.worked();
         return result;
       } catch (error) {
-        if (!this.#connections.isLost(error, connection)) throw this.#asBusError(error);
+        if (!this.#connections.isLost(error, connection)) throw toBusError(error, this.#address);
       }
     }
   }
@@ -236,18 +235,5 @@ export class NinepBus extends AbstractBus {
         throw error;
       }
     });
-  }
-
-  #asBusError(error: unknown): unknown {
-    if (!(error instanceof NinepError)) return error;
-    const gap = parseGap(error.message, this.#address)?.gap;
-    if (gap !== undefined) return gap;
-    if (error.message.startsWith(REFUSED)) {
-      return new RefusedEventError(`${this.#address}: ${error.message.slice(REFUSED.length)}`, { cause: error });
-    }
-    if (error.message.startsWith(UNREADABLE)) {
-      return new UnreadableEventError(`${this.#address}: ${error.message.slice(UNREADABLE.length)}`, { cause: error });
-    }
-    return new BusError(`${this.#address}: ${error.message}`, { cause: error });
   }
 }

@@ -15,15 +15,6 @@ const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
 
 const utf8 = new TextDecoder();
 
-/** The optional members of a line of `event.json`. */
-interface OtherMembers {
-  readonly via?: unknown;
-  readonly headers?: unknown;
-  readonly original_time?: unknown;
-  readonly position?: unknown;
-  readonly end?: unknown;
-}
-
 /**
  * Parses a line.
  *
@@ -36,7 +27,7 @@ export function recordOf<Key extends string>(
   line: Uint8Array,
   keys: readonly Key[],
   address: string,
-): Record<Key, string> & OtherMembers {
+): Record<Key, string> & Readonly<Record<string, unknown>> {
   // Text that is not JSON has no members.
   const record: Readonly<Record<string, unknown>> | null = unlessThrown(() => JSON.parse(utf8.decode(line))) ?? null;
   const missing = keys.find((key) => typeof record?.[key] !== "string");
@@ -47,22 +38,27 @@ export function recordOf<Key extends string>(
   return record as Record<Key, string>;
 }
 
-/** An event, and the position after it, if the bus keeps events. */
-export interface SentEvent {
-  readonly event: BusEvent;
-  readonly position: Position | undefined;
-}
-
 /**
  * Parses a line of `event.json` that was requested with `payload=base64`.
  *
  * @param line JSON
  * @param address the server, for errors
+ * @returns the event, and the position after it, if the bus keeps events
  * @throws {BusError} If it is not an event.
  */
-export function eventIn(line: Uint8Array, address: string): SentEvent {
+export function eventIn(line: Uint8Array, address: string): { event: BusEvent; position?: Position } {
   const record = recordOf(line, EVENT_KEYS, address);
-  return { event: eventOf(record, address), position: positionOf(record) };
+  const { id, time, original_time, topic, payload_base64, via, headers, position } = record;
+  const event = new BusEvent({
+    id,
+    time,
+    originalTime: asText(original_time),
+    topic,
+    payload: payloadOf(payload_base64, address),
+    via: isVia(via) ? via : undefined,
+    headers: isHeaders(headers) ? headers : undefined,
+  });
+  return { event, position: asText(position) };
 }
 
 /**
@@ -74,24 +70,11 @@ export function eventIn(line: Uint8Array, address: string): SentEvent {
  * @throws {BusError} If it is not a JSON object.
  */
 export function parseBounds(line: Uint8Array, address: string): { position?: Position; end?: Position } {
-  const record: OtherMembers | null = recordOf(line, [], address);
+  const record = recordOf(line, [], address);
   if (typeof record === "object" && record !== null) {
-    return { position: positionOf(record), end: positionOf({ position: record.end }) };
+    return { position: asText(record.position), end: asText(record.end) };
   }
   throw new BusError(`${address} sent a line that is not a position: it is not a bus of Ollie`);
-}
-
-function eventOf(record: ReturnType<typeof recordOf<typeof EVENT_KEYS[number]>>, address: string): BusEvent {
-  const { id, time, original_time, topic, via, headers } = record;
-  return new BusEvent({
-    id,
-    time,
-    originalTime: typeof original_time === "string" ? original_time : undefined,
-    topic,
-    payload: payloadOf(record.payload_base64, address),
-    via: isVia(via) ? via : undefined,
-    headers: isHeaders(headers) ? headers : undefined,
-  });
 }
 
 /**
@@ -107,6 +90,6 @@ function payloadOf(text: string, address: string): Uint8Array {
   }
 }
 
-function positionOf({ position }: OtherMembers): Position | undefined {
-  return typeof position === "string" ? position : undefined;
+function asText(member: unknown): string | undefined {
+  return typeof member === "string" ? member : undefined;
 }

@@ -12,7 +12,7 @@ import type { Arrival, ReaderOptions } from "../../bus/subscription/subscription
 import { concatenated } from "../../internal/bytes.ts";
 import type { RemoteFile } from "./client.ts";
 import { NinepError } from "../protocol/error.ts";
-import { parseGap } from "../protocol/bus_error.ts";
+import { parseGap, toBusError } from "../protocol/bus_error.ts";
 import type { Connections, NinepConnection } from "./connections.ts";
 import { eventIn, parseBounds } from "./record.ts";
 
@@ -40,8 +40,6 @@ export interface NinepSubscriptionOptions {
   readonly address: string;
   /** Connects to the server. */
   readonly connections: Connections;
-  /** Converts an error of the server to one of a bus. */
-  readonly asBusError: (error: unknown) => unknown;
   /** Is called once, when the subscription ends. */
   readonly release: () => void;
 }
@@ -119,8 +117,8 @@ export class NinepSubscription extends RemoteSubscription {
 
   /** Returns the error to report for a failure that ends the subscription. */
   #failure(error: unknown, isBetweenConnections: boolean): unknown {
-    const { address, asBusError } = this.#options;
-    const failure = asBusError(error);
+    const { address } = this.#options;
+    const failure = toBusError(error, address);
     if (!this.#hasBegun || !isBetweenConnections || !(failure instanceof BusError)) return failure;
     const reason = this.#canResume ? failure.message : `${failure.message}, and its bus keeps no events`;
     return new BusError(`cannot resume at ${address}: ${reason}; events may have been missed`, { cause: error });
@@ -157,9 +155,9 @@ export class NinepSubscription extends RemoteSubscription {
         const data = await stream.file.read();
         if (!this.#isOver && !stream.isOver) this.#receive(stream, data);
       } catch (error) {
-        const { address, asBusError } = this.#options;
+        const { address } = this.#options;
         const reported = error instanceof NinepError ? parseGap(error.message, address) : undefined;
-        const failure = asBusError(error);
+        const failure = toBusError(error, address);
         if (failure instanceof UnreadableEventError || failure instanceof GapError) {
           // The server may have dropped the rest of a long event.
           this.#begun = [];

@@ -108,3 +108,17 @@ export function parseGap(
     return undefined;
   }
 }
+
+/** Maps an error of the server at an address to an error of a bus. Any other error is returned as it is. */
+export function toBusError(error: unknown, address: string): unknown {
+  if (!(error instanceof NinepError)) return error;
+  const gap = parseGap(error.message, address)?.gap;
+  if (gap !== undefined) return gap;
+  if (error.message.startsWith(REFUSED)) {
+    return new RefusedEventError(`${address}: ${error.message.slice(REFUSED.length)}`, { cause: error });
+  }
+  if (error.message.startsWith(UNREADABLE)) {
+    return new UnreadableEventError(`${address}: ${error.message.slice(UNREADABLE.length)}`, { cause: error });
+  }
+  return new BusError(`${address}: ${error.message}`, { cause: error });
+}
