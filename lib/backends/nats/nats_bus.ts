@@ -330,7 +330,7 @@ export class NatsBus extends AbstractBus {
         if (this.#connected?.stream !== undefined) this.#connected.delayed.settled();
         this.#connected = this.#connecting = undefined;
       };
-      connection.add({ down() {}, up() {}, lost });
+      connection.add({ lost });
       return this.#connected;
     } catch (error) {
       await connection.close();

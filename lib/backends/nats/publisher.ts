@@ -109,7 +109,6 @@ export class NatsPublisher {
       });
     }
     connection.add({
-      down: () => {},
       up: () => stream === undefined ? this.#sendAll() : this.#pause(stream),
       lost: (error) => this.#fail(error),
     });

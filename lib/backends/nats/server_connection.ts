@@ -27,9 +27,9 @@ const TOO_MANY = /maximum subscriptions exceeded/i;
 /** Callbacks of a {@linkcode ServerConnection}. */
 export interface ConnectionListener {
   /** The connection is lost, and reconnects. */
-  down(): void;
+  down?(): void;
   /** It has reconnected. */
-  up(): void;
+  up?(): void;
   /** It is lost, and does not reconnect. */
   lost(error: BusError): void;
   /** The server has refused a subscription, because the connection has as many as it may have. */
@@ -160,11 +160,11 @@ export class ServerConnection {
         for (const listener of this.#listeners) listener.full?.();
       } else if (type === "disconnect") {
         this.#isUp = false;
-        for (const listener of this.#listeners) listener.down();
+        for (const listener of this.#listeners) listener.down?.();
       } else if (type === "reconnect") {
         this.#isUp = true;
         this.#upSince = Date.now();
-        for (const listener of this.#listeners) listener.up();
+        for (const listener of this.#listeners) listener.up?.();
       }
     }
   }

@@ -9,6 +9,7 @@
  */
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { concatenated } from "../../internal/bytes.ts";
+import { closeStream } from "../../internal/network/input.ts";
 import {
   checkOptions,
   type ConnectionOptions,
@@ -124,11 +125,7 @@ export class DenoTransport implements Transport {
   /** Closes the connection without notifying the client. */
   discard(): void {
     this.#isClosed = true;
-    try {
-      this.#connection?.close();
-    } catch {
-      // The connection is closed already.
-    }
+    closeStream(this.#connection);
     this.#connection = undefined;
   }
 

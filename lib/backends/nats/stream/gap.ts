@@ -104,21 +104,14 @@ export function replacedGap(stream: Stream, { first, firstTime }: StreamState, i
   return gap;
 }
 
-/** An event that a subscriber has received. */
-export interface ReceivedEvent {
-  /** Its number in the stream. */
-  readonly sequence: number;
-  /** Its time, as events have it. */
-  readonly time: string;
-}
-
 /**
  * Whether a stream has another event than the one that a subscriber has received with the same number. After a power
  * cut, a server may have lost the last events, and gives their numbers to new ones.
  *
  * @returns `false`, too, if the event was removed, or the server does not answer the question
  */
-export async function hasOtherEvent(stream: Stream, { sequence, time }: ReceivedEvent): Promise<boolean> {
+export async function hasOtherEvent(stream: Stream, { sequence, time }: Offset): Promise<boolean> {
+  if (time === undefined) return false;
   const event = await storedEvent(stream, { seq: sequence }).catch(() => undefined);
   return event !== undefined && event.time !== time;
 }

@@ -10,7 +10,6 @@
 import type { GapError } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
 import { millisecondsOf, timeAt } from "../../../bus/event/time.ts";
-import type { Position } from "../../../bus/position/position.ts";
 import type { Log, LogQuery, Start } from "../../../bus/subscription/log.ts";
 import type { Page } from "../../../bus/subscription/page.ts";
 import type { Tails } from "../../../bus/subscription/tail.ts";
@@ -26,7 +25,7 @@ import {
 import { PATIENCE_MS, type PublishedPosition } from "../publisher.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
 import { hasOtherEvent, removedGap, replacedGap, toPage } from "./gap.ts";
-import { findLatest } from "./latest.ts";
+import { findLatest, type LatestEvents } from "./latest.ts";
 import { StreamReplay } from "./replay.ts";
 import type { ConsumerStart, Stream, StreamState } from "./stream.ts";
 
@@ -56,6 +55,7 @@ export interface NatsLogOptions {
 export class NatsLog implements Log<Offset> {
   readonly name: string;
   readonly tails: Tails<Offset>;
+  readonly format = formatPosition;
   readonly #query: LogQuery;
   readonly #options: NatsLogOptions;
   readonly #stream: Stream;
@@ -72,10 +72,6 @@ export class NatsLog implements Log<Offset> {
 
   compare(a: Offset, b: Offset): number {
     return a.passed - b.passed;
-  }
-
-  format(offset: Offset): Position {
-    return formatPosition(offset);
   }
 
   async head(): Promise<Offset> {
@@ -126,7 +122,7 @@ export class NatsLog implements Log<Offset> {
 
   async #resumeAt(position: Offset): Promise<Start<Offset>> {
     const stream = this.#stream;
-    const { sequence, streamId, time, passed } = position;
+    const { sequence, streamId, passed } = position;
     const resume = (after: Offset, gap?: GapError) => {
       const pages = gap === undefined ? [] : [{ entries: [{ offset: after, content: gap }], reached: after }];
       return { after, snapshot: { before: position, pages } };
@@ -134,7 +130,7 @@ export class NatsLog implements Log<Offset> {
     const state = await this.#readState();
     const removed = state.first - 1;
     const isOurs = streamId === stream.id;
-    if (!isOurs || sequence > state.last || (time !== undefined && await hasOtherEvent(stream, { sequence, time }))) {
+    if (!isOurs || sequence > state.last || await hasOtherEvent(stream, position)) {
       const after = offsetAt(stream.id, isOurs ? Math.min(sequence, state.last) : removed);
       return resume(after, replacedGap(stream, state, formatEventId(position)));
     }
@@ -218,9 +214,7 @@ function parseSequence({ id }: BusEvent): number {
 }
 
 /** Converts selected events to pages. A subscriber that resumes after one of them gets all later events. */
-async function* toPages(
-  batches: Iterable<readonly BusEvent[]> | AsyncIterable<readonly BusEvent[]>,
-): AsyncGenerator<Page<Offset>> {
+async function* toPages(batches: LatestEvents["batches"]): AsyncGenerator<Page<Offset>> {
   for await (const events of batches) {
     const entries = events.map((content) => ({ offset: offsetAfterEvent(content), content }));
     if (entries.length > 0) yield { entries, reached: entries[entries.length - 1].offset };

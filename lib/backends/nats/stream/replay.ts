@@ -261,11 +261,7 @@ export class StreamReplay implements Disposable {
       },
     });
     this.#abort = () => reject(new Error("it was cancelled"));
-    const user: ConnectionListener = {
-      down: () => reject(new Error("the connection has ended")),
-      up() {},
-      lost: reject,
-    };
+    const user: ConnectionListener = { down: () => reject(new Error("the connection has ended")), lost: reject };
     connection.add(user);
     // NATS 2.9 loses the event that exceeds `max_bytes` if it is the last one of its subject.
     if (this.#from === "latest") ask(this.#latestBatch, {});

@@ -76,12 +76,7 @@ export class SideStream {
   /** Whether an operator has removed the stream. While the server is away, this returns false. */
   async #isRemoved(stream: Stream): Promise<boolean> {
     if (!this.#bus.connection.isUp) return false;
-    try {
-      await stream.info();
-      return false;
-    } catch (error) {
-      return isMissing(error);
-    }
+    return await stream.info().then(() => false, isMissing);
   }
 
   /** Resolves when the server has stored all messages. */

@@ -68,7 +68,7 @@ async function findStart(stream: Stream, offset: Offset | undefined) {
         "and events may have been missed",
     );
   }
-  const isReplaced = time !== undefined && await hasOtherEvent(stream, { sequence, time });
+  const isReplaced = await hasOtherEvent(stream, offset);
   const lost: GapError[] = isReplaced ? [replacedGap(stream, state, formatEventId(offset))] : [];
   // If the server has lost its last events, it has yet to search those that replace them.
   const after = { ...offset, time: isReplaced ? undefined : time, passed: Math.min(offset.passed, state.last) };
@@ -200,8 +200,6 @@ class PushConsumer implements ConnectionListener, Disposable {
     const isUnexplained = this.#hasPending || this.#stream.briefSubjects(this.#subjects).length === 0;
     if (before > searched + 1 && isUnexplained) jumps.push({ at: events.length, after: searched, before });
   }
-
-  down(): void {}
 
   /** The server may have restarted, and messages may be lost. */
   up(): void {

@@ -196,7 +196,7 @@ export class GroupConsumer {
   async #request(subject: string, text: string): Promise<void> {
     const { connection } = this.stream;
     const { promise: ended, reject } = Promise.withResolvers<never>();
-    const listener: ConnectionListener = { down: () => reject(new Error(DOWN)), up() {}, lost: reject };
+    const listener: ConnectionListener = { down: () => reject(new Error(DOWN)), lost: reject };
     if (!connection.isUp) throw new Error(DOWN);
     connection.add(listener);
     try {

@@ -137,8 +137,6 @@ class NatsWorker implements ConnectionListener, JobHolder {
     warn({ message: `${stream.connection.address} is away; a worker of the group ${group} waits for it` });
   }
 
-  up(): void {}
-
   lost(error: BusError): void {
     this.#jobs.fail(error);
   }
