@@ -8,6 +8,7 @@ import { canonicalTime } from "../bus/event/parse_time.ts";
 import { millisecondsOf } from "../bus/event/time.ts";
 import { checkGroupName } from "../bus/work.ts";
 import { checkFilter, FilterError } from "../filter/filter.ts";
+import { unlessThrown } from "../internal/errors.ts";
 import { Access, type AccessOptions, type TokenVerifier } from "./access.ts";
 import { STANDARD_PREFIX, standardKeyOf } from "./webhook_signature.ts";
 
@@ -178,12 +179,8 @@ function permissionsIn(words: readonly string[]): string[] {
 
 /** Decodes the secret of a webhook. No error quotes it. */
 function parseSecret(encoded: string): string {
-  let secret;
-  try {
-    secret = decodeURIComponent(encoded);
-  } catch {
-    throw new TokensError("the secret is not in percent-encoding; write a % as %25");
-  }
+  const secret = unlessThrown(() => decodeURIComponent(encoded));
+  if (secret === undefined) throw new TokensError("the secret is not in percent-encoding; write a % as %25");
   if (secret === "") throw new TokensError("the secret is empty; use the one that the sender signs with");
   if (secret.startsWith(STANDARD_PREFIX) && standardKeyOf(secret) === undefined) {
     throw new TokensError(`the secret has no key in base64 after ${STANDARD_PREFIX}; copy it from the sender again`);

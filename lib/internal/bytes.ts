@@ -3,16 +3,13 @@
  *
  * @module
  */
+import { unlessThrown } from "./errors.ts";
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Decodes UTF-8, and keeps a byte order mark. Returns `undefined` if the bytes are not UTF-8. */
 export function strictTextOf(bytes: Uint8Array): string | undefined {
-  try {
-    return strictUtf8.decode(bytes);
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => strictUtf8.decode(bytes));
 }
 
 /**

@@ -5,6 +5,7 @@
  * @see https://docs.ntfy.sh/publish/#action-buttons
  * @module
  */
+import { unlessThrown } from "../internal/errors.ts";
 import { booleanOf } from "./parameters.ts";
 import { Refusal } from "./refusal.ts";
 
@@ -65,12 +66,8 @@ function fieldsOfShortForm(text: string): Field[][] {
 }
 
 function fieldsOfJson(text: string): Field[][] {
-  let actions: unknown[];
-  try {
-    actions = JSON.parse(text);
-  } catch {
-    throw refusal("they begin with [ but are not JSON; send an array of objects");
-  }
+  const actions: unknown[] | undefined = unlessThrown(() => JSON.parse(text));
+  if (actions === undefined) throw refusal("they begin with [ but are not JSON; send an array of objects");
   return actions.map((action) => Object.entries(action ?? {}).flatMap(([key, value]) => fieldsOfMember(key, value)));
 }
 

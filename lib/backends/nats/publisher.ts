@@ -10,6 +10,7 @@
 import type { Published, PublishOptions } from "../../bus/bus.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { type Clock, formatTime, increasing, systemClock } from "../../bus/event/time.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 import type { Msg } from "./library.ts";
 import { natsReason } from "./error_reason.ts";
 import type { ServerConnection } from "./server_connection.ts";
@@ -249,7 +250,7 @@ export class NatsPublisher {
     const waiting = this.#waiting.get(token);
     // An event that was sent twice is answered twice.
     if (waiting === undefined) return;
-    const { seq, duplicate = false, error } = answerIn(message);
+    const { seq, duplicate = false, error } = unlessThrown(() => message.json<Answer>()) ?? {};
     // Status 503: the server has just started, or the stream has no leader yet.
     if (message.headers?.code === 503 || error?.err_code === NOT_AVAILABLE) {
       if (this.#stream !== undefined && !this.#isPaused) this.#pause(this.#stream);
@@ -327,13 +328,5 @@ export class NatsPublisher {
 
   #fail(error: BusError): void {
     for (const [token, waiting] of this.#waiting) this.#settle(token, waiting, error);
-  }
-}
-
-function answerIn(message: Msg): Answer {
-  try {
-    return JSON.parse(new TextDecoder().decode(message.data));
-  } catch {
-    return {};
   }
 }

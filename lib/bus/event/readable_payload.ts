@@ -4,6 +4,7 @@
  * @module
  */
 import { strictTextOf } from "../../internal/bytes.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 import { isTooComplex, JsonText, MAX_VALUE_DEPTH } from "../../internal/text/json.ts";
 
 /** A payload that is text. */
@@ -44,9 +45,5 @@ export function payloadOfJson(value: unknown): string {
 }
 
 function parsed(text: string): { readonly value: unknown } | undefined {
-  try {
-    return { value: JSON.parse(text) };
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => ({ value: JSON.parse(text) }));
 }

@@ -16,6 +16,7 @@
  *
  * @module
  */
+import { unlessThrown } from "../../internal/errors.ts";
 import { MAX_TOPIC_BYTES, percentEncoded, TopicError } from "./topic.ts";
 
 /** The name of an event in an application. */
@@ -108,10 +109,6 @@ function needsEncoding(id: string): boolean {
 /** Returns the id that {@linkcode topicOf} encodes as a text; `undefined` if there is none. */
 function decodedId(text: string): string | undefined {
   if (!text.includes("%") || text.length > MAX_ID_CHARACTERS) return undefined;
-  try {
-    const id = decodeURIComponent(text);
-    return id.replace(ENCODED, percentEncoded) === text && needsEncoding(id) ? id : undefined;
-  } catch {
-    return undefined;
-  }
+  const id = unlessThrown(() => decodeURIComponent(text));
+  return id?.replace(ENCODED, percentEncoded) === text && needsEncoding(id) ? id : undefined;
 }

@@ -6,6 +6,7 @@
 import { findBackend, pathOfBus } from "../../backends/registry.ts";
 import { hasIdentity } from "../../backends/directory/identity.ts";
 import { isBus } from "../../backends/directory/presence.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 import { link } from "../../link/link.ts";
 import { openBus } from "../../backends/open.ts";
 import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
@@ -109,10 +110,6 @@ export async function run(args: readonly string[]): Promise<number> {
 
 /** Whether a directory has a bus, or may have one. */
 function mayExist(path: string): boolean {
-  try {
-    return isBus(path) || hasIdentity(path);
-  } catch {
-    // Reading its identity will fail, too, and report why.
-    return true;
-  }
+  // After a failure, reading its identity will fail, too, and report why.
+  return unlessThrown(() => isBus(path) || hasIdentity(path)) ?? true;
 }

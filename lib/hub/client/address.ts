@@ -5,6 +5,7 @@
  */
 import { quoteAddress } from "../../bus/address.ts";
 import { BusError } from "../../bus/errors.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 import { percentDecoded } from "../../internal/network/address.ts";
 import { denoNetwork } from "./deno_network.ts";
 
@@ -40,12 +41,8 @@ const SUBPROTOCOL = /^[\w!#$%&'*+.^`|~-]+$/;
  * ```
  */
 export function parseHubAddress(address: string | URL, token?: string, ca?: string): HubAddress {
-  let url;
-  try {
-    url = new URL(address);
-  } catch {
-    throw notAnAddress(address, "it is not a URL");
-  }
+  const url = unlessThrown(() => new URL(address));
+  if (url === undefined) throw notAnAddress(address, "it is not a URL");
   if (url.protocol !== "ws:" && url.protocol !== "wss:") {
     throw notAnAddress(address, "its scheme is neither ws: nor wss:");
   }

@@ -9,6 +9,7 @@ import { isHeaders } from "../../bus/event/headers.ts";
 import { isIdentity, isVia } from "../../bus/identity.ts";
 import { millisecondsOf } from "../../bus/event/time.ts";
 import type { Position } from "../../bus/position/position.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 import { type Envelope, EnvelopeError, membersOf, payloadOf } from "../protocol/envelope.ts";
 
 const utf8 = new TextEncoder();
@@ -62,13 +63,7 @@ export interface Answer {
  * @returns `undefined` if it is not an envelope
  */
 export function readReceived(text: string, parse: (text: string) => unknown): Received | undefined {
-  let said: unknown;
-  try {
-    said = parse(text);
-  } catch {
-    return undefined;
-  }
-  return receivedIn(said);
+  return receivedIn(unlessThrown(() => parse(text)));
 }
 
 /**

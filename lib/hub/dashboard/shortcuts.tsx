@@ -6,6 +6,7 @@
  * @module
  */
 import { signal } from "@preact/signals";
+import { unlessThrown } from "../../internal/errors.ts";
 import { Button, Dialog, Facts } from "./widgets/controls.tsx";
 
 /** Name of the setting in the browser's storage. */
@@ -62,9 +63,5 @@ export function Shortcuts() {
 
 /** Returns the browser's storage; `undefined` if the user does not allow it. */
 function storage(): Storage | undefined {
-  try {
-    return globalThis.localStorage;
-  } catch {
-    return undefined;
-  }
+  return unlessThrown(() => globalThis.localStorage);
 }

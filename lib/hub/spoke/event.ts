@@ -6,6 +6,7 @@
 import { PUBLISHED_BY } from "../../bus/event/headers.ts";
 import { readPayload } from "../../bus/event/readable_payload.ts";
 import { partsOf, type TypeAndId } from "../../bus/event/type_and_id.ts";
+import { unlessThrown } from "../../internal/errors.ts";
 import { fromBase64 } from "../../internal/text/base64.ts";
 import type { Received } from "../client/received.ts";
 
@@ -76,12 +77,8 @@ export function eventOf(type: string, topic: string, received: Received): SpokeE
 /** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */
 export function readDetail({ payload, payload_base64 }: Received): unknown {
   if (payload_base64 === undefined) return payload;
-  try {
-    return readPayload(fromBase64(payload_base64))?.json?.value ?? payload;
-  } catch {
-    // A bare server passes on whatever its clients write there.
-    return payload;
-  }
+  // A bare server passes on whatever its clients write there.
+  return unlessThrown(() => readPayload(fromBase64(payload_base64)))?.json?.value ?? payload;
 }
 
 /** The `detail` of a {@linkcode Spoke}'s status events. */

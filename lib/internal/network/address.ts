@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { unlessThrown } from "../errors.ts";
 
 /**
  * Joins a host and a port.
@@ -31,11 +32,7 @@ export function withoutBrackets(hostname: string): string {
 
 /** Decodes a part of a URL. Returns it unchanged if it is malformed, such as a password with a plain `%`. */
 export function percentDecoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return unlessThrown(() => decodeURIComponent(text)) ?? text;
 }
 
 /**

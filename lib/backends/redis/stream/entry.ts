@@ -13,6 +13,7 @@ import { BusEvent, type EventHeaders, type EventKey } from "../../../bus/event/e
 import { isHeaders } from "../../../bus/event/headers.ts";
 import { canonicalTime } from "../../../bus/event/parse_time.ts";
 import { parseVia } from "../../../bus/identity.ts";
+import { unlessThrown } from "../../../internal/errors.ts";
 import { itemsOf, plainBytes, type Reply, textOf } from "../reply.ts";
 import { readId, timeOfId } from "./id.ts";
 
@@ -120,10 +121,6 @@ function isSame(bytes: Uint8Array, reply: Reply): boolean {
 
 /** Other programs may write anything. */
 function parseHeaders(text: string): EventHeaders | undefined {
-  try {
-    const headers: unknown = JSON.parse(text);
-    return isHeaders(headers) ? headers : undefined;
-  } catch {
-    return undefined;
-  }
+  const headers: unknown = unlessThrown(() => JSON.parse(text));
+  return isHeaders(headers) ? headers : undefined;
 }
