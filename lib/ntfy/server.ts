@@ -15,7 +15,7 @@ import { oncePerMinute } from "../internal/network/accept.ts";
 import { HttpError } from "../internal/network/http_error.ts";
 import { formatPortableJson } from "../internal/text/json.ts";
 import { ActiveResponses } from "../serving/active_responses.ts";
-import { EventStream } from "../serving/event_stream.ts";
+import { openEventStream } from "../serving/event_stream.ts";
 import { type App, createApp, sizedResponse } from "../serving/http_app.ts";
 import { readBody } from "../serving/http_event.ts";
 import { checkHandshake, type Handler, type Peer, wantsWebSocket } from "../serving/transports/transport.ts";
@@ -221,35 +221,17 @@ export class NtfyServer {
     const access = await this.#access.of(login);
     for (const filter of filters) checkMaySubscribe(access, filter);
     const format = formatNamed(formatName, topics, isPoll, this.#warn);
-    const mayRead = (changed: Access) => filters.every((filter) => changed.maySubscribe(filter));
-    const mayReceive = (topic: string, payload?: Uint8Array | "lost") => access?.mayReceive(topic, payload) ?? true;
-    const kind = isPoll ? "poll" : "stream";
-    const stream: EventStream = this.#responses.add(
-      { request: login, access, address, kind, filters, mayRead },
-      () =>
-        new EventStream({
-          bus,
-          filters,
-          from,
-          until: isPoll ? "now" : undefined,
-          limit: Infinity,
-          waitMs: undefined,
-          format,
-          mayReceive,
-          accepts,
-          isPrivate: access !== undefined,
-          warning: undefined,
-          counters: this.#responses.counters[kind],
-          onStall: (reason) => this.#responses.logDrop(stream, reason),
-          onEnd: () => this.#responses.delete(stream),
-        }),
-    );
+    const client = { request: login, access, address, kind: isPoll ? "poll" : "stream" } as const;
+    const until = isPoll ? "now" : undefined;
+    const options = { bus, filters, from, until, limit: Infinity, format, accepts } as const;
+    const stream = openEventStream(this.#responses, client, options);
     // A client may publish as soon as it has the headers.
     await stream.ready;
     const { contentType } = format;
     if (!hasScheduled) return { body: stream.body, contentType };
     const matches = compileFilters(filters);
     const since = typeof from === "object" && "since" in from ? from.since : "";
+    const mayReceive = (topic: string) => access?.mayReceive(topic) ?? true;
     const clients = this.#access;
     async function* storedAndScheduled(): AsyncGenerator<Uint8Array> {
       yield* stream.body;

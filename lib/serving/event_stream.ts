@@ -14,14 +14,14 @@ import { formatPublicError } from "../bus/public_error.ts";
 import { REJECT } from "../bus/subscription/subscription.ts";
 import { isTurnOver, queueMacrotask, turnToEncode, yieldToEventLoop } from "../internal/async/event_loop.ts";
 import { concatenated } from "../internal/bytes.ts";
-import type { ResponseCounters } from "./active_responses.ts";
+import type { ActiveResponses, Reader, ResponseCounters } from "./active_responses.ts";
 import { ageOf } from "./connection_status.ts";
 import { UNREADABLE } from "./private_texts.ts";
 
 /** Options of an {@linkcode EventStream}. */
 export interface EventStreamOptions extends EventTextsOptions {
   /** An error to send first, if there is one. */
-  readonly warning: string | undefined;
+  readonly warning?: string;
   /** Counts what the client is sent. */
   readonly counters: ResponseCounters;
   /** Called with the reason before the stream ends because its client does not read. */
@@ -49,6 +49,31 @@ const CHUNK_BYTES = 16 * 1024;
  * reconnects with it learns that it cannot resume.
  */
 export const NO_POSITION = "__none";
+
+/**
+ * Opens a stream as one of a server's responses. It has only the events that the client may receive, and ends when the
+ * client loses the permission for one of its filters.
+ *
+ * @throws {BusError} If the bus does not store the requested events.
+ */
+export function openEventStream(
+  responses: ActiveResponses,
+  client: Omit<Reader, "filters" | "mayRead">,
+  options: StreamSelection & Pick<EventStreamOptions, "bus" | "format" | "accepts" | "warning">,
+): EventStream {
+  const { filters } = options;
+  const mayRead: Reader["mayRead"] = (changed) => filters.every((filter) => changed.maySubscribe(filter));
+  const stream: EventStream = responses.add({ ...client, filters, mayRead }, () =>
+    new EventStream({
+      ...options,
+      mayReceive: (topic, payload) => client.access?.mayReceive(topic, payload) ?? true,
+      isPrivate: client.access !== undefined,
+      counters: responses.counters[client.kind],
+      onStall: (reason) => responses.logDrop(stream, reason),
+      onEnd: () => responses.delete(stream),
+    }));
+  return stream;
+}
 
 /** One event stream of a client. */
 export class EventStream {
@@ -195,7 +220,7 @@ export interface StreamSelection {
   /** Number of events after which the stream ends. */
   readonly limit: number;
   /** For a stream that ends after the events that are there: how long to wait for a first event, in milliseconds. */
-  readonly waitMs: number | undefined;
+  readonly waitMs?: number;
 }
 
 /**

@@ -5,7 +5,7 @@ import { isTurnOver, yieldToEventLoop } from "../../lib/internal/async/event_loo
 import type { Bus } from "../../lib/bus/bus.ts";
 import { ResponseCounters } from "../../lib/serving/active_responses.ts";
 import { EventStream, type EventStreamOptions } from "../../lib/serving/event_stream.ts";
-import { JsonLines, SERVER_SENT_EVENTS } from "../../lib/hub/routes/stream_format.ts";
+import { cloudEventLines, JSON_LINES, SERVER_SENT_EVENTS } from "../../lib/hub/routes/stream_format.ts";
 import { BusEvent, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
@@ -99,7 +99,7 @@ Deno.test("before a stream ends, it sends the event that waits for its turn", as
 });
 
 Deno.test("an event is formatted once for all streams", () => {
-  for (const format of [SERVER_SENT_EVENTS, new JsonLines(), new JsonLines("ollie:0")]) {
+  for (const format of [SERVER_SENT_EVENTS, JSON_LINES, cloudEventLines("ollie:0")]) {
     const event = new BusEvent({ id: "1", time: "2026-12-01T08:00:00Z", topic: "n", payload: Uint8Array.of() });
     let looks = 0;
     Object.defineProperty(event, "payload", { get: () => Uint8Array.of(48 + ++looks % 10) });

@@ -16,10 +16,16 @@ import { HttpError } from "../../internal/network/http_error.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import type { ActiveResponses } from "../../serving/active_responses.ts";
-import { EventStream, NO_POSITION, type StreamFormat, type StreamSelection } from "../../serving/event_stream.ts";
+import {
+  type EventStream,
+  NO_POSITION,
+  openEventStream,
+  type StreamFormat,
+  type StreamSelection,
+} from "../../serving/event_stream.ts";
 import { decodeHeader, withPlus } from "../../serving/http_event.ts";
 import { CLOUD_EVENT_TYPE, cloudEventSource } from "../protocol/cloud_event.ts";
-import { JsonLines, SERVER_SENT_EVENTS } from "./stream_format.ts";
+import { cloudEventLines, JSON_LINES, SERVER_SENT_EVENTS } from "./stream_format.ts";
 
 /** Maximum time for which a response waits for its subscription, in milliseconds. The server of the bus may be away. */
 const READY_MS = 1000;
@@ -65,25 +71,10 @@ export async function streamResponse(
   const access = await accessNow();
   if (access !== before) await checkMaySubscribeAll(access, asked.filters);
 
-  const mayRead = (changed: Access) => asked.filters.every((filter) => changed.maySubscribe(filter));
   const open = async (from: typeof asked.from, warning?: string) => {
     const kind = isBrief(asked) ? "poll" : "stream";
-    const stream: EventStream = responses.add(
-      { request, access, address, kind, filters: asked.filters, mayRead },
-      () =>
-        new EventStream({
-          ...asked,
-          bus,
-          from,
-          format,
-          mayReceive: (topic, payload) => access?.mayReceive(topic, payload) ?? true,
-          isPrivate: access !== undefined,
-          warning,
-          counters: responses.counters[kind],
-          onStall: (reason) => responses.logDrop(stream, reason),
-          onEnd: () => responses.delete(stream),
-        }),
-    );
+    const client = { request, access, address, kind } as const;
+    const stream = openEventStream(responses, client, { ...asked, bus, from, format, warning });
     // A client that has the head of the response must not miss an event.
     let position: Position | undefined;
     await waitAtMost(READY_MS, stream.ready.then((first) => position = first));
@@ -122,7 +113,7 @@ function isBrief({ until, waitMs, limit }: StreamRequest): boolean {
 
 async function formatNamed(name: StreamFormatName, bus: Bus): Promise<StreamFormat> {
   if (name === "sse") return SERVER_SENT_EVENTS;
-  return new JsonLines(name === "ndjson" ? undefined : await cloudEventSource(bus));
+  return name === "ndjson" ? JSON_LINES : cloudEventLines(await cloudEventSource(bus));
 }
 
 function responseOf(stream: EventStream, { contentType }: StreamFormat, position: Position | undefined): Response {

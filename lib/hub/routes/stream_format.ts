@@ -4,8 +4,7 @@
  * @see https://html.spec.whatwg.org/multipage/server-sent-events.html
  * @module
  */
-import type { GapError } from "../../bus/errors.ts";
-import type { BusEvent, EventKey } from "../../bus/event/event.ts";
+import type { BusEvent } from "../../bus/event/event.ts";
 import { jsonOf, safeJson } from "../../bus/event/json.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { concatenated } from "../../internal/bytes.ts";
@@ -71,49 +70,27 @@ const NEWLINE = utf8.encode("\n");
  * A JSON object on each line. One with a `gap` or an `error` is not an event, and has no `payload`. The position is its
  * last member.
  */
-export class JsonLines implements StreamFormat {
-  readonly contentType = "application/x-ndjson";
-  readonly #source: string | undefined;
-
-  /** @param source of the CloudEvents, if events are written as such */
-  constructor(source?: string) {
-    this.#source = source;
-  }
-
-  /** Returns an empty line, which has no place for a position. */
-  heartbeat(): Uint8Array {
-    return NEWLINE;
-  }
-
-  /** Returns nothing: the first line is an event. */
-  begin(): Uint8Array {
-    return new Uint8Array();
-  }
-
-  /** Formats an event as `ollie sub -f json` does, or as a CloudEvent. */
-  event(event: BusEvent, position: Position | undefined): Uint8Array {
-    if (this.#source === undefined) return this.#line(jsonOnce(event), "position", position);
-    return this.#line(cloudEventOnce(event, this.#source), "ollieposition", position);
-  }
-
-  /** Formats a gap with the id and the time of the last event in it. */
-  gap(gap: GapError, position: Position | undefined, isPrivate: boolean): Uint8Array {
+export const JSON_LINES: StreamFormat = {
+  contentType: "application/x-ndjson",
+  heartbeat: () => NEWLINE,
+  begin: () => new Uint8Array(),
+  event: (event, position) => toLine(jsonOnce(event), position),
+  gap(gap, position, isPrivate) {
     const { at, time, reason } = gapReport(gap, isPrivate);
-    return this.#line(safeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), "position", position);
-  }
+    return toLine(safeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), position);
+  },
+  error(reason, event, position) {
+    return toLine(safeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason })), position);
+  },
+};
 
-  /** Formats an error with the id and the time of the event, if it is about one. */
-  error(reason: string, event?: EventKey, position?: Position): Uint8Array {
-    return this.#line(
-      safeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason })),
-      "position",
-      position,
-    );
-  }
+/** Returns the same format with each event as a CloudEvent. `source` is the attribute that names the bus. */
+export function cloudEventLines(source: string): StreamFormat {
+  const event: StreamFormat["event"] = (event, after) => toLine(cloudEventOnce(event, source), after, "ollieposition");
+  return { ...JSON_LINES, event };
+}
 
-  /** Ends a JSON object with its position, and the line. */
-  #line(json: Uint8Array, name = "", position?: Position): Uint8Array {
-    if (position === undefined) return concatenated([json, NEWLINE]);
-    return concatenated([json.subarray(0, -1), safeJson(`,"${name}":${JSON.stringify(position)}}\n`)]);
-  }
+function toLine(json: Uint8Array, position: Position | undefined, member = "position"): Uint8Array {
+  if (position === undefined) return concatenated([json, NEWLINE]);
+  return concatenated([json.subarray(0, -1), safeJson(`,"${member}":${JSON.stringify(position)}}\n`)]);
 }
