@@ -9,6 +9,7 @@ import type { Bus, RequestOptions } from "./bus.ts";
 import { BusError } from "./errors.ts";
 import type { BusEvent, EventParts } from "./event/event.ts";
 import { MAX_TIMER_MS } from "./event/time.ts";
+import { REJECT } from "./subscription/subscription.ts";
 
 /** Header of a request: the topic where its answer is published. It begins with `reply.`. */
 export const REPLY_TO = "reply-to";
@@ -62,11 +63,8 @@ export async function request(
 ): Promise<BusEvent> {
   signal?.throwIfAborted();
   const replyTo = `${REPLY_PREFIX}${crypto.randomUUID().replaceAll("-", "")}`;
-  const fail = (error: BusError) => {
-    throw error;
-  };
   // An answer that was removed or is too long must not look like none.
-  const answers = bus.subscribe(replyTo, { signal, onGap: fail, onUnreadable: fail });
+  const answers = bus.subscribe(replyTo, { signal, ...REJECT });
   const { promise: aborted, resolve: abort } = Promise.withResolvers<void>();
   const onAbort = () => abort();
   signal?.addEventListener("abort", onAbort);

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 import { BusError } from "../errors.ts";
 import { messageOf } from "../../internal/errors.ts";
@@ -22,8 +23,8 @@ export interface CursorStore {
 export class StoredCursor implements Cursor {
   readonly state: CursorState = new CursorState();
   readonly #store: CursorStore;
-  #saving: Promise<void> = Promise.resolve();
-  #next: Promise<void> | undefined;
+  /** Changes that are made during a save share the next one. */
+  readonly #saves = new SingleFlight();
 
   private constructor(store: CursorStore) {
     this.#store = store;
@@ -48,7 +49,7 @@ export class StoredCursor implements Cursor {
 
   record(record: CursorRecord): Promise<void> {
     this.state.add(record);
-    return this.#save();
+    return this.#saves.get("", () => this.#save());
   }
 
   /** The store is the program's own. */
@@ -62,18 +63,7 @@ export class StoredCursor implements Cursor {
     for (const record of records) this.state.add(record);
   }
 
-  /** Saves the state. Calls that come during a save share the next one. */
-  #save(): Promise<void> {
-    this.#next ??= this.#saving.then(() => {
-      this.#next = undefined;
-      const saving = this.#saveNow();
-      this.#saving = saving.catch(() => {});
-      return saving;
-    });
-    return this.#next;
-  }
-
-  async #saveNow(): Promise<void> {
+  async #save(): Promise<void> {
     try {
       await this.#store.save(JSON.stringify(this.state.compact()));
     } catch (error) {
