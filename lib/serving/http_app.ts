@@ -142,3 +142,8 @@ export function sizedResponse(
   const content = bytes.length < LARGE_BYTES ? new Uint8Array(bytes) : ReadableStream.from([bytes]);
   return new Response(content, { ...init, headers: { ...init.headers, "content-length": String(bytes.length) } });
 }
+
+/** Returns a response that no cache may store. `type` is its media type. */
+export function uncached(body: string | Uint8Array, type = "text/plain; charset=utf-8", status = 200): Response {
+  return sizedResponse(body, { status, headers: { "content-type": type, "cache-control": "no-store" } });
+}

@@ -15,7 +15,7 @@ import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts
 import { concatenated } from "../../internal/bytes.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
-import { sizedResponse } from "../../serving/http_app.ts";
+import { uncached } from "../../serving/http_app.ts";
 import { encodeHeader, withPlus } from "../../serving/http_event.ts";
 import { findRefusal, JobSession, mayUseLease } from "../../serving/job_session.ts";
 import {
@@ -207,7 +207,5 @@ function addJobHeaders(response: Response, { topic, attempt }: Job, token: strin
 /** Formats a job as an event on a line, with its token and its attempt. */
 function formatJobLine(job: Job, token: string): Response {
   const members = safeJson(`,"attempt":${job.attempt},"job":"${token}"}\n`);
-  return sizedResponse(concatenated([jsonOf(job).subarray(0, -1), members]), {
-    headers: { "content-type": "application/x-ndjson", "cache-control": "no-store" },
-  });
+  return uncached(concatenated([jsonOf(job).subarray(0, -1), members]), "application/x-ndjson");
 }

@@ -20,7 +20,7 @@ import { HttpError } from "../../internal/network/http_error.ts";
 import { formatPortableJson } from "../../internal/text/json.ts";
 import { VERSION } from "../../internal/version.ts";
 import { ActiveResponses } from "../../serving/active_responses.ts";
-import { type App, type AppContext, createApp, route, sizedResponse } from "../../serving/http_app.ts";
+import { type App, type AppContext, createApp, route, uncached } from "../../serving/http_app.ts";
 import type { BodyLimits } from "../../serving/http_event.ts";
 import { checkHandshake, type Handler, wantsWebSocket } from "../../serving/transports/transport.ts";
 import { Hub } from "../hub.ts";
@@ -118,10 +118,10 @@ export class HubServer {
     });
     this.#work.addTo(app, (context) => this.#contextOf(context));
     route(app, "/later", {
-      GET: async (context) => text(await listDelayed(await this.#contextOf(context)), "application/json"),
+      GET: async (context) => uncached(await listDelayed(await this.#contextOf(context)), "application/json"),
       DELETE: async (context) => cancelDelayed(context.req.raw, await this.#contextOf(context)),
     });
-    route(app, "/healthz", { GET: () => text("ok\n") });
+    route(app, "/healthz", { GET: () => uncached("ok\n") });
     route(app, "/metrics", { GET: ({ req }) => this.#metrics(req.raw) });
     route(app, "/connections", { GET: (context) => this.#listConnections(context) });
     route(app, "/access", { GET: ({ req }) => this.#describeAccess(req.raw) });
@@ -189,7 +189,7 @@ export class HubServer {
     checkMayReadMetrics(access);
     const groups = await this.#groups.list((group) => access?.mayWork(group) ?? true);
     const stats = { streams: this.#responses.size, sockets: this.#sockets.size, clients: this.#responses.stats };
-    return text(metricsText(this.hub.stats, stats, groups), "text/plain; version=0.0.4; charset=utf-8");
+    return uncached(metricsText(this.hub.stats, stats, groups), "text/plain; version=0.0.4; charset=utf-8");
   }
 
   async #listConnections(context: Context): Promise<Response> {
@@ -205,7 +205,7 @@ export class HubServer {
       }
       return new TextEncoder().encode(`[${connections.join()}]\n`);
     });
-    return text(list, "application/json");
+    return uncached(list, "application/json");
   }
 
   /** Reports what the client may read, for the dashboard. Reports the version and the clock, for `ollie doctor`. */
@@ -219,7 +219,7 @@ export class HubServer {
       version: VERSION,
       time: timeAt(Date.now()),
     };
-    return text(`${formatPortableJson(description)}\n`, "application/json");
+    return uncached(`${formatPortableJson(description)}\n`, "application/json");
   }
 
   async #login(request: Request): Promise<Response> {
@@ -242,7 +242,7 @@ export class HubServer {
     this.#unpublishedBytes += length;
     try {
       const { id, time } = await this.hub.publish(topic, payload, { ...options, headers, deduplicationId });
-      return text(`${JSON.stringify({ id, time })}\n`, "application/json", 201);
+      return uncached(`${JSON.stringify({ id, time })}\n`, "application/json", 201);
     } finally {
       this.#unpublishedBytes -= length;
     }
@@ -341,8 +341,4 @@ function parseProxy(text: string): AddressRange {
   throw new BusError(
     `cannot trust the proxy ${JSON.stringify(text)}: pass an IP address, or a range such as 10.0.0.0/8`,
   );
-}
-
-function text(body: string | Uint8Array, type = "text/plain; charset=utf-8", status = 200): Response {
-  return sizedResponse(body, { status, headers: { "content-type": type, "cache-control": "no-store" } });
 }

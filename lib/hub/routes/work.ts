@@ -22,7 +22,7 @@ import { formatPublicError } from "../../bus/public_error.ts";
 import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../bus/work.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { formatPortableJson } from "../../internal/text/json.ts";
-import { type App, type AppContext, route, sizedResponse } from "../../serving/http_app.ts";
+import { type App, type AppContext, route, sizedResponse, uncached } from "../../serving/http_app.ts";
 import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { type BodyLimits, readBody } from "../../serving/http_event.ts";
@@ -140,7 +140,7 @@ export class WorkPaths {
         if (isTurnOver()) await yieldToEventLoop();
         if (context.access?.mayRead(job.topic) ?? true) listed.push(formatPortableJson(job));
       }
-      return jsonText(`[${listed.join()}]`);
+      return uncached(`[${listed.join()}]\n`, "application/json");
     });
   }
 
@@ -217,11 +217,5 @@ function findGroups({ bus }: RequestContext): WorkGroups {
 }
 
 function json(value: unknown): Response {
-  return jsonText(formatPortableJson(value));
-}
-
-function jsonText(text: string): Response {
-  return sizedResponse(`${text}\n`, {
-    headers: { "content-type": "application/json", "cache-control": "no-store" },
-  });
+  return uncached(`${formatPortableJson(value)}\n`, "application/json");
 }
