@@ -5,6 +5,7 @@
  * @module
  */
 import { messageOf } from "../../internal/errors.ts";
+import { parseBase64 } from "../../internal/text/base64.ts";
 import { parsePlainJson, textOfMember } from "../../internal/text/json.ts";
 import type { PublishOptions } from "../bus.ts";
 import { isVia, MAX_HOPS } from "../identity.ts";
@@ -57,9 +58,11 @@ export function parseEventLine(line: string): EventLine {
   if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
     throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
   }
+  const content = payload_base64 === undefined ? payloadIn(line, payload) : parseBase64(payload_base64);
+  if (content === undefined) throw new EventLineError("payload_base64 is not base64");
   return {
     topic,
-    payload: payload_base64 === undefined ? payloadIn(line, payload) : bytesIn(payload_base64),
+    payload: content,
     ...via === undefined ? {} : { via },
     ...headers === undefined ? {} : { headers },
     ...original_time === undefined
@@ -78,15 +81,6 @@ export function parseEventLine(line: string): EventLine {
  */
 function payloadIn(line: string, value: unknown): string {
   return (typeof value === "string" ? undefined : textOfMember(line, "payload")) ?? payloadOfJson(value);
-}
-
-function bytesIn(text: unknown): Uint8Array {
-  try {
-    if (typeof text === "string") return Uint8Array.fromBase64(text);
-  } catch {
-    // As below.
-  }
-  throw new EventLineError("payload_base64 is not base64");
 }
 
 function timeIn(text: unknown, name: string): string {

@@ -14,6 +14,7 @@ import { readPayload } from "../../bus/event/readable_payload.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
 import { messageOf } from "../../internal/errors.ts";
 import { percentDecoded } from "../../internal/network/address.ts";
+import { parseBase64 } from "../../internal/text/base64.ts";
 import { ExactJson, isPortableJson, writeJson } from "../../internal/text/json.ts";
 import { contentTypeOf } from "../../serving/http_event.ts";
 
@@ -85,7 +86,8 @@ export function parseCloudEvent(text: string): CloudEventParts {
   }
   const isTyped = datacontenttype !== undefined && datacontenttype !== null;
   const type = isTyped ? attributeText("datacontenttype", datacontenttype) : undefined;
-  const payload = data_base64 === undefined ? textOfData(json.exact(data, "data"), type) : bytesOfData(data_base64);
+  const payload = data_base64 === undefined ? textOfData(json.exact(data, "data"), type) : parseBase64(data_base64);
+  if (payload === undefined) throw new CloudEventError('"data_base64" is not base64');
   // Data without a type is JSON in this format, but not on the bus. So the event needs a header with the type.
   const contentType = type ?? (data === undefined ? undefined : "application/json");
   return { payload, headers: contentType === undefined ? headers : { ...headers, "content-type": contentType } };
@@ -115,15 +117,6 @@ function textOfData(data: unknown, type = "application/json"): string {
   if (typeof data !== "string") throw new CloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
   if (!OTHER_CHARSET.test(type)) return data;
   throw new CloudEventError(`"data_base64" must hold the data, since "datacontenttype" is not UTF-8`);
-}
-
-function bytesOfData(data: unknown): Uint8Array {
-  try {
-    if (typeof data === "string") return Uint8Array.fromBase64(data);
-  } catch {
-    // As below.
-  }
-  throw new CloudEventError('"data_base64" is not base64');
 }
 
 /**

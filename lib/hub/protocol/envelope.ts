@@ -23,7 +23,7 @@ import { RESERVED_PREFIX, wordOfTopic } from "../../bus/event/topic.ts";
 import { partsOf } from "../../bus/event/type_and_id.ts";
 import { isVia, MAX_HOPS } from "../../bus/identity.ts";
 import { messageOf } from "../../internal/errors.ts";
-import { fromBase64 } from "../../internal/text/base64.ts";
+import { parseBase64 } from "../../internal/text/base64.ts";
 import {
   ExactJson,
   isPortableJson,
@@ -192,11 +192,9 @@ export function isControl({ type }: Envelope): boolean {
  */
 export function payloadOf({ payload, payload_base64 }: Envelope): Uint8Array | string {
   if (payload_base64 === undefined) return payloadOfJson(payload);
-  try {
-    return fromBase64(payload_base64);
-  } catch {
-    throw new EnvelopeError('"payload_base64" is not base64');
-  }
+  const bytes = parseBase64(payload_base64);
+  if (bytes === undefined) throw new EnvelopeError('"payload_base64" is not base64');
+  return bytes;
 }
 
 /**

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { unlessThrown } from "../errors.ts";
 
 /** These are ten times as fast as `btoa` and `atob`. Node 22 lacks them, and its types do, too. */
 const native: { toBase64?(this: Uint8Array): string } = Uint8Array.prototype as object;
@@ -34,4 +35,9 @@ export function fromBase64(text: string): Uint8Array {
   const bytes = new Uint8Array(characters.length);
   for (let i = 0; i < characters.length; i++) bytes[i] = characters.charCodeAt(i);
   return bytes;
+}
+
+/** Decodes a member of a JSON object. Returns `undefined` if it is not a text in base64. */
+export function parseBase64(member: unknown): Uint8Array | undefined {
+  return typeof member === "string" ? unlessThrown(() => fromBase64(member)) : undefined;
 }

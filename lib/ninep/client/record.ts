@@ -9,6 +9,7 @@ import { isHeaders } from "../../bus/event/headers.ts";
 import { isVia } from "../../bus/identity.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { unlessThrown } from "../../internal/errors.ts";
+import { parseBase64 } from "../../internal/text/base64.ts";
 
 /** The members that each event has. */
 const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
@@ -49,12 +50,16 @@ export function recordOf<Key extends string>(
 export function eventIn(line: Uint8Array, address: string): { event: BusEvent; position?: Position } {
   const record = recordOf(line, EVENT_KEYS, address);
   const { id, time, original_time, topic, payload_base64, via, headers, position } = record;
+  const payload = parseBase64(payload_base64);
+  if (payload === undefined) {
+    throw new BusError(`${address} sent a payload that is not base64: it is not a bus of Ollie`);
+  }
   const event = new BusEvent({
     id,
     time,
     originalTime: asText(original_time),
     topic,
-    payload: payloadOf(payload_base64, address),
+    payload,
     via: isVia(via) ? via : undefined,
     headers: isHeaders(headers) ? headers : undefined,
   });
@@ -75,19 +80,6 @@ export function parseBounds(line: Uint8Array, address: string): { position?: Pos
     return { position: asText(record.position), end: asText(record.end) };
   }
   throw new BusError(`${address} sent a line that is not a position: it is not a bus of Ollie`);
-}
-
-/**
- * Decodes a `payload_base64`.
- *
- * @throws {BusError} If it is not base64.
- */
-function payloadOf(text: string, address: string): Uint8Array {
-  try {
-    return Uint8Array.fromBase64(text);
-  } catch (error) {
-    throw new BusError(`${address} sent a payload that is not base64: it is not a bus of Ollie`, { cause: error });
-  }
 }
 
 function asText(member: unknown): string | undefined {
