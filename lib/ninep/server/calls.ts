@@ -90,11 +90,7 @@ export class Calls {
   }
 
   /** Adds a read, which its file answers. */
-  addRead(
-    reply: ReadReply,
-    tag: number,
-    { offset, count, file }: Pick<ReadRequest, "offset" | "count"> & { file: OpenFile },
-  ): ReadRequest {
+  addRead(reply: ReadReply, tag: number, offset: bigint, count: number, file: OpenFile): ReadRequest {
     const call = new ReadCall(reply, tag, offset, count, file, this);
     this.#calls.set(tag, call);
     return call;

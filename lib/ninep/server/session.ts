@@ -487,11 +487,7 @@ export class Session implements Answers, MemoryOwner {
     if (typeof opened !== "object" || !opened.how.read) throw refusal("notOpen");
     const needsReaddir = opened.how.dialect === "9P2000.L" && opened.file instanceof DirectoryReads;
     if (needsReaddir !== (type === "Treaddir")) throw refusal(needsReaddir ? "isDirectory" : "notDirectory");
-    const call = this.#calls.addRead(needsReaddir ? "Rreaddir" : "Rread", tag, {
-      offset,
-      count: most,
-      file: opened.file,
-    });
+    const call = this.#calls.addRead(needsReaddir ? "Rreaddir" : "Rread", tag, offset, most, opened.file);
     this.#ask(call, () => opened.file.read(call));
   }
 

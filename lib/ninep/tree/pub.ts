@@ -36,26 +36,16 @@ const MAX_PARSED = 10_000;
 let parsed = 0;
 
 /** The complete lines of a write. Separate arrays of short lines would take fifty times their size. */
-class Lines {
-  readonly #first: Uint8Array;
-  readonly #others: Uint8Array;
-
-  /**
-   * @param first the first line, without its newline
-   * @param others those after it, each with a newline
-   */
-  constructor(first: Uint8Array, others: Uint8Array) {
-    this.#first = first;
-    this.#others = others;
-  }
-
-  *[Symbol.iterator](): Generator<Uint8Array, undefined> {
-    yield this.#first;
-    for (let start = 0, end; start < this.#others.length; start = end + 1) {
-      end = this.#others.indexOf(NEWLINE, start);
-      yield this.#others.subarray(start, end);
-    }
-  }
+function splitLines(first: Uint8Array, others: Uint8Array): Iterable<Uint8Array> {
+  return {
+    *[Symbol.iterator]() {
+      yield first;
+      for (let start = 0, end; start < others.length; start = end + 1) {
+        end = others.indexOf(NEWLINE, start);
+        yield others.subarray(start, end);
+      }
+    },
+  };
 }
 
 /** The publisher of one fid. */
@@ -142,7 +132,7 @@ export class LinePublisher implements OpenFile {
       line = this.#begun.take();
     }
     this.#begin(data.subarray(end));
-    return first + 1 === end ? [line] : new Lines(line, data.slice(first + 1, end));
+    return first + 1 === end ? [line] : splitLines(line, data.slice(first + 1, end));
   }
 
   /** Adds a piece to the begun line. */
@@ -154,12 +144,6 @@ export class LinePublisher implements OpenFile {
       );
     }
     if (!this.#begun.add(piece)) throw tooMuch();
-  }
-
-  #publication(line: Uint8Array): EventLine {
-    const publication = this.#parse(line);
-    checkTopic(publication.topic);
-    return publication;
   }
 
   /** Publishes lines after those of earlier writes. */
@@ -182,7 +166,8 @@ export class LinePublisher implements OpenFile {
       for (const line of lines) {
         // A message has room for half a million lines, which take seconds.
         if (isTurnOver()) await (line.length > LONG_BYTES ? yieldForLongStep() : yieldToEventLoop());
-        const event = this.#publication(line);
+        const event = this.#parse(line);
+        checkTopic(event.topic);
         if (events.length === count && parsed < MAX_PARSED) {
           events.push(event);
           parsed++;
