@@ -5,8 +5,7 @@
  */
 import { MAX_RETRY_MS, RETRY_MS } from "../../internal/async/timers.ts";
 import type { SubscribeOptions } from "../../bus/bus.ts";
-import type { BusError } from "../../bus/errors.ts";
-import type { EventKey } from "../../bus/event/event.ts";
+import type { BusError, GapError } from "../../bus/errors.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { ANSWER_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
 import type { ConnectionTiming, Ending } from "./connection.ts";
@@ -74,13 +73,7 @@ export interface HubClientHandlers {
 }
 
 /** A gap, as a hub reports it. */
-export interface HubGap {
-  /** Id of the event that the removed ones followed, if there is one. */
-  readonly after: string | undefined;
-  /** The last removed event. */
-  readonly until: EventKey;
-  /** Topics of the removed events, if the hub reports them. */
-  readonly topics: readonly string[] | undefined;
+export interface HubGap extends Pick<GapError, "after" | "until" | "topics"> {
   /** The position after the gap, if the bus has positions. */
   readonly position: Position | undefined;
   /** A sentence that describes the gap. */

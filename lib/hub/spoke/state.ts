@@ -10,7 +10,7 @@ import { HubClient } from "../client/hub_client.ts";
 import type { Subscriber } from "../client/options.ts";
 import type { Received } from "../client/received.ts";
 import { connect, toTransport } from "./connect.ts";
-import { readDetail, SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
+import { eventOf, type SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
 import type { Transport } from "../client/transport.ts";
 
 /** Options of a {@linkcode SpokeState}. */
@@ -182,15 +182,14 @@ export class SpokeState<Detail = unknown> extends EventTarget
   }
 
   #receive(topic: string, received: Received): void {
-    const { at: id = "", time = "", headers } = received;
+    const { at: id = "", time = "" } = received;
     const last = this.#events.get(topic);
     // After a reconnect, the hub sends the last events again.
     if (id === last?.id) return;
     // A slow publisher's event can arrive after a later one.
     if (isOrderedByTime(id, time) && last !== undefined && !isNewer({ id, time }, last)) return;
     // The caller has declared the type of the payloads.
-    const detail = readDetail(received) as Detail;
-    const event = new SpokeEvent<Detail>("change", { detail, topic, id, time, headers });
+    const event = eventOf("change", topic, received) as SpokeEvent<Detail>;
     this.#events.set(topic, event);
     this.dispatchEvent(event);
   }
