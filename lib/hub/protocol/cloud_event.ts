@@ -12,8 +12,9 @@ import { MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
 import { jsonOnOneLine, safeJson } from "../../bus/event/json.ts";
 import { readPayload } from "../../bus/event/readable_payload.ts";
 import { wordOfTopic } from "../../bus/event/topic.ts";
-import { messageOf } from "../../internal/errors.ts";
+import { messageOf, unlessThrown } from "../../internal/errors.ts";
 import { percentDecoded } from "../../internal/network/address.ts";
+import { HttpError } from "../../internal/network/http_error.ts";
 import { parseBase64 } from "../../internal/text/base64.ts";
 import { ExactJson, isPortableJson, writeJson } from "../../internal/text/json.ts";
 import { contentTypeOf } from "../../serving/http_event.ts";
@@ -21,16 +22,7 @@ import { contentTypeOf } from "../../serving/http_event.ts";
 /** The media type of one CloudEvent as JSON. */
 export const CLOUD_EVENT_TYPE = "application/cloudevents+json";
 
-/** A text is not a CloudEvent. The message says why. */
-export class CloudEventError extends Error {
-  /** `"CloudEventError"`. */
-  override name = "CloudEventError";
-
-  /** @param reason the rule that it breaks */
-  constructor(reason: string) {
-    super(`this is not a CloudEvent: ${reason}`);
-  }
-}
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** The content of a CloudEvent, as an event has it. */
 export interface CloudEventParts {
@@ -54,20 +46,20 @@ const OTHER_CHARSET = /;\s*charset\s*=\s*"?(?!utf-?8\b|us-ascii\b)/i;
 /**
  * Parses a CloudEvent.
  *
- * @param text JSON
- * @throws {CloudEventError} If it is not a CloudEvent 1.0.
+ * @param body JSON in UTF-8
+ * @throws {HttpError} If it is not a CloudEvent 1.0.
  */
-export function parseCloudEvent(text: string): CloudEventParts {
-  const json = parsed(text);
+export function parseCloudEvent(body: Uint8Array): CloudEventParts {
+  const json = parsed(body);
   const { value: said } = json;
   if (typeof said !== "object" || said === null || Array.isArray(said)) {
-    throw new CloudEventError("it is not an object; send one event in a request");
+    throw invalid("it is not an object; send one event in a request");
   }
   const members = said as Readonly<Record<string, unknown>>;
   const { data, data_base64, datacontenttype } = members;
-  if (members.specversion !== "1.0") throw new CloudEventError('"specversion" must be "1.0"');
+  if (members.specversion !== "1.0") throw invalid('"specversion" must be "1.0"');
   const missing = REQUIRED.find((name) => typeof members[name] !== "string" || members[name] === "");
-  if (missing !== undefined) throw new CloudEventError(`${JSON.stringify(missing)} must be a text`);
+  if (missing !== undefined) throw invalid(`${JSON.stringify(missing)} must be a text`);
   const headers: Record<string, string> = {};
   let characters = 0;
   // Not `Object.entries`, since the list of a million members would take longer than to parse them.
@@ -78,7 +70,7 @@ export function parseCloudEvent(text: string): CloudEventParts {
     characters += name.length + text.length;
     // The bus would refuse such headers, but the hub would first encode them. For a megabyte, that could take a second.
     if (characters > MAX_HEADER_CHARACTERS) {
-      throw new CloudEventError(
+      throw invalid(
         `its attributes have more than ${MAX_HEADER_CHARACTERS} characters; put the rest into "data"`,
       );
     }
@@ -87,36 +79,42 @@ export function parseCloudEvent(text: string): CloudEventParts {
   const isTyped = datacontenttype !== undefined && datacontenttype !== null;
   const type = isTyped ? attributeText("datacontenttype", datacontenttype) : undefined;
   const payload = data_base64 === undefined ? textOfData(json.exact(data, "data"), type) : parseBase64(data_base64);
-  if (payload === undefined) throw new CloudEventError('"data_base64" is not base64');
+  if (payload === undefined) throw invalid('"data_base64" is not base64');
   // Data without a type is JSON in this format, but not on the bus. So the event needs a header with the type.
   const contentType = type ?? (data === undefined ? undefined : "application/json");
   return { payload, headers: contentType === undefined ? headers : { ...headers, "content-type": contentType } };
 }
 
-function parsed(text: string): ExactJson {
+function invalid(reason: string): HttpError {
+  return new HttpError(400, `this is not a CloudEvent: ${reason}`);
+}
+
+function parsed(body: Uint8Array): ExactJson {
+  const text = unlessThrown(() => strictUtf8.decode(body));
+  if (text === undefined) throw invalid("it is not UTF-8");
   try {
     return new ExactJson(text);
   } catch (error) {
-    throw new CloudEventError(`it is not JSON: ${messageOf(error)}`);
+    throw invalid(`it is not JSON: ${messageOf(error)}`);
   }
 }
 
 function attributeText(name: string, value: unknown): string {
   if (!/^[a-z0-9]+$/.test(name)) {
-    throw new CloudEventError(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
+    throw invalid(`the name ${JSON.stringify(name)} must have only letters in lower case and digits`);
   }
   const text = typeof value === "string" ? value : writeJson(value);
-  if (!text.isWellFormed()) throw new CloudEventError(`${JSON.stringify(name)} holds half of a surrogate pair`);
+  if (!text.isWellFormed()) throw invalid(`${JSON.stringify(name)} holds half of a surrogate pair`);
   if (typeof value === "string" || /^(?:true|false|-?\d+)$/.test(text)) return text;
-  throw new CloudEventError(`${JSON.stringify(name)} must be a text, a whole number, true or false`);
+  throw invalid(`${JSON.stringify(name)} must be a text, a whole number, true or false`);
 }
 
 function textOfData(data: unknown, type = "application/json"): string {
   if (data === undefined) return "";
   if (JSON_TYPE.test(type)) return writeJson(data);
-  if (typeof data !== "string") throw new CloudEventError(`"data" must be a text, since "datacontenttype" is not JSON`);
+  if (typeof data !== "string") throw invalid(`"data" must be a text, since "datacontenttype" is not JSON`);
   if (!OTHER_CHARSET.test(type)) return data;
-  throw new CloudEventError(`"data_base64" must hold the data, since "datacontenttype" is not UTF-8`);
+  throw invalid(`"data_base64" must hold the data, since "datacontenttype" is not UTF-8`);
 }
 
 /**

@@ -17,13 +17,7 @@ import { checkTopic, TopicError } from "../../bus/event/topic.ts";
 import { type Recurrence, recurrenceOf, scheduleOf } from "../../bus/recurrence.ts";
 import { HttpError } from "../../internal/network/http_error.ts";
 import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../serving/http_event.ts";
-import {
-  CLOUD_EVENT_TYPE,
-  CloudEventError,
-  type CloudEventParts,
-  decodeAttribute,
-  parseCloudEvent,
-} from "../protocol/cloud_event.ts";
+import { CLOUD_EVENT_TYPE, type CloudEventParts, decodeAttribute, parseCloudEvent } from "../protocol/cloud_event.ts";
 import { hasWebhookHeader, webhookHeadersOf } from "./webhook_headers.ts";
 
 /** An event that is to be published. */
@@ -43,8 +37,6 @@ export interface ReadPublishOptions extends BodyLimits {
 
 /** Maximum characters of a delivery id. With the topic and the client's name, it must fit in a deduplication id. */
 const MAX_DELIVERY_ID = 256;
-
-const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
  * Reads a request.
@@ -82,7 +74,7 @@ export async function readPublishRequest(
     ? webhookHeadersOf(fields, inUrl || tokenOf(request), verified !== undefined)
     : eventHeadersOf(fields);
   const { payload, headers } = isStructured
-    ? withoutAttributes(sent, parsedCloudEvent(body))
+    ? withoutAttributes(sent, parseCloudEvent(body))
     : { payload: body, headers: sent };
   const named = topic ?? topicOfType(headers["ce-type"]);
   const access = await options.accessNow();
@@ -143,15 +135,6 @@ async function recurrenceIn({ searchParams }: URL, topic: string, due?: string):
   const recurrence = recurrenceOf(topic, { cron, timeZone, due });
   if (recurrence !== undefined) await scheduleOf(topic, recurrence);
   return recurrence;
-}
-
-function parsedCloudEvent(body: Uint8Array): CloudEventParts {
-  try {
-    return parseCloudEvent(strictUtf8.decode(body));
-  } catch (error) {
-    if (error instanceof CloudEventError) throw new HttpError(400, error.message);
-    throw new HttpError(400, "this is not a CloudEvent: it is not UTF-8");
-  }
 }
 
 /**

@@ -146,7 +146,8 @@ Deno.test("the data of a CloudEvent is JSON, text or bytes, as its type says", (
 
 Deno.test("the data of a CloudEvent becomes the payload, digit for digit", () => {
   const payloadOf = (members: string) => {
-    const { payload, headers } = parseCloudEvent(`{"specversion":"1.0","id":"1","source":"/","type":"n"${members}}`);
+    const body = new TextEncoder().encode(`{"specversion":"1.0","id":"1","source":"/","type":"n"${members}}`);
+    const { payload, headers } = parseCloudEvent(body);
     return [payload, headers["content-type"]];
   };
   assert.deepEqual(payloadOf(',"data":{"n":12345678901234567890}'), ['{"n":12345678901234567890}', "application/json"]);
@@ -217,6 +218,7 @@ Deno.test("a CloudEvent with long attributes is refused before they are encoded"
   const required = { specversion: "1.0", id: "1", source: "/", type: "n" };
   const many = Object.fromEntries(Array.from({ length: 3000 }, (_, i) => [`a${i}`, null]));
   for (const attributes of [{ subject: "é".repeat(9000) }, many]) {
-    assert.throws(() => parseCloudEvent(JSON.stringify({ ...required, ...attributes })), /more than 8192 characters/);
+    const body = new TextEncoder().encode(JSON.stringify({ ...required, ...attributes }));
+    assert.throws(() => parseCloudEvent(body), /more than 8192 characters/);
   }
 });
