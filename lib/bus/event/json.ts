@@ -41,7 +41,7 @@ export function jsonOf(event: BusEvent): Uint8Array {
  */
 export function base64JsonOf(event: BusEvent): Uint8Array {
   const payload = base64Member(event.payload);
-  return jsonWith(event, event.via === undefined ? payload : `${payload},${viaMember(event.via)}`);
+  return jsonWith(event, event.via === undefined ? payload : `${payload},"via":${JSON.stringify(event.via)}`);
 }
 
 function jsonWith({ id, time, topic, headers, originalTime }: BusEvent, members: string): Uint8Array {
@@ -136,13 +136,4 @@ export function headersMember(headers: EventHeaders | undefined): string {
  */
 function originalTimeMember(time: string | undefined): string {
   return time === undefined ? "" : `,"original_time":${JSON.stringify(time)}`;
-}
-
-/**
- * Formats the buses that an event has been on as a member of a JSON object.
- *
- * @param via their identities
- */
-function viaMember(via: readonly string[]): string {
-  return `"via":${JSON.stringify(via)}`;
 }

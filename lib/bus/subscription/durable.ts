@@ -102,11 +102,10 @@ export class DurableSubscription implements Subscription {
     this.#isManual = options.ack === "manual";
     this.#onGap = options.onGap ?? warn;
     this.#onUnreadable = options.onUnreadable ?? warn;
-    const opening = this.#open(options, subscribe);
-    this.ready = opening.then(() => {});
+    this.#opened = this.#open(options, subscribe);
+    this.ready = this.#opened.then(() => {});
     // A failure reaches next(), too.
     this.ready.catch(() => this.#closed.resolve());
-    this.#opened = opening;
   }
 
   get caughtUp(): boolean | undefined {

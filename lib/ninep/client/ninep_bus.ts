@@ -194,15 +194,6 @@ export class NinepBus extends AbstractBus {
     }
   }
 
-  /** Returns `pub.json`, which is opened once for each connection. */
-  async #pub(connection: NinepConnection): Promise<RemoteFile> {
-    connection.pub ??= connection.client.open("pub.json", "readwrite").catch((error) => {
-      connection.pub = undefined;
-      throw error;
-    });
-    return await connection.pub;
-  }
-
   async #readIdentity(client: NinepClient): Promise<string> {
     const unknown = `${this.#address} does not report the identity of its bus`;
     let file: RemoteFile | undefined;
@@ -223,7 +214,11 @@ export class NinepBus extends AbstractBus {
     return this.#retried(async (connection) => {
       const refused = new AbortController();
       try {
-        const pub = await this.#pub(connection);
+        connection.pub ??= connection.client.open("pub.json", "readwrite").catch((error) => {
+          connection.pub = undefined;
+          throw error;
+        });
+        const pub = await connection.pub;
         // Send both requests at once, so that they take one round trip. A refused line has no answer to read.
         const published = pub.read({ signal: refused.signal });
         published.catch(() => {});
