@@ -42,20 +42,17 @@ export class ChannelPublisher {
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array, { headers, via }: PublishOptions = {}): Promise<Published> {
-    if (headers !== undefined || via !== undefined) {
-      throw new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)} to ${this.#server.address.shown}: a channel carries neither headers ` +
-          `nor the list of buses that an event has been on; use a stream, as in ${formOf(this.#server.address)}, ` +
-          "with --channels",
+    const { address } = this.#server;
+    const refusal = (limit: string, options = "") =>
+      new RefusedEventError(
+        `cannot publish ${JSON.stringify(topic)} to ${address.shown}: a channel carries ${limit}; ` +
+          `use a stream, as in ${formOf(address)}${options}`,
       );
+    if (headers !== undefined || via !== undefined) {
+      throw refusal("neither headers nor the list of buses that an event has been on", ", with --channels");
     }
     const message = channelText(payload);
-    if (message === undefined) {
-      throw new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)} to ${this.#server.address.shown}: a channel carries no binary or ` +
-          `deeply nested payload; use a stream, as in ${formOf(this.#server.address)}`,
-      );
-    }
+    if (message === undefined) throw refusal("no binary or deeply nested payload");
     const event = this.#events.add(payload);
     this.#send(event, channelOf(topic), message);
     return event.result.promise;
