@@ -126,7 +126,6 @@ export class NinepBus extends AbstractBus {
    * @throws {BusError} If the server would take one of the filters for something else.
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
-    const { from = "now", signal } = options;
     const odd = filters.find((filter) => /\s/.test(filter) || isOption(filter));
     if (odd !== undefined) {
       throw new BusError(
@@ -136,7 +135,6 @@ export class NinepBus extends AbstractBus {
     }
     const subscription = new NinepSubscription({
       filters,
-      from,
       options,
       reads: this.#subscriptions.size < MANY_SUBSCRIPTIONS ? READS : FEW_READS,
       address: this.#address,
@@ -144,7 +142,7 @@ export class NinepBus extends AbstractBus {
       release: () => this.#subscriptions.delete(subscription),
     });
     this.#subscriptions.add(subscription);
-    if (signal?.aborted) subscription.end();
+    if (options.signal?.aborted) subscription.end();
     else subscription.follow();
     return subscription;
   }

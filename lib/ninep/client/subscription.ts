@@ -3,12 +3,13 @@
  *
  * @module
  */
+import type { SubscribeOptions } from "../../bus/bus.ts";
 import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
 import { withinLimit } from "../../bus/event/payload.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { formatStart } from "../../bus/subscription/period.ts";
 import { RemoteSubscription } from "../../bus/subscription/remote.ts";
-import type { Arrival, ReaderOptions } from "../../bus/subscription/subscription.ts";
+import type { Arrival } from "../../bus/subscription/subscription.ts";
 import { concatenated } from "../../internal/bytes.ts";
 import type { RemoteFile } from "./client.ts";
 import { NinepError } from "../protocol/error.ts";
@@ -30,10 +31,8 @@ const utf8 = new TextEncoder();
 export interface NinepSubscriptionOptions {
   /** The filters, which have been checked. */
   readonly filters: readonly string[];
-  /** Where the subscription begins. */
-  readonly from: StartPosition;
   /** Options of all subscriptions. */
-  readonly options: ReaderOptions;
+  readonly options: SubscribeOptions;
   /** Number of reads that wait at the server. */
   readonly reads: number;
   /** The address of the server. */
@@ -110,7 +109,7 @@ export class NinepSubscription extends RemoteSubscription {
 
   /** A subscription without a position repeats its request. From now on, that would miss events. */
   get #canResume(): boolean {
-    const { from, options: { until } } = this.#options;
+    const { from = "now", until } = this.#options.options;
     if (this.#received !== undefined) return true;
     return from === "retained" ? this.#end !== undefined || until === "now" : from !== "now";
   }
@@ -128,7 +127,7 @@ export class NinepSubscription extends RemoteSubscription {
   async #begin(file: RemoteFile): Promise<void> {
     this.#begun = [];
     this.#begunBytes = 0;
-    const { filters, from, address, options: { until } } = this.#options;
+    const { filters, address, options: { from = "now", until } } = this.#options;
     const words = [...filters, "payload=base64"];
     words.push(...formatStartWords(this.#received === undefined ? from : { after: this.#received }));
     if (until !== undefined) words.push(`until=${until === "now" ? until : until.before}`);
@@ -191,7 +190,7 @@ export class NinepSubscription extends RemoteSubscription {
     this.#begun = [];
     this.#begunBytes = 0;
     const { event, position } = eventIn(line, address);
-    if (position === undefined && this.#options.from === "retained" && this.#canResume) {
+    if (position === undefined && this.#options.options.from === "retained" && this.#canResume) {
       const key = `${event.id} ${event.time}`;
       if (this.#retained.has(key)) return;
       this.#retained.add(key);
