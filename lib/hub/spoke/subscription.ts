@@ -99,7 +99,8 @@ export class QueuedEvents implements SpokeSubscription {
       from: options.from,
       event: (topic, received, text) => {
         // The hub answers after the stored events, and the caller may want to read them meanwhile.
-        ready.resolve();
+        // An event without a `ref` proves nothing, since it may have come for another filter.
+        if (received.ref !== undefined) ready.resolve();
         this.#receive(topic, received, text.length);
       },
       gap: (reason) => this.#gap(reason),

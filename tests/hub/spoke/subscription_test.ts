@@ -17,6 +17,7 @@ import { make, nameAt } from "../../backends/directory/bus_files.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { RestartedHub } from "../running_hub.ts";
+import { ScriptedHub } from "../scripted_hub.ts";
 import { ServedDirectory } from "../served_directory.ts";
 import { announced } from "./announced.ts";
 
@@ -286,4 +287,20 @@ Deno.test("a missing token rejects ready where the WebSocket hides the status", 
   };
   await using spoke = new Spoke({ ...transportTo({ url: socketOf(hub), token: undefined }), connect });
   await assert.rejects(within(spoke.ready, "the error"), /the hub requires a token, and none was given/);
+});
+
+Deno.test("a subscription is not ready when it only shares an event with a live filter", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const live = spoke.subscribe("n");
+  const peer = await hub.next();
+  await peer.accept("p0");
+  await live.ready;
+  const all = spoke.subscribe(">");
+  const request = await peer.expect("__subscribe");
+  peer.events(1);
+  await next(live);
+  assert.equal(await Promise.race([all.ready, "pending"]), "pending");
+  peer.subscribed(request, "p1");
+  await within(all.ready, "the answer");
 });
