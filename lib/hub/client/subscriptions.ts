@@ -47,8 +47,8 @@ interface Track {
   position?: Position;
   /** The end of the stored events when it began, if the hub has reported it. */
   end?: Position;
-  /** Whether it has received an event. That can happen before the hub answers, and none may be missed from then on. */
-  hasEvent?: boolean;
+  /** Whether it has had an event or a `__position`, even before the answer. No event may be missed from then on. */
+  hasBegun?: boolean;
   /** The retained events that it has received. They have no positions, so they come again after a reconnect. */
   retained?: Set<string>;
   /** Why it could not resume, or why the hub has refused it. */
@@ -187,6 +187,13 @@ export class ClientSubscriptions {
     return from === "retained" && (end !== undefined || this.#options.until === "now");
   }
 
+  /** Whether the replay of a track has begun, and would miss events if it were requested again. */
+  #isLost(track: Track): boolean {
+    if (track.state !== "answered" && !track.hasBegun) return false;
+    if (track.from === "retained") return !this.#resumesRetained(track);
+    return track.from === "now" && track.position === undefined && typeof this.#options.until === "object";
+  }
+
   // The connection.
 
   /** Prepares the tracks to resume, once the connection has closed. */
@@ -194,13 +201,14 @@ export class ClientSubscriptions {
     const { position } = this.#live;
     const reason = position === undefined ? NO_POSITIONS : undefined;
     const following = [...this.#tracks].filter(([, track]) => {
-      return track === this.#live || (track.hasEvent && this.#isFromNow(track));
+      return track === this.#live || (track.hasBegun && this.#isFromNow(track));
     });
     this.#move(following.map(([member]) => member), { state: "unsent", from: "now", position, reason });
     this.#live.position = this.#added = undefined;
     for (const { track } of this.#requests.values()) {
-      const hasBegun = track.state === "answered" || track.hasEvent;
-      const isLost = hasBegun && track.from === "retained" && !this.#resumesRetained(track);
+      const isLost = this.#isLost(track);
+      // This period is empty. After a position, it would have the events of the outage.
+      if (track.from === "now" && this.#options.until === "now") track.position = undefined;
       track.state = "unsent";
       if (isLost) this.#move(this.#listMembers(track), { state: "unsent", from: "now", reason: NO_POSITIONS });
     }
@@ -352,6 +360,7 @@ export class ClientSubscriptions {
   moved({ ref, position, end }: Partial<Pick<Answer, "ref" | "position" | "end">>): void {
     const track = ref === undefined ? this.#live : this.#requests.get(ref)?.track;
     if (track === undefined) return;
+    track.hasBegun = true;
     track.position = position ?? track.position;
     track.end = end ?? track.end;
   }
@@ -367,7 +376,7 @@ export class ClientSubscriptions {
     for (const subscriber of this.#subscribers.match(topic)) {
       const own = this.#tracks.get(subscriber);
       if (own === undefined || !this.#isFor(subscriber, received.ref)) continue;
-      own.hasEvent = true;
+      own.hasBegun = true;
       subscriber.event(topic, received, text);
     }
     if (this.#handlers.event !== undefined && this.#isNew(received)) this.#handlers.event(topic, received, text);

@@ -6,7 +6,7 @@ import { MemoryBus, type PublishOptions, type SubscribeOptions } from "../../../
 import { REJECT, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { startHub } from "../running_hub.ts";
+import { RestartedHub, startHub } from "../running_hub.ts";
 import { ScriptedHub, timeOf } from "../scripted_hub.ts";
 
 /** Reads a subscription to its end. */
@@ -114,4 +114,39 @@ Deno.test("a HubBus sends and receives headers, and sends the time of a copy", a
   assert.equal(value.text(), "1.0");
   assert.equal(memory.options[0]?.time, timeOf(1));
   await assert.rejects(bus.publish("n", "", { headers: { "a b": "" } }), /"a b" is not the name of a header/);
+});
+
+Deno.test("a subscription with an end fails when it reconnects to a hub that keeps no events", async () => {
+  await using hub = await RestartedHub.start("mem:");
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", { ...REJECT, until: { before: "2200-01-01T00:00:00.000000000Z" } });
+  await subscription.ready;
+  await hub.kill();
+  await hub.restart();
+  await assert.rejects(within(subscription.next(), "the error"), /events may have been missed/);
+});
+
+Deno.test("a subscription from now until now asks for no events when it reconnects", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", { ...REJECT, until: "now" });
+  const peer = await hub.next();
+  const { payload, ref } = await peer.expect("__subscribe");
+  peer.send({ type: "__position", payload: { ref, position: "p0" } });
+  await subscription.ready;
+  peer.close();
+  assert.deepEqual((await (await hub.next()).expect("__subscribe")).payload, payload);
+});
+
+Deno.test("a subscription fails when it is cut off among the retained events of a hub without positions", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", { ...REJECT, from: "retained" });
+  const peer = await hub.next();
+  const { ref } = await peer.expect("__subscribe");
+  peer.send({ type: "__position", payload: { ref } }, { type: "n", payload: 1, at: "1", time: timeOf(1), ref });
+  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
+  peer.close();
+  assert.deepEqual(await (await hub.next()).accept(), { topic: ["n"], replay: 0, via: true });
+  await assert.rejects(within(subscription.next(), "the error"), /events may have been missed/);
 });
