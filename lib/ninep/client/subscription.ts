@@ -82,7 +82,7 @@ export class NinepSubscription extends RemoteSubscription {
 
   /** Opens the file, asks for the events, and reads them. Returns whether to resume on another connection. */
   async #followOnce(): Promise<boolean> {
-    const { connections, reads } = this.#options;
+    const { connections } = this.#options;
     let connection: NinepConnection | undefined;
     let stream: Stream | undefined;
     try {
@@ -93,10 +93,7 @@ export class NinepSubscription extends RemoteSubscription {
       await this.#begin(file);
       stream.hasBegun = true;
       connections.worked();
-      const reading = Array.from({ length: reads }, () => this.#readAll(opened));
-      // Closing the file rejects the reads that wait, which is not a new failure.
-      for (const read of reading) read.catch(() => {});
-      await Promise.race([Promise.all(reading), this.#ended.promise]);
+      await this.#readEvents(opened);
     } catch (error) {
       const isLost = connections.isLost(error, connection);
       if (isLost && (!this.#hasBegun || this.#canResume)) return true;
@@ -142,6 +139,17 @@ export class NinepSubscription extends RemoteSubscription {
     }
     this.#hasBegun = true;
     this.begun();
+  }
+
+  /** Keeps several reads in flight, until the last event or the end of the subscription. */
+  async #readEvents(stream: Stream): Promise<void> {
+    const { reads, options: { from = "now", until } } = this.#options;
+    // This period is empty. If it were resumed after its position, it would have the events of the outage.
+    if (from === "now" && until === "now") return this.putEnd();
+    const reading = Array.from({ length: reads }, () => this.#readAll(stream));
+    // Closing the file rejects the reads that wait, which is not a new failure.
+    for (const read of reading) read.catch(() => {});
+    await Promise.race([Promise.all(reading), this.#ended.promise]);
   }
 
   async #readAll(stream: Stream): Promise<void> {

@@ -1,4 +1,5 @@
-import { NinepBus } from "../../../lib/ninep/mod.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
 import {
   BusError,
   FilterError,
@@ -11,6 +12,7 @@ import {
 } from "../../../mod.ts";
 import { REJECT, take, textsOf } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { event, ScriptedBus } from "../scripted.ts";
 import { serve } from "../transcript.ts";
 import assert from "node:assert/strict";
@@ -211,6 +213,30 @@ Deno.test("a subscription asks a 9P server for a period, and ends with it", asyn
   assert.deepEqual(await read({ from: { since: time }, until: "now" }), ["last"]);
   assert.deepEqual(await read({ until: "now" }), []);
   assert.deepEqual(await read({ from: { since: time }, until: { before: "2001-01-01" } }), []);
+});
+
+Deno.test("a subscription from now until now returns no events of an outage", async () => {
+  /** Withholds the end of a period, so that the connection closes before it. */
+  class EndlessBus extends DirectoryBus {
+    override subscribe(filter: string | readonly string[], options?: SubscribeOptions) {
+      return super.subscribe(filter, { ...options, until: undefined });
+    }
+  }
+  using directory = temporaryDirectory();
+  await using stored = new EndlessBus(`${directory.path}/bus`);
+  await stored.publish("n", "before");
+  const listen = `unix:${directory.path}/socket`;
+  await using first = await serveNinep(stored, { listen });
+  await using bus = new NinepBus(listen);
+  await using events = bus.subscribe("n", { ...REJECT, until: "now" });
+  await events.ready;
+  const { position } = events;
+  await first.close();
+  await using reopened = new DirectoryBus(`${directory.path}/bus`);
+  await reopened.publish("n", "outage");
+  await using _second = await serveNinep(reopened, { listen });
+  assert.equal((await within(events.next(), "the end")).value?.text(), undefined);
+  assert.equal(events.position, position);
 });
 
 Deno.test("a 9P server sends and receives headers", async () => {
