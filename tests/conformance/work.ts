@@ -224,6 +224,18 @@ export function testWork(backend: Backend): void {
     assert.deepEqual(await bus.groups.jobs("g"), []);
   });
 
+  for (const types of [["done", "done", "done"], ["done", "retry", "release"], ["release", "done"]] as const) {
+    test(backend, `a lease accepts one of the concurrent answers ${types.join(", ")}`, async (bus) => {
+      const lease = await leaseJob(bus, HOUR_MS);
+      const standings = await Promise.all(types.map((type) => bus.groups.settle("g", lease, { type })));
+      const accepted = types.filter((_, index) => standings[index] === "ok");
+      assert.equal(accepted.length, 1);
+      const [{ done }] = await bus.groups.list();
+      const open = await bus.groups.jobs("g");
+      assert.deepEqual([done, open.length], accepted[0] === "done" ? [1, 0] : [0, 1]);
+    });
+  }
+
   test(backend, "a bus closes while several workers have jobs", async (bus) => {
     const workers = Array.from({ length: 5 }, () => bus.work("g", "n"));
     await Promise.all(workers.map(({ ready }) => ready));

@@ -58,6 +58,8 @@ export interface RecordedLease {
   readonly options: Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker">;
   /** Why the attempt before this one has failed. */
   readonly lastReason?: string;
+  /** Whether its holder has answered `done`. JetStream may not have the acknowledgement yet. */
+  readonly isDone?: boolean;
 }
 
 /** A job at the start of an attempt. */
@@ -140,10 +142,12 @@ export class JobRecords {
     await records?.publisher.publish(subject, new TextEncoder().encode(formatFiniteJson(record)));
   }
 
-  /** Removes the record of a job, or all records of a group. */
-  async remove(group: string, job: number | ">"): Promise<void> {
+  /** Removes the record of a job, or all records of a group. Returns whether there were any. */
+  async remove(group: string, job: number | ">"): Promise<boolean> {
     const records = await this.#side.open(false);
-    await records?.stream.manager.streams.purge(records.stream.name, { filter: this.#subject(group, job) });
+    const filter = this.#subject(group, job);
+    const result = await records?.stream.manager.streams.purge(records.stream.name, { filter });
+    return result !== undefined && result.purged > 0;
   }
 
   /** Returns the records of a group. */

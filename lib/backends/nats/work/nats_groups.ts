@@ -101,14 +101,16 @@ export class NatsGroups implements WorkGroups {
     if (sequence === undefined) return "lost";
     let isHeld = false;
     const { before, after } = await records.update(name, sequence, (record) => {
-      isHeld = findLease(record)?.secret === lease.secret && record.topic === lease.topic;
+      isHeld = acceptsAction(record, lease, action);
       return isHeld ? applyLeaseAction(record, action) : undefined;
     });
     if (!isHeld || before === undefined || after === undefined) return "lost";
     if (action.type === "done") {
       // The record goes last, so that the holder can repeat an acknowledgement that has failed.
       await answer(group, sequence, "+ACK");
-      await Promise.all([records.remove(name, sequence), records.addUnhandled(name, -1)]);
+      // Of several acknowledgements, only the one that removes the record counts.
+      if (!await records.remove(name, sequence)) return "lost";
+      await records.addUnhandled(name, -1);
     } else if (after.lease === undefined || after.due < before.due) {
       // For a longer lease, a worker delays the job again. A message from here could overtake the holder's answer.
       await answer(group, sequence, notNow(after.due - Date.now()));
@@ -191,9 +193,17 @@ function noHistory(action: string): BusError {
   return new BusError(`cannot ${action}: NATS keeps no finished jobs; for a history of jobs, use a directory`);
 }
 
+/** Whether a job is under a lease that allows an action. After `done`, the holder can only repeat that answer. */
+function acceptsAction(record: JobRecord, { secret, topic }: JobLease, action: LeaseAction): boolean {
+  const lease = findLease(record);
+  if (lease?.secret !== secret || record.topic !== topic) return false;
+  return !lease.isDone || action.type === "done";
+}
+
 /** Returns the record after an action under a lease; `undefined` if the action leaves it as it is. */
 function applyLeaseAction(record: JobRecord, action: LeaseAction): JobRecord | undefined {
-  if (record.lease === undefined || action.type === "done" || action.type === "log") return undefined;
+  if (record.lease === undefined || record.lease.isDone || action.type === "log") return undefined;
+  if (action.type === "done") return { ...record, lease: { ...record.lease, isDone: true } };
   const { secret, since, options, lastReason, leaseMs } = record.lease;
   const job = { ...record, failures: record.failures - 1, reason: lastReason };
   if (action.type !== "extend") return applyAnswer(job, action, options);
@@ -208,7 +218,7 @@ async function readTriedJobs({ consumer, records }: Group): Promise<TriedJobs> {
   const jobs = new Map(running.map((job) => [job.id, job]));
   const idle: JobRecord[] = [];
   let leased = 0;
-  const removals: Promise<void>[] = [];
+  const removals: Promise<unknown>[] = [];
   for (const record of recorded.sort(compareJobs)) {
     const { sequence } = parseEventId(record.id);
     // Without its event, no worker can handle a job.
