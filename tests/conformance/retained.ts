@@ -95,7 +95,7 @@ export function testRetained(backend: Backend): void {
 }
 
 /** Tests the retained events of a backend that stores events, and removes old ones. */
-export function testRetainedAfterRemoval(backend: StoringBackend): void {
+export function testRetainedAfterRemoval(backend: StoringBackend, { hasDelayedEvents = true } = {}): void {
   Deno.test(`${backend.name}: the last event of several publishers at the same time is the retained one`, async () => {
     await using stack = new AsyncDisposableStack();
     const store = (await backend.start(stack))();
@@ -141,8 +141,7 @@ export function testRetainedAfterRemoval(backend: StoringBackend): void {
       await using bus = store.open();
       await using live = bus.subscribe("delayed");
       await live.ready;
-      // Redis has no delayed events.
-      const due = bus.later && new Date(Date.now() + 50).toISOString();
+      const due = hasDelayedEvents ? new Date(Date.now() + 50).toISOString() : undefined;
       await bus.publish("delayed", "due", { ...RETAIN, due });
       ids.push((await take(live, 1))[0].id);
       for (const [topic, payload] of [["lamp", "old"], ["lamp", "keep"], ["cleared", "on"], ["cleared", ""]]) {

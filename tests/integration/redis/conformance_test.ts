@@ -24,4 +24,4 @@ testPeriods(redis);
 testPeriods(hubOn(redis));
 testGaps(redis);
 testRetained(redis);
-testRetainedAfterRemoval(redis);
+testRetainedAfterRemoval(redis, { hasDelayedEvents: false });
