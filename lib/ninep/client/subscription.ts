@@ -43,13 +43,26 @@ export interface NinepSubscriptionOptions {
   readonly release: () => void;
 }
 
-/** `event.json`, opened on one connection. */
-interface Stream {
-  readonly file: RemoteFile;
-  /** Whether the server has accepted the request. */
-  hasBegun: boolean;
-  /** Whether the rest of the file is ignored. After one read has failed, others may still return later events. */
-  isOver: boolean;
+/** Joins the parts of a line that is longer than a read. */
+class LineBuffer {
+  #parts: Uint8Array[] = [];
+  /** Bytes of the incomplete line. */
+  bytes = 0;
+
+  /** Adds a part. Returns the line if that completes it. */
+  add(part: Uint8Array): Uint8Array | undefined {
+    this.#parts.push(part);
+    this.bytes += part.length;
+    if (part.at(-1) !== NEWLINE) return undefined;
+    const line = concatenated(this.#parts);
+    this.clear();
+    return line;
+  }
+
+  clear(): void {
+    this.#parts = [];
+    this.bytes = 0;
+  }
 }
 
 /** The events that a server sends for one request. */
@@ -62,12 +75,11 @@ export class NinepSubscription extends RemoteSubscription {
   /** The retained events that the server has sent. They have no positions, so they come again after a reconnect. */
   readonly #retained = new Set<string>();
   #hasRoom = Promise.withResolvers<void>();
-  readonly #ended = Promise.withResolvers<void>();
-  #hasBegun = false;
-  #isOver = false;
-  /** The parts of a line that is longer than a read. */
-  #begun: Uint8Array[] = [];
-  #begunBytes = 0;
+  readonly #released = Promise.withResolvers<void>();
+  /** It is `"started"` once a server has accepted the request. No event may be missed from then on. */
+  #state: "starting" | "started" | "released" = "starting";
+  /** The file whose reads count. After one read has failed, others may still return later events, which are ignored. */
+  #file: RemoteFile | undefined;
 
   /** @param options the request and the connections */
   constructor(options: NinepSubscriptionOptions) {
@@ -77,30 +89,31 @@ export class NinepSubscription extends RemoteSubscription {
 
   /** Reads events, on one connection after another, until the subscription ends. */
   async follow(): Promise<void> {
-    while (!this.#isOver && await this.#followOnce());
+    while (this.#state !== "released" && await this.#followOnce());
   }
 
   /** Opens the file, asks for the events, and reads them. Returns whether to resume on another connection. */
   async #followOnce(): Promise<boolean> {
-    const { connections } = this.#options;
+    const { connections, address } = this.#options;
     let connection: NinepConnection | undefined;
-    let stream: Stream | undefined;
+    let file: RemoteFile | undefined;
+    let isAccepted = false;
     try {
       connection = await connections.get();
-      if (this.#isOver) return false;
-      const file = await connection.client.open("event.json", "readwrite");
-      const opened = stream = { file, hasBegun: false, isOver: false };
-      await this.#begin(file);
-      stream.hasBegun = true;
+      if (this.#state === "released") return false;
+      file = await connection.client.open("event.json", "readwrite");
+      await this.#request(file);
+      isAccepted = true;
       connections.worked();
-      await this.#readEvents(opened);
+      await this.#readEvents(file);
     } catch (error) {
       const isLost = connections.isLost(error, connection);
-      if (isLost && (!this.#hasBegun || this.#canResume)) return true;
+      if (isLost && (this.#state === "starting" || this.#canResume)) return true;
+      const isResuming = this.#state === "started" && (isLost || !isAccepted);
       // Report it before closing the file, which may take the server a while.
-      this.fail(this.#failure(error, isLost || stream?.hasBegun !== true));
+      this.fail(isResuming ? this.#toResumeError(error) : toBusError(error, address));
     }
-    await stream?.file[Symbol.asyncDispose]();
+    await file?.[Symbol.asyncDispose]();
     return false;
   }
 
@@ -111,94 +124,83 @@ export class NinepSubscription extends RemoteSubscription {
     return from === "retained" ? this.#end !== undefined || until === "now" : from !== "now";
   }
 
-  /** Returns the error to report for a failure that ends the subscription. */
-  #failure(error: unknown, isBetweenConnections: boolean): unknown {
+  #toResumeError(error: unknown): unknown {
     const { address } = this.#options;
     const failure = toBusError(error, address);
-    if (!this.#hasBegun || !isBetweenConnections || !(failure instanceof BusError)) return failure;
+    if (!(failure instanceof BusError)) return failure;
     const reason = this.#canResume ? failure.message : `${failure.message}, and its bus keeps no events`;
     return new BusError(`cannot resume at ${address}: ${reason}; events may have been missed`, { cause: error });
   }
 
   /** Requests the first events, or those after the received ones. */
-  async #begin(file: RemoteFile): Promise<void> {
-    this.#begun = [];
-    this.#begunBytes = 0;
+  async #request(file: RemoteFile): Promise<void> {
     const { filters, address, options: { from = "now", until } } = this.#options;
     const words = [...filters, "payload=base64"];
     words.push(...formatStartWords(this.#received === undefined ? from : { after: this.#received }));
     if (until !== undefined) words.push(`until=${until === "now" ? until : until.before}`);
     if (this.#end !== undefined) words.push(`end=${this.#end}`);
-    await ask(file, [...words, "tell=position"].join(" "));
+    await writeRequest(file, [...words, "tell=position"].join(" "));
     // The server sends the position once no later event can be missed.
-    const { position, end } = parseBounds(await lineOf(file), address);
+    const { position, end } = parseBounds(await readLine(file), address);
     this.#end = end;
     if (position !== undefined) {
       this.#received = position;
       this.putPosition(position);
     }
-    this.#hasBegun = true;
+    if (this.#state === "starting") this.#state = "started";
     this.begun();
   }
 
   /** Keeps several reads in flight, until the last event or the end of the subscription. */
-  async #readEvents(stream: Stream): Promise<void> {
+  async #readEvents(file: RemoteFile): Promise<void> {
+    if (this.#state === "released") return;
     const { reads, options: { from = "now", until } } = this.#options;
     // This period is empty. If it were resumed after its position, it would have the events of the outage.
     if (from === "now" && until === "now") return this.putEnd();
-    const reading = Array.from({ length: reads }, () => this.#readAll(stream));
-    // Closing the file rejects the reads that wait, which is not a new failure.
-    for (const read of reading) read.catch(() => {});
-    await Promise.race([Promise.all(reading), this.#ended.promise]);
+    this.#file = file;
+    const buffer = new LineBuffer();
+    const reading = Array.from({ length: reads }, () => this.#readLoop(file, buffer));
+    await Promise.race([Promise.all(reading), this.#released.promise]);
   }
 
-  async #readAll(stream: Stream): Promise<void> {
-    while (!this.#isOver && !stream.isOver) {
+  async #readLoop(file: RemoteFile, buffer: LineBuffer): Promise<void> {
+    const { address } = this.#options;
+    while (file === this.#file) {
       if (this.aheadBytes > MAX_AHEAD_BYTES) {
         await this.#hasRoom.promise;
         continue;
       }
       try {
-        const data = await stream.file.read();
-        if (!this.#isOver && !stream.isOver) this.#receive(stream, data);
+        const data = await file.read();
+        if (file === this.#file) this.#receive(data, buffer);
       } catch (error) {
-        const { address } = this.#options;
-        const reported = error instanceof NinepError ? parseGap(error.message, address) : undefined;
         const failure = toBusError(error, address);
-        if (failure instanceof UnreadableEventError || failure instanceof GapError) {
-          // The server may have dropped the rest of a long event.
-          this.#begun = [];
-          this.#begunBytes = 0;
-          if (!stream.isOver) this.#put(failure, reported?.position);
-          continue;
+        if (!(failure instanceof UnreadableEventError || failure instanceof GapError)) {
+          if (file === this.#file) this.#file = undefined;
+          throw error;
         }
-        // Set it at once: other reads may still return later events, and those before them would be missing.
-        stream.isOver = true;
-        throw error;
+        // The server may have dropped the rest of a long event.
+        buffer.clear();
+        const gap = error instanceof NinepError ? parseGap(error.message, address) : undefined;
+        if (file === this.#file) this.#put(failure, gap?.position);
       }
     }
   }
 
-  #receive(stream: Stream, data: Uint8Array): void {
-    const { address } = this.#options;
+  #receive(data: Uint8Array, buffer: LineBuffer): void {
+    const { address, options: { from, until } } = this.#options;
     if (data.length === 0) {
-      if (this.#options.options.until === undefined || this.#begun.length > 0) {
-        throw new BusError(`${address} has no more events`);
-      }
-      stream.isOver = true;
+      if (until === undefined || buffer.bytes > 0) throw new BusError(`${address} has no more events`);
+      this.#file = undefined;
       return this.putEnd();
     }
-    this.#begun.push(data);
-    this.#begunBytes += data.length;
-    if (this.#begunBytes > MAX_LINE_BYTES) {
+    if (buffer.bytes + data.length > MAX_LINE_BYTES) {
       throw new BusError(`${address} sent a line that does not end: it is not a bus of Ollie`);
     }
-    if (data.at(-1) !== NEWLINE) return;
-    const line = concatenated(this.#begun);
-    this.#begun = [];
-    this.#begunBytes = 0;
+    const line = buffer.add(data);
+    if (line === undefined) return;
     const { event, position } = eventIn(line, address);
-    if (position === undefined && this.#options.options.from === "retained" && this.#canResume) {
+    if (position === undefined && from === "retained" && this.#canResume) {
       const key = `${event.id} ${event.time}`;
       if (this.#retained.has(key)) return;
       this.#retained.add(key);
@@ -218,8 +220,9 @@ export class NinepSubscription extends RemoteSubscription {
   }
 
   protected override release(): void {
-    this.#isOver = true;
-    this.#ended.resolve();
+    this.#state = "released";
+    this.#file = undefined;
+    this.#released.resolve();
     this.#hasRoom.resolve();
     super.release();
     this.#options.release();
@@ -237,7 +240,7 @@ function formatStartWords(from: StartPosition): string[] {
  *
  * @throws {BusError} If the server would take it in parts.
  */
-async function ask(file: RemoteFile, request: string): Promise<void> {
+async function writeRequest(file: RemoteFile, request: string): Promise<void> {
   const bytes = utf8.encode(request);
   if (bytes.length > file.iounit) {
     throw new BusError(`the filters are ${bytes.length} bytes long: this server takes ${file.iounit}`);
@@ -246,7 +249,7 @@ async function ask(file: RemoteFile, request: string): Promise<void> {
 }
 
 /** Reads the next line, which is short. */
-async function lineOf(file: RemoteFile): Promise<Uint8Array> {
+async function readLine(file: RemoteFile): Promise<Uint8Array> {
   const pieces = [];
   do pieces.push(await file.read()); while (pieces.length < MAX_PIECES && pieces.at(-1)?.at(-1) !== NEWLINE);
   return concatenated(pieces);
