@@ -174,49 +174,55 @@ export class EventStream implements OpenFile {
 
   /** Returns the next record; `undefined` if the client has replaced the request meanwhile. */
   #next(): Promise<Uint8Array | undefined> {
-    if (this.#owesPosition) return this.#position();
-    let subscription: ResumableSubscription;
+    if (this.#owesPosition) return this.#readPosition();
     try {
-      subscription = this.#subscribe();
+      return this.#readRecord(this.#subscribe());
     } catch (error) {
       return Promise.reject(error);
     }
-    const isWanted = () => subscription === this.#subscription;
-    const record = (event: BusEvent | undefined) => isWanted() ? this.#recordOf(event) : undefined;
-    const fail = (error: unknown, resumeAt: Position | undefined) => {
-      if (!isWanted()) return undefined;
-      // A gap and an unreadable event are skipped. After any other error, the next read subscribes again.
-      if (error instanceof GapError) throw gapToNinepError(error, this.#toldPosition);
-      if (!(error instanceof UnreadableEventError)) {
-        this.#resumeAt = resumeAt ?? this.#resumeAt;
-        this.#unsubscribe();
-      }
-      throw error;
-    };
-    // If a long event cannot be read again, the next subscription must resume before it.
+  }
+
+  /** This is not an async function, since that would keep a long event in memory while it waits for its turn. */
+  #readRecord(subscription: ResumableSubscription): Promise<Uint8Array | undefined> {
     const before = subscription.position;
-    return subscription.next().then(({ value }) => {
-      const isLong = value !== undefined && value.payload.length > LONG_BYTES;
-      if (!isLong || !isTurnOver()) return record(value);
-      return inLongTurn(value, this.#bus, isWanted).then(record, (error) => fail(error, before));
-    }, (error) => fail(error, subscription.position));
+    return subscription.next().then(({ value: event }) => {
+      const mustYield = event !== undefined && event.payload.length > LONG_BYTES && isTurnOver();
+      return mustYield ? this.#toRecordLater(subscription, event, before) : this.#toRecord(subscription, event);
+    }, (error) => this.#failRead(subscription, error, subscription.position));
+  }
+
+  /** Formats a long event in a later turn. If it cannot be read again, the next subscription resumes `before` it. */
+  #toRecordLater(subscription: ResumableSubscription, event: BusEvent, before: Position | undefined) {
+    return inLongTurn(event, this.#bus, () => subscription === this.#subscription)
+      .then((loaded) => this.#toRecord(subscription, loaded), (error) => this.#failRead(subscription, error, before));
+  }
+
+  /** Throws the error for the client's read, unless the subscription has been replaced. */
+  #failRead(subscription: ResumableSubscription, error: unknown, resumeAt: Position | undefined): undefined {
+    if (subscription !== this.#subscription) return undefined;
+    // A gap and an unreadable event are skipped. After any other error, the next read subscribes again.
+    if (error instanceof GapError) throw gapToNinepError(error, this.#reportedPosition);
+    if (error instanceof UnreadableEventError) throw error;
+    this.#resumeAt = resumeAt ?? this.#resumeAt;
+    this.#unsubscribe();
+    throw error;
   }
 
   /** The position of the subscription, if the client has asked for it. */
-  get #toldPosition(): Position | undefined {
+  get #reportedPosition(): Position | undefined {
     return this.#request.tellsPosition ? this.#subscription?.position : undefined;
   }
 
   /**
    * Subscribes, and returns the record of its position; `undefined` if the client has replaced the request meanwhile.
    */
-  async #position(): Promise<Uint8Array | undefined> {
+  async #readPosition(): Promise<Uint8Array | undefined> {
     const request = this.#request;
     try {
       await this.#begin();
       if (request !== this.#request) return undefined;
       this.#owesPosition = false;
-      const bounds = { position: this.#toldPosition, end: this.#subscription?.end };
+      const bounds = { position: this.#reportedPosition, end: this.#subscription?.end };
       return new TextEncoder().encode(`${JSON.stringify(bounds)}\n`);
     } catch (error) {
       if (request !== this.#request) return undefined;
@@ -224,17 +230,18 @@ export class EventStream implements OpenFile {
     }
   }
 
-  /** Returns the record of an event; an empty one after the last event. */
-  #recordOf(event: BusEvent | undefined): Uint8Array {
+  /** Returns the record of an event; an empty one after the last event, and none for a replaced subscription. */
+  #toRecord(subscription: ResumableSubscription, event: BusEvent | undefined): Uint8Array | undefined {
+    if (subscription !== this.#subscription) return undefined;
     if (event === undefined) {
-      this.#resumeAt = this.#subscription?.position;
+      this.#resumeAt = subscription.position;
       this.#unsubscribe();
       this.#isOver = this.#request.until !== undefined;
       if (this.#isOver) return new Uint8Array(0);
       throw new NinepError("the bus has closed", Errno.EPIPE);
     }
     this.#counters.delivered++;
-    return this.#format.record(event, this.#request, this.#toldPosition);
+    return this.#format.record(event, this.#request, this.#reportedPosition);
   }
 }
 
