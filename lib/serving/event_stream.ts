@@ -88,13 +88,12 @@ export class EventStream {
   /** When the stream was opened. */
   readonly #since = timeAt(Date.now());
   #heartbeat: Timer | undefined;
+  /** The controller of the body, until that is closed. */
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
+  /** Whether the subscription is cancelled. The body may stay open for a last chunk. */
   #ended = false;
-  #isClosed = false;
-  /** Whether the client has room for more texts. */
-  #isPulling = false;
-  /** Whether there are texts that have yet to be sent. */
-  #isGathering = false;
+  /** The texts of the next chunk, while the client has room for one. */
+  #batch: Uint8Array[] | undefined;
   /** Number of heartbeats in a row that the client had no room for. */
   #stalled = 0;
 
@@ -110,9 +109,9 @@ export class EventStream {
     this.#texts = new EventTexts(options);
     this.body = new ReadableStream({
       start: (controller) => this.ready = this.#start(controller),
-      pull: (controller) => this.#pull(controller),
+      pull: () => this.#pull(),
       cancel: () => {
-        this.#isClosed = true;
+        this.#controller = undefined;
         this.end();
       },
     });
@@ -133,75 +132,84 @@ export class EventStream {
     this.#ended = true;
     clearInterval(this.#heartbeat);
     this.#texts.end();
-    const isSending = this.#isGathering || (this.#isPulling && this.#texts.hasEvent);
+    const isSending = this.#batch !== undefined && (this.#batch.length > 0 || this.#texts.hasEvent);
     if (reason !== undefined || !isSending) this.#close(reason);
     this.#options.onEnd();
   }
 
   #close(reason?: string): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
     if (reason !== undefined) this.#controller?.enqueue(this.#options.format.error(reason));
     this.#controller?.close();
+    this.#controller = undefined;
   }
 
   async #start(controller: ReadableStreamDefaultController<Uint8Array>): Promise<Position | undefined> {
     this.#controller = controller;
-    const { format, warning, waitMs } = this.#options;
-    this.#heartbeat = setInterval(() => {
-      if ((controller.desiredSize ?? 0) > 0) {
-        this.#stalled = 0;
-        // A client that waits for a first event gets it soon, or the end.
-        if (waitMs !== undefined) return;
-        controller.enqueue(format.heartbeat(this.#isGathering ? undefined : this.#texts.moveOn()));
-      } else if (++this.#stalled === MAX_STALLED) {
-        this.#options.counters.slowConsumers++;
-        this.#isClosed = true;
-        const reason = "the client did not read for too long";
-        this.#options.onStall?.(reason);
-        controller.error(new Error(reason));
-        this.end();
-      }
-    }, HEARTBEAT_MS);
+    const { format, warning } = this.#options;
+    this.#heartbeat = setInterval(() => this.#sendHeartbeat(controller), HEARTBEAT_MS);
     const position = await this.#texts.ready();
     const first = [format.begin(position), ...warning === undefined ? [] : [format.error(warning)]];
-    if (!this.#isClosed) controller.enqueue(concatenated(first));
+    this.#controller?.enqueue(concatenated(first));
     return position;
   }
 
-  /** Sends the next text, and those that follow without a wait. */
-  async #pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
-    this.#isPulling = true;
+  /** Sends a heartbeat if the client has room. Drops a client that has had none for too long. */
+  #sendHeartbeat(controller: ReadableStreamDefaultController<Uint8Array>): void {
+    const { format, waitMs, counters, onStall } = this.#options;
+    if ((controller.desiredSize ?? 0) > 0) {
+      this.#stalled = 0;
+      // A client that waits for a first event gets it soon, or the end.
+      if (waitMs !== undefined) return;
+      // The position must not overtake unsent texts.
+      controller.enqueue(format.heartbeat(this.#batch?.length ? undefined : this.#texts.moveOn()));
+    } else if (++this.#stalled === MAX_STALLED) {
+      counters.slowConsumers++;
+      this.#controller = undefined;
+      const reason = "the client did not read for too long";
+      onStall?.(reason);
+      controller.error(new Error(reason));
+      this.end();
+    }
+  }
+
+  /** Sends one chunk. */
+  async #pull(): Promise<void> {
+    const batch: Uint8Array[] = this.#batch = [];
     // Many clients can replay thousands of events at once. Each piece of a stream waits for its turn.
     if (isTurnOver()) await yieldToEventLoop();
-    const texts: Uint8Array[] = [];
-    let turn = this.#texts.isEnough ? later() : undefined;
-    let text: Uint8Array | undefined | "later";
-    for (let bytes = 0; bytes < CHUNK_BYTES; bytes += text.length) {
-      this.#next ??= this.#texts.next();
-      text = await (turn === undefined ? this.#next : Promise.race([this.#next, turn]));
-      if (text === "later" && (this.#texts.isEnough || this.#ended) && this.#texts.hasEvent) {
-        // The stream is about to end, but another event is there. It only waits for its turn.
-        text = await this.#next;
-        turn = undefined;
-      }
-      if (text === "later") break;
-      this.#next = undefined;
-      if (text === undefined) break;
-      texts.push(text);
-      this.#isGathering = true;
-      turn ??= later();
-    }
-    this.#isGathering = this.#isPulling = false;
-    if (this.#isClosed) return;
-    if (texts.length > 0) {
-      const chunk = concatenated(texts);
-      controller.enqueue(chunk);
+    const isLast = await this.#fill(batch);
+    this.#batch = undefined;
+    if (this.#controller === undefined) return;
+    if (batch.length > 0) {
+      const chunk = concatenated(batch);
+      this.#controller.enqueue(chunk);
       const { events, time } = this.#texts.takeCount();
       this.#options.counters.count(events, chunk.length, time, this.#since);
     }
-    if (text === undefined || (text === "later" && this.#texts.isEnough)) this.end();
+    if (isLast) this.end();
     if (this.#ended) this.#close();
+  }
+
+  /** Adds the next text to a batch, and those that follow without a wait. Returns whether the stream ends with them. */
+  async #fill(batch: Uint8Array[]): Promise<boolean> {
+    let deadline = this.#texts.isEnough ? later() : undefined;
+    for (let bytes = 0; bytes < CHUNK_BYTES;) {
+      this.#next ??= this.#texts.next();
+      const text = await (deadline === undefined ? this.#next : Promise.race([this.#next, deadline]));
+      if (text === undefined) return true;
+      if (text === "later") {
+        if (!this.#texts.isEnough && !this.#ended) return false;
+        if (!this.#texts.hasEvent) return true;
+        // The stream is about to end, but another event is there. It only waits for its turn.
+        deadline = undefined;
+        continue;
+      }
+      this.#next = undefined;
+      batch.push(text);
+      bytes += text.length;
+      deadline ??= later();
+    }
+    return false;
   }
 }
 
@@ -276,7 +284,7 @@ class EventTexts {
   #firstTime: string | undefined;
   #ended = false;
   /** Ends the wait for the first event. */
-  #patience: Timer | undefined;
+  #waitTimer: Timer | undefined;
 
   /**
    * Subscribes to the bus.
@@ -296,14 +304,14 @@ class EventTexts {
     // `next()` reports a failure.
     await this.#subscription.ready.catch(() => {});
     const { waitMs, from } = this.#options;
-    if (waitMs !== undefined && !this.#ended) this.#patience = setTimeout(() => this.end(), waitMs);
+    if (waitMs !== undefined && !this.#ended) this.#waitTimer = setTimeout(() => this.end(), waitMs);
     return this.#takePosition() ?? (from === "now" ? NO_POSITION : undefined);
   }
 
   /** Cancels the subscription. A waiting call of {@linkcode next} returns `undefined`. */
   end(): void {
     this.#ended = true;
-    clearTimeout(this.#patience);
+    clearTimeout(this.#waitTimer);
     this.#subscription.return();
   }
 
