@@ -41,71 +41,64 @@ const BATCH_BYTES = 1024 * 1024;
  * @throws {BusError} If the bus does not store the requested events.
  */
 export function subscribeResumably(bus: Bus, request: ResumableRequest, callbacks: Callbacks): ResumableSubscription {
-  const { filters, from = "now", until } = request;
+  const { filters, from = "now", until, end } = request;
+  if (from === "retained" && until !== "now" && end !== undefined) {
+    return new ResumedRetainedSubscription(bus, { filters, until, end }, callbacks);
+  }
   if (from === "retained" || (until === "now" && from !== "now")) {
     return new SubscriptionWithEnd(bus, request, callbacks);
   }
   return bus.subscribe(filters, { from, until, resumable: true, ...callbacks });
 }
 
+/** Subscribes to the stored events after a position. Its own position is then the end of the stored events. */
+function searchAfter(bus: Bus, filters: readonly string[], after?: Position, onGap: Callbacks["onGap"] = () => {}) {
+  const from = after === undefined ? "now" : { after };
+  return bus.subscribe(filters, { from, until: "now", resumable: true, onGap, onUnreadable() {} });
+}
+
+/** A subscription that reports the end of the stored events. If it resumes after a position, it stops at that end. */
 class SubscriptionWithEnd implements ResumableSubscription {
   readonly ready: Promise<void>;
   end: Position | undefined;
-  readonly #bus: Bus;
-  readonly #filters: readonly string[];
-  #events: Subscription;
-  /** The events after the end, while they wait behind the retained ones of a resumed request. */
-  #following: Subscription | undefined;
-  /** The last search among the events that have arrived since the end. */
+  readonly #events: Subscription;
   #search: Subscription | undefined;
-  /** The topics whose retained event is among these. It is returned in its place there. */
-  readonly #changedTopics = new Set<string>();
-  /** Retained events that have been read: before the next search, and after it. */
-  readonly #unchecked: BusEvent[] = [];
-  #unchanged: BusEvent[] = [];
-  /** Id of the first event since the end, at which `until: "now"` stops. */
+  /** Id of the first event after the end. */
   #stopId: string | undefined;
   #hasStopped = false;
 
   constructor(bus: Bus, { filters, from, until, end }: ResumableRequest, callbacks: Callbacks) {
-    const options = { resumable: true, ...callbacks };
-    this.#bus = bus;
-    this.#filters = filters;
+    const hasPosition = typeof from === "object" && "after" in from;
     // A client without a position begins anew, unless it has had retained events.
-    this.end = from === "retained" || (typeof from === "object" && "after" in from) ? end : undefined;
-    if (this.end !== undefined && until !== "now") {
-      this.#following = bus.subscribe(filters, { ...options, from: { after: this.end }, until });
-    }
-    this.#events = bus.subscribe(filters, { ...options, from, until: this.#following ? "now" : until });
+    this.end = hasPosition || from === "retained" ? end : undefined;
+    this.#events = bus.subscribe(filters, { from, until, resumable: true, ...callbacks });
     // Search once it is ready, so that the search covers every stored event that it can return.
-    this.ready = this.#events.ready.then(() => this.#findEnd(from !== "retained"));
+    this.ready = this.#events.ready.then(async () => {
+      if (hasPosition && end !== undefined) await this.#findStop(bus, filters);
+      this.end ??= await this.#findEnd(bus, filters);
+      await this.#search?.return();
+    });
     // A failure reaches `next()`, too.
     this.ready.catch(() => this.return());
   }
 
-  async #findEnd(stopsThere: boolean): Promise<void> {
-    if (this.end !== undefined && stopsThere) {
+  async #findStop(bus: Bus, filters: readonly string[]): Promise<void> {
+    this.#search = searchAfter(bus, filters, this.end, (gap) => {
       // A gap that names no event means that the bus does not know the end any more, and repeats all events.
-      const { value } = await this.#searchAfter(this.end, ({ until }) => until.id === "" && (this.end = undefined))
-        .next();
-      if (this.end !== undefined) this.#stopId = value?.id;
-    }
-    if (this.end === undefined) {
-      await this.#searchAfter(undefined).next();
-      this.end = this.#search?.position;
-    }
-    await this.#search?.return();
+      if (gap.until.id === "") this.end = undefined;
+    });
+    const { value } = await this.#search.next();
+    if (this.end !== undefined) this.#stopId = value?.id;
   }
 
-  #searchAfter(after: Position | undefined, onGap: Callbacks["onGap"] = () => {}): Subscription {
+  async #findEnd(bus: Bus, filters: readonly string[]): Promise<Position | undefined> {
     this.#search?.return();
-    const from = after === undefined ? "now" : { after };
-    const options = { from, until: "now", resumable: true, onGap, onUnreadable() {} } as const;
-    return this.#search = this.#bus.subscribe(this.#filters, options);
+    this.#search = searchAfter(bus, filters);
+    await this.#search.next();
+    return this.#search.position;
   }
 
   get position(): Position | undefined {
-    if (this.#following !== undefined) return undefined;
     return this.#hasStopped ? this.end : this.#events.position;
   }
 
@@ -115,34 +108,89 @@ class SubscriptionWithEnd implements ResumableSubscription {
 
   async next(): Promise<IteratorResult<BusEvent, undefined>> {
     await this.ready;
-    while (this.#following !== undefined) {
-      const value = this.#unchanged.shift();
-      if (value !== undefined) return { value };
-      if (!await this.#readRetained()) [this.#events, this.#following] = [this.#following, undefined];
-    }
     const next = await this.#events.next();
-    this.#hasStopped ||= !next.done && next.value.id === this.#stopId;
+    if (!next.done && next.value.id === this.#stopId) this.#hasStopped = true;
     return this.#hasStopped ? await this.return() : next;
   }
 
-  /** Reads some retained events, and then searches for changes, which they may show. Returns `false` at their end. */
-  async #readRetained(): Promise<boolean> {
-    for (let bytes = 0, event; bytes < BATCH_BYTES && (event = (await this.#events.next()).value) !== undefined;) {
-      this.#unchecked.push(event);
-      bytes += queuedBytes(event);
+  return(): Promise<IteratorResult<BusEvent, undefined>> {
+    this.#search?.return();
+    return this.#events.return();
+  }
+}
+
+/**
+ * The retained events that have not changed since the end, then all events after the end. A changed one comes in its
+ * place among those, so that no topic goes back to an earlier state.
+ */
+class ResumedRetainedSubscription implements ResumableSubscription {
+  readonly ready: Promise<void>;
+  readonly end: Position;
+  readonly #bus: Bus;
+  readonly #filters: readonly string[];
+  /** The retained events, until all have been returned. */
+  #retained: Subscription | undefined;
+  readonly #afterEnd: Subscription;
+  /** The last search for changes. The next one continues at its position. */
+  #search: Subscription | undefined;
+  readonly #changedTopics = new Set<string>();
+  /** The batch that is being read. It outlasts a call of `next()` that rejects with an unreadable event. */
+  readonly #batch: BusEvent[] = [];
+  #unchanged: BusEvent[] = [];
+
+  constructor(bus: Bus, { filters, until, end }: ResumableRequest & { readonly end: Position }, callbacks: Callbacks) {
+    this.#bus = bus;
+    this.#filters = filters;
+    this.end = end;
+    this.#afterEnd = bus.subscribe(filters, { from: { after: end }, until, resumable: true, ...callbacks });
+    this.#retained = bus.subscribe(filters, { from: "retained", until: "now", resumable: true, ...callbacks });
+    this.ready = this.#retained.ready;
+    // A failure reaches `next()`, too.
+    this.ready.catch(() => this.return());
+  }
+
+  get position(): Position | undefined {
+    return this.#retained === undefined ? this.#afterEnd.position : undefined;
+  }
+
+  get caughtUp(): boolean | undefined {
+    return (this.#retained ?? this.#afterEnd).caughtUp;
+  }
+
+  async next(): Promise<IteratorResult<BusEvent, undefined>> {
+    await this.ready;
+    while (this.#retained !== undefined) {
+      const value = this.#unchanged.shift();
+      if (value !== undefined) return { value };
+      await this.#readBatch(this.#retained);
+      if (this.#batch.length === 0) this.#retained = undefined;
+      else this.#unchanged = await this.#takeUnchanged();
     }
-    if (this.#unchecked.length === 0) return false;
-    for await (const { topic, headers } of this.#searchAfter(this.#search?.position ?? this.end)) {
+    return await this.#afterEnd.next();
+  }
+
+  async #readBatch(retained: Subscription): Promise<void> {
+    for (let bytes = 0; bytes < BATCH_BYTES;) {
+      const { value } = await retained.next();
+      if (value === undefined) return;
+      this.#batch.push(value);
+      bytes += queuedBytes(value);
+    }
+  }
+
+  /** Empties the batch. The search follows the reading, so it finds every change that the batch can show. */
+  async #takeUnchanged(): Promise<BusEvent[]> {
+    this.#search = searchAfter(this.#bus, this.#filters, this.#search?.position ?? this.end);
+    for await (const { topic, headers } of this.#search) {
       if (isRetained(headers)) this.#changedTopics.add(topic);
     }
-    this.#unchanged = this.#unchecked.splice(0).filter(({ topic }) => !this.#changedTopics.has(topic));
-    return true;
+    return this.#batch.splice(0).filter(({ topic }) => !this.#changedTopics.has(topic));
   }
 
   return(): Promise<IteratorResult<BusEvent, undefined>> {
     this.#unchanged = [];
     this.#search?.return();
-    this.#following?.return();
-    return this.#events.return();
+    this.#retained?.return();
+    return this.#afterEnd.return();
   }
 }
