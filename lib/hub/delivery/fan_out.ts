@@ -51,7 +51,7 @@ export class FanOut {
   /** The same, if the hub reads only what its clients want. */
   #selection: Selection | undefined;
   /** The call of `next()` that waits for the bus, if there is one. */
-  #reading: Promise<unknown> | undefined;
+  #pendingRead: Promise<unknown> | undefined;
   /** Events that have yet to be delivered, and to whom. */
   #group: DeliveryGroup | undefined;
   #receivers: readonly ClientSession[] = [];
@@ -145,10 +145,10 @@ export class FanOut {
    */
   async run(subscription: Subscription): Promise<never> {
     for (;;) {
-      const next = this.#reading = subscription.next();
+      const next = this.#pendingRead = subscription.next();
       if (subscription.caughtUp) this.#reportCaughtUp();
       const { value, done } = await next;
-      this.#reading = undefined;
+      this.#pendingRead = undefined;
       if (done) throw new Error("the bus has closed");
       // The hub may have parsed the same large event in this turn.
       if (value.payload.length > LONG_BYTES && isTurnOver()) await this.#shared.scheduler.turn();
@@ -161,10 +161,11 @@ export class FanOut {
 
   /** Takes over a position that the subscription has reached without an event. Resolves in the next turn. */
   async updatePosition(): Promise<void> {
-    const [reading, position] = [this.#reading, this.#subscription?.position];
-    // This may be the position of an event that is on its way to the hub. That shows in the next turn.
+    const read = this.#pendingRead;
+    const position = this.#subscription?.position;
     await new Promise<void>(queueMacrotask);
-    const isIdle = reading !== undefined && reading === this.#reading;
+    // The position may be that of an event in flight, unless the same read still waits a turn later.
+    const isIdle = read !== undefined && read === this.#pendingRead;
     if (isIdle && position === this.#subscription?.position && position !== this.recent.head) {
       this.recent.reset(position);
     }

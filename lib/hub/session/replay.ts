@@ -2,9 +2,14 @@
  * The stored events of one request: a subscription of its own to the bus. It is read no faster than the client reads,
  * so a slow client costs a position on the bus and no memory.
  *
- * After each event, the replay tries to join the fan-out. That succeeds once the hub has every event after the position
- * of the replay. Its filters are then live, and its subscription is cancelled. A request with an `until` never joins:
- * it ends when the bus ends its subscription.
+ * The replay joins the fan-out once the hub has every event after its position. Its filters are then live, and its
+ * subscription is cancelled. It tries that at three moments:
+ *
+ * - Before each read, since a replay on a busy bus may never catch up.
+ * - When a read finds no stored event. A subscription reports `caughtUp` only while a read waits.
+ * - Periodically while a read waits. The subscription or the hub can advance without an event, and neither reports it.
+ *
+ * A request with an `until` never joins: it ends when the bus ends its subscription.
  *
  * @module
  */
@@ -51,7 +56,7 @@ export class Replay {
   #began = { received: 0, sent: 0 };
   #pollTimer: Timer | undefined;
   /** The call of `next()` that waits for the bus, if there is one. */
-  #reading: Promise<unknown> | undefined;
+  #pendingRead: Promise<unknown> | undefined;
   #isAnswered = false;
   #hasEnded = false;
 
@@ -140,10 +145,10 @@ export class Replay {
     this.#session.tell("__position", { ref, position: subscription.position, end: subscription.end });
     // A bus in another process cannot report that it has caught up. The answer then means that no event will be missed.
     if (subscription.caughtUp === undefined) this.#answer();
-    this.#pollLater(subscription, FIRST_POLL_MS);
+    this.#pollToJoin(subscription);
     for (let events = 1; !this.#hasEnded; events++) {
       await this.#session.room();
-      if (!this.#hasEnded) this.#tryToJoin(subscription.position, false);
+      if (!this.#hasEnded) this.#tryToJoin(subscription.position);
       if (!this.#hasEnded) await this.#sendNext(subscription, search);
       // Events that are not for the client never fill its queue.
       if (events % EVENTS_PER_TURN === 0 && isTurnOver()) await yieldToEventLoop();
@@ -152,10 +157,10 @@ export class Replay {
 
   /** This is a function of its own so that the event does not stay in memory while the loop waits. */
   async #sendNext(subscription: ResumableSubscription, search: ReplaySearch | undefined): Promise<void> {
-    const next = this.#reading = subscription.next();
-    if (subscription.caughtUp) this.#tryToJoin(subscription.position, true);
+    const next = this.#pendingRead = subscription.next();
+    if (subscription.caughtUp) this.#onCaughtUp(subscription.position);
     const { value: event } = await next;
-    this.#reading = undefined;
+    this.#pendingRead = undefined;
     if (this.#hasEnded) return;
     if (event === undefined) return this.#finish();
     if (this.filters.size < this.request.filters.length && !this.#matches(event)) return;
@@ -165,28 +170,35 @@ export class Replay {
     if (!this.#hasEnded) this.#send(event, subscription.position);
   }
 
-  /** The subscription or the hub can move on without an event for the client, and neither reports that. */
-  #pollLater(subscription: ResumableSubscription, ms: number): void {
-    this.#pollTimer = setTimeout(async () => {
-      const [reading, position] = [this.#reading, subscription.position];
-      // This may be the position of an event that is on its way to the replay. That shows in the next turn.
+  /** Tries to join while a read waits, with exponential backoff. */
+  async #pollToJoin(subscription: ResumableSubscription): Promise<void> {
+    let delayMs = FIRST_POLL_MS;
+    while (!this.#hasEnded) {
+      await new Promise((resolve) => this.#pollTimer = setTimeout(resolve, delayMs));
+      const read = this.#pendingRead;
+      const { position } = subscription;
       await this.#fanOut.updatePosition();
       if (isTurnOver()) await yieldToEventLoop();
-      const isIdle = reading !== undefined && reading === this.#reading && !this.#hasEnded;
-      if (isIdle) this.#tryToJoin(position, subscription.caughtUp === true);
-      const maxMs = this.#isAnswered ? MAX_POLL_MS : MAX_UNANSWERED_POLL_MS;
-      if (!this.#hasEnded) this.#pollLater(subscription, Math.min(2 * ms, maxMs));
-    }, ms);
+      // The position may be that of an event in flight, unless the same read still waits a turn later.
+      const isIdle = read !== undefined && read === this.#pendingRead && !this.#hasEnded;
+      if (isIdle && subscription.caughtUp) this.#onCaughtUp(position);
+      else if (isIdle) this.#tryToJoin(position);
+      delayMs = Math.min(2 * delayMs, this.#isAnswered ? MAX_POLL_MS : MAX_UNANSWERED_POLL_MS);
+    }
   }
 
-  /** Joins the fan-out, if the hub has every event that the replay has yet to send. */
-  #tryToJoin(position: Position | undefined, isCaughtUp: boolean): void {
-    if (isCaughtUp) this.#answer();
+  /** Answers the request. If the hub has caught up too, no event lies between the two, whatever their positions. */
+  #onCaughtUp(position: Position | undefined): void {
+    this.#answer();
+    if (this.request.until === undefined && this.#fanOut.caughtUp) this.#join([]);
+    else this.#tryToJoin(position);
+  }
+
+  /** Joins the fan-out, if the hub has every event after a position. */
+  #tryToJoin(position: Position | undefined): void {
     if (this.request.until !== undefined) return;
     // Events from before the replay come from the bus alone, since it may have removed them.
-    const rest = isCaughtUp && this.#fanOut.caughtUp
-      ? []
-      : this.#fanOut.recent.listAfter(position, this.#began.received);
+    const rest = this.#fanOut.recent.listAfter(position, this.#began.received);
     if (rest !== undefined) this.#join(rest);
   }
 
