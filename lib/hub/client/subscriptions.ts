@@ -40,6 +40,7 @@ export type Member = Subscriber | string;
 
 /** Subscribers whose events come in one order. */
 interface Track {
+  /** Progress of its `__subscribe`: `__subscribed` makes it answered, and `__error` refused. One track is live. */
   state: "unsent" | "sent" | "answered" | "live" | "refused";
   /** Where it begins while it has no position. */
   readonly from: StartPosition;
@@ -96,6 +97,7 @@ export class ClientSubscriptions {
   #seen: [Set<string>, Set<string>] | undefined;
   #lastRef = 0;
   #isSyncDue = false;
+  /** Whether a request for live events waits for the one in flight. */
   #hasUnsent = false;
 
   /**
@@ -198,25 +200,34 @@ export class ClientSubscriptions {
 
   /** Prepares the tracks to resume, once the connection has closed. */
   disconnected(): void {
-    const { position } = this.#live;
-    const reason = position === undefined ? NO_POSITIONS : undefined;
-    const following = [...this.#tracks].filter(([, track]) => {
-      return track === this.#live || (track.hasBegun && this.#isFromNow(track));
-    });
-    this.#move(following.map(([member]) => member), { state: "unsent", from: "now", position, reason });
-    this.#live.position = this.#added = undefined;
-    for (const { track } of this.#requests.values()) {
-      const isLost = this.#isLost(track);
-      // This period is empty. After a position, it would have the events of the outage.
-      if (track.from === "now" && this.#options.until === "now") track.position = undefined;
-      track.state = "unsent";
-      if (isLost) this.#move(this.#listMembers(track), { state: "unsent", from: "now", reason: NO_POSITIONS });
-    }
+    this.#suspendLive();
+    for (const { track } of this.#requests.values()) this.#suspendRequested(track);
     for (const [member, { state }] of this.#tracks) {
       if (state === "refused" || (hasStart(member) && member.restarts)) this.#restart(member);
     }
+    this.#added = undefined;
     this.#requests.clear();
     this.#requested.clear();
+  }
+
+  /** Moves the members that receive live events to one track, which resumes after the last of those. */
+  #suspendLive(): void {
+    const { position } = this.#live;
+    const reason = position === undefined ? NO_POSITIONS : undefined;
+    const resuming: Track = { state: "unsent", from: "now", position, reason };
+    for (const [member, track] of this.#tracks) {
+      if (track === this.#live || (track.hasBegun && this.#isFromNow(track))) this.#tracks.set(member, resuming);
+    }
+    this.#live.position = undefined;
+  }
+
+  /** Prepares a track to be requested again. If it cannot resume, its members begin again from now. */
+  #suspendRequested(track: Track): void {
+    const lost = this.#isLost(track) ? this.#listMembers(track) : [];
+    this.#move(lost, { state: "unsent", from: "now", reason: NO_POSITIONS });
+    // This period is empty. After a position, it would have the events of the outage.
+    if (track.from === "now" && this.#options.until === "now") track.position = undefined;
+    track.state = "unsent";
   }
 
   /** Requests all filters again, now with positions: the server that was taken for a bare one is a hub. */
@@ -273,8 +284,8 @@ export class ClientSubscriptions {
     const wanted = new Set([...filtersByTrack.values()].flatMap((filters) => [...filters]));
     const unwanted = [...this.#requested.keys()].filter((filter) => !wanted.has(filter));
     for (const filter of unwanted) this.#requested.delete(filter);
-    const topics = this.#client.isBare ? unwanted.map(joinedOf) : unwanted.length > 0 ? [unwanted] : [];
-    for (const topic of topics) this.#client.tell("__unsubscribe", { topic });
+    if (this.#client.isBare) unwanted.map(joinedOf).forEach((topic) => this.#client.tell("__unsubscribe", { topic }));
+    else if (unwanted.length > 0) this.#client.tell("__unsubscribe", { topic: unwanted });
     for (const [request, { track, filters }] of this.#requests) {
       if (filtersByTrack.has(track)) continue;
       this.#requests.delete(request);
