@@ -54,7 +54,7 @@ export class StreamReplay implements Disposable {
   readonly #subjects: readonly string[];
   readonly #from: ConsumerStart;
   /** Whether it reads all events after a sequence, so that a missing one has been removed. */
-  readonly #isWhole: boolean;
+  readonly #reportsGaps: boolean;
   readonly #headersOnly: boolean;
   readonly #signal: AbortSignal | undefined;
   /** The sequence up to which events have been read; 0 if that is not known yet. */
@@ -91,7 +91,7 @@ export class StreamReplay implements Disposable {
     this.#subjects = subjects;
     this.#from = from;
     this.#headersOnly = headersOnly;
-    this.#isWhole = from !== "latest" && "after" in from;
+    this.#reportsGaps = from !== "latest" && "after" in from;
     this.#last = from !== "latest" && "after" in from ? from.after : 0;
     this.#hasMore = from !== "latest" && "after" in from && from.hasMore === true;
   }
@@ -99,10 +99,10 @@ export class StreamReplay implements Disposable {
   /** Reads all batches up to a sequence, and closes the replay. */
   async *batches(until = Infinity): AsyncGenerator<Batch> {
     using _ = this;
-    for (let isLast = false; !isLast;) {
+    for (;;) {
       const batch = await this.read(until);
-      isLast = batch.isLast;
       yield batch;
+      if (batch.isLast) return;
     }
   }
 
@@ -118,7 +118,7 @@ export class StreamReplay implements Disposable {
    * @throws {BusError} If the stream is gone, or the replay was closed.
    */
   async read(until = Infinity): Promise<Batch> {
-    return await this.#insist(async () => {
+    return await this.#retry(async () => {
       try {
         return await this.#readBatch(until);
       } catch (error) {
@@ -130,12 +130,12 @@ export class StreamReplay implements Disposable {
 
   /** Returns the number of events to come. The subjects may match more events than the filters. */
   async pending(): Promise<number> {
-    return (this.#consumer ??= await this.#insist(() => this.#consume())).pending;
+    return (this.#consumer ??= await this.#retry(() => this.#createConsumer())).pending;
   }
 
   /** Returns the sequence of the event before the first one to come, or a lower one. */
   async start(): Promise<number> {
-    return (this.#consumer ??= await this.#insist(() => this.#consume())).start;
+    return (this.#consumer ??= await this.#retry(() => this.#createConsumer())).start;
   }
 
   /** Cancels the current request and removes the consumer. */
@@ -151,12 +151,12 @@ export class StreamReplay implements Disposable {
     this.close();
   }
 
-  #insist<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
+  #retry<Answer>(ask: () => Promise<Answer>): Promise<Answer> {
     return this.#stream.insist(() => this.#stream.inTurn(ask), () => !this.#closed);
   }
 
   async #readBatch(until: number): Promise<Batch> {
-    const consumer = this.#consumer ??= await this.#consume();
+    const consumer = this.#consumer ??= await this.#createConsumer();
     const after = this.#last;
     if (consumer.isNew) this.#hasMore ||= consumer.pending > 0;
     const pulled = consumer.isNew && consumer.pending === 0 ? [] : await this.#pull(consumer);
@@ -164,20 +164,11 @@ export class StreamReplay implements Disposable {
     const { sequence = 0, pending = 0 } = pulled.at(-1) ?? {};
     const bytes = pulled.reduce((sum, { event }) => sum + event.payload.length, 1);
     this.#latestBatch = Math.min(BATCH, Math.ceil(BATCH_BYTES * pulled.length / bytes) || FIRST_BATCH);
-    const messages: StreamMessage[] = [];
-    let last = after;
-    for (const message of pulled) {
-      // After a reconnect, a consumer of the last events delivers some again. NATS 2.9 delivers the event after a
-      // removed one twice.
-      if (message.sequence <= last || message.sequence > until) continue;
-      messages.push(message);
-      last = message.sequence;
-    }
+    const messages = selectInOrder(pulled, after, until);
     const sequences = messages.map(({ sequence }) => sequence);
+    // The expected events have not come, so the jump reaches to the end.
     if (pulled.length === 0 && this.#hasMore) sequences.push(until + 1);
-    // A batch can have several jumps, if the stream removes events while the server sends them.
-    const jumps = sequences.map((before, at) => ({ at, after: sequences[at - 1] ?? after, before }))
-      .filter(({ after, before }) => this.#isWhole && before > after + 1);
+    const jumps = this.#reportsGaps ? findJumps(sequences, after) : [];
     const events = messages.map(({ event }) => event);
     const arrivals = jumps.length === 0 ? events : insertGap(this.#stream, events, jumps, await this.#stream.info());
     const gap = arrivals.find((arrival) => arrival instanceof GapError);
@@ -185,16 +176,15 @@ export class StreamReplay implements Disposable {
     this.#last = Math.max(after, removed, Math.min(sequence, until));
     this.#hasMore = pending > 0;
     if (messages.length > 0) this.#recounts = 0;
-    const isLast = sequence >= until || (pending === 0 && !this.#mayLack(consumer));
+    const isLast = sequence >= until || (pending === 0 && !this.#recountIfShort(consumer));
     return { arrivals, last: this.#last, isLast };
   }
 
   /**
-   * Whether a consumer may lack stored events although the server reports no more. If a new event replaces another one,
-   * the server subtracts the old one at once, and adds the new one a moment later. A new consumer counts the events
-   * again.
+   * Removes a consumer that has delivered fewer events than it announced, and returns whether it did. The next consumer
+   * counts again. If a new event replaces another, the server subtracts the old one before it adds the new one.
    */
-  #mayLack({ name, pending, delivered }: PullConsumer): boolean {
+  #recountIfShort({ name, pending, delivered }: PullConsumer): boolean {
     if (delivered >= pending || this.#recounts === MAX_RECOUNTS) return false;
     this.#recounts++;
     this.#stream.removeConsumer(name);
@@ -202,7 +192,7 @@ export class StreamReplay implements Disposable {
     return true;
   }
 
-  async #consume(): Promise<PullConsumer> {
+  async #createConsumer(): Promise<PullConsumer> {
     const name = `ollie-${crypto.randomUUID()}`;
     const stream = this.#stream;
     // A consumer of the last events needs a subject.
@@ -232,7 +222,7 @@ export class StreamReplay implements Disposable {
     const receive = (message: Msg) => {
       const read = readMessage(this.#stream, message);
       if (read === undefined) {
-        const end = endOf(message);
+        const end = parseStatus(message);
         if (end instanceof Error) reject(end);
         // A single event may be longer than the limit of a batch.
         else if (end === "full" && messages.length === 0) ask(1, {});
@@ -243,10 +233,10 @@ export class StreamReplay implements Disposable {
       messages.push(read);
       if (messages.length === asked || read.pending === 0) resolve(messages);
     };
-    let isLate = false;
-    const timer = setInterval(() => {
-      if (isLate) messages.length > 0 ? resolve(messages) : reject(new Error("the server does not answer"));
-      isLate = true;
+    let isSilent = false;
+    const stallTimer = setInterval(() => {
+      if (isSilent) messages.length > 0 ? resolve(messages) : reject(new Error("the server does not answer"));
+      isSilent = true;
     }, STALL_MS);
     // NATS 2.9 can count too many events for a filter, and then lets the request wait for one that does not exist.
     const recountTimer = this.#stream.hasRelease(10) ? undefined : setInterval(async () => {
@@ -255,31 +245,50 @@ export class StreamReplay implements Disposable {
     }, RECOUNT_MS);
     const inbox = connection.nats.subscribe(`_INBOX.${crypto.randomUUID()}`, {
       callback: (error, message) => {
-        isLate = false;
+        isSilent = false;
         if (error === null) receive(message);
         else reject(new BusError(`${connection.address} does not send events: ${natsReason(error)}`));
       },
     });
     this.#abort = () => reject(new Error("it was cancelled"));
-    const user: ConnectionListener = { down: () => reject(new Error("the connection has ended")), lost: reject };
-    connection.add(user);
+    const listener: ConnectionListener = { down: () => reject(new Error("the connection has ended")), lost: reject };
+    connection.add(listener);
     // NATS 2.9 loses the event that exceeds `max_bytes` if it is the last one of its subject.
     if (this.#from === "latest") ask(this.#latestBatch, {});
     else ask(BATCH, { max_bytes: BATCH_BYTES });
     return promise.finally(() => {
-      clearInterval(timer);
+      clearInterval(stallTimer);
       clearInterval(recountTimer);
       inbox.unsubscribe();
-      connection.delete(user);
+      connection.delete(listener);
     });
   }
+}
+
+/**
+ * Returns the messages in a range of sequences, without duplicates. After a reconnect, a consumer of the last events
+ * delivers some again. NATS 2.9 delivers the event after a removed one twice.
+ */
+function selectInOrder(messages: readonly StreamMessage[], after: number, until: number): StreamMessage[] {
+  const selected: StreamMessage[] = [];
+  for (const message of messages) {
+    const last = selected.at(-1)?.sequence ?? after;
+    if (message.sequence > last && message.sequence <= until) selected.push(message);
+  }
+  return selected;
+}
+
+/** Finds skipped sequences. A batch can have several jumps, if the stream removes events while the server sends it. */
+function findJumps(sequences: readonly number[], start: number) {
+  return sequences.map((before, at) => ({ at, after: sequences[at - 1] ?? start, before }))
+    .filter(({ after, before }) => before > after + 1);
 }
 
 /**
  * Returns why a batch has ended: no more events, or no more room. Returns `"none"` if it has not ended, and an error if
  * the request failed.
  */
-function endOf({ headers }: Msg): "end" | "full" | "none" | Error {
+function parseStatus({ headers }: Msg): "end" | "full" | "none" | Error {
   const description = headers?.description ?? "";
   switch (headers?.code) {
     case 100:
