@@ -2,6 +2,9 @@
  * A subscription with a cursor: it resumes where the last one with the same cursor stopped. Each event is delivered at
  * least once, and again only if it was not acknowledged.
  *
+ * Acknowledgements can come in any order. So each returned event stays in a queue, and the cursor's position advances
+ * over the handled events at its front. The cursor records a handled event behind an unhandled one by its id.
+ *
  * @module
  */
 import { Queue } from "../../internal/async/queue.ts";
@@ -124,7 +127,12 @@ export class DurableSubscription implements Subscription {
     try {
       await this.#acknowledgeNext();
       await before;
-      return await this.#next();
+      const subscription = await this.#opened;
+      const value = subscription && await this.#take();
+      if (value === undefined) return { done: true, value };
+      const event = new DurableEvent(value, this);
+      if (!this.#isManual) this.#toAcknowledge.push(event);
+      return { done: false, value: event };
     } finally {
       resolve(before);
     }
@@ -140,15 +148,6 @@ export class DurableSubscription implements Subscription {
     }
   }
 
-  async #next(): Promise<IteratorResult<BusEvent, undefined>> {
-    const subscription = await this.#opened;
-    const value = subscription && await this.#take();
-    if (value === undefined) return { done: true, value };
-    const event = new DurableEvent(value, this);
-    if (!this.#isManual) this.#toAcknowledge.push(event);
-    return { done: false, value: event };
-  }
-
   /** Takes the next event that no earlier run has handled. Returns `undefined` if there are no more. */
   async #take(): Promise<BusEvent | undefined> {
     for (;;) {
@@ -159,17 +158,17 @@ export class DurableSubscription implements Subscription {
         await this.#report(error);
         continue;
       }
-      if (event === undefined && this.#subscribeToRest !== undefined && !this.#isCancelled) {
+      if (event === undefined) {
+        if (this.#subscribeToRest === undefined || this.#isCancelled) break;
         this.#subscription = this.#subscribeToRest();
         this.#subscribeToRest = undefined;
-      } else if (event === undefined) {
-        await this.#end();
-        return undefined;
       } else if (this.#before !== undefined && event.time >= this.#before) {
         // It stays unhandled, for the next run.
         this.#returned.push({ position: undefined, number: ++this.#number, isHandled: false });
       } else if (this.#track(event, this.#unhandled)) return event;
     }
+    await this.#end();
+    return undefined;
   }
 
   /** Passes a gap or an unreadable event to its callback. Throws any other error, which ends the subscription. */
@@ -217,11 +216,8 @@ export class DurableSubscription implements Subscription {
 
   async ack({ id, time }: EventKey): Promise<void> {
     if (this.#cursor === undefined) {
-      throw new BusError(
-        `cannot acknowledge the event ${
-          JSON.stringify(id)
-        }: its subscription has ended; acknowledge events before you cancel it`,
-      );
+      const reason = "its subscription has ended; acknowledge events before you cancel it";
+      throw new BusError(`cannot acknowledge the event ${JSON.stringify(id)}: ${reason}`);
     }
     const returned = this.#unhandled.get(id) ?? this.#unreadable.get(id);
     this.#unhandled.delete(id);
@@ -282,15 +278,15 @@ export class DurableSubscription implements Subscription {
     this.#closed.resolve();
   }
 
-  get #untilEndMs(): number {
+  get #remainingMs(): number {
     return this.#before === undefined ? 0 : millisecondsOf(this.#before) + 1 - Date.now();
   }
 
   /** Replaces the live subscription by one to the remaining stored events when the end has come. */
-  #endInTime(subscribeToRest: () => Subscription): void {
+  #scheduleEnd(subscribeToRest: () => Subscription): void {
     if (this.#isCancelled) return;
-    if (this.#untilEndMs > 0) {
-      this.#endTimer = setTimeout(() => this.#endInTime(subscribeToRest), Math.min(this.#untilEndMs, MAX_TIMER_MS));
+    if (this.#remainingMs > 0) {
+      this.#endTimer = setTimeout(() => this.#scheduleEnd(subscribeToRest), Math.min(this.#remainingMs, MAX_TIMER_MS));
     } else {
       this.#subscribeToRest = subscribeToRest;
       this.#subscription?.return();
@@ -311,23 +307,15 @@ export class DurableSubscription implements Subscription {
     try {
       const start = reached === undefined ? from : { after: reached.position };
       const common = { signal, resumable: true, ...REJECT };
-      const end = until === undefined || this.#untilEndMs > 0 ? undefined : "now";
-      const subscription = subscribe({ ...common, from: start, until: end });
+      const endsLater = this.#remainingMs > 0;
+      const endsNow = until !== undefined && !endsLater;
+      const subscription = subscribe({ ...common, from: start, until: endsNow ? "now" : undefined });
       this.#subscription = subscription;
       await subscription.ready;
-      if (until !== undefined && end === undefined) {
-        this.#endInTime(() => subscribe({ ...common, from: { after: this.position ?? "" }, until: "now" }));
+      if (endsLater) {
+        this.#scheduleEnd(() => subscribe({ ...common, from: { after: this.position ?? "" }, until: "now" }));
       }
-      if (reached !== undefined) return subscription;
-      const { position } = subscription;
-      if (position !== undefined) {
-        await this.#save({ position, number: 0 });
-      } else if (signal?.aborted !== true && !this.#isCancelled) {
-        throw new BusError(
-          "cannot begin a cursor with new events: the bus keeps no events; " +
-            "leave the cursor out, or use a directory or a stream",
-        );
-      }
+      if (reached === undefined) await this.#saveStart(subscription.position, signal);
       return subscription;
     } catch (error) {
       await this.#subscription?.return();
@@ -335,18 +323,26 @@ export class DurableSubscription implements Subscription {
       throw error;
     }
   }
+
+  /** Saves the first position of a new cursor, so that the next run misses no event published in between. */
+  async #saveStart(position: Position | undefined, signal: AbortSignal | undefined): Promise<void> {
+    if (position !== undefined) return await this.#save({ position, number: 0 });
+    if (signal?.aborted || this.#isCancelled) return;
+    throw new BusError(
+      "cannot begin a cursor with new events: the bus keeps no events; " +
+        "leave the cursor out, or use a directory or a stream",
+    );
+  }
 }
 
 /**
  * Refuses a beginning that skips earlier events. A cursor records that all events up to a position have been handled.
  */
 function checkStartPosition(from: NonNullable<SubscribeOptions["from"]>): void {
-  const asked = from === "latest" || from === "retained"
-    ? `the ${from} event of each topic`
-    : typeof from === "object" && "last" in from
-    ? `the last ${from.last} events`
-    : undefined;
-  if (asked === undefined) return;
+  const isPerTopic = from === "latest" || from === "retained";
+  const isLast = typeof from === "object" && "last" in from;
+  if (!isPerTopic && !isLast) return;
+  const asked = isLast ? `the last ${from.last} events` : `the ${from} event of each topic`;
   throw new BusError(
     `cannot begin a cursor with ${asked}: a cursor covers all events up to a position; leave the cursor out, or begin with "start", "now" or a time`,
   );
