@@ -67,8 +67,8 @@ for (const scheme of ["ws", "wss"] as const) {
     const variable = scheme === "ws" ? "http_proxy" : "HTTPS_PROXY";
     const env = { ...hub.trust, ALL_PROXY: DEAD, [variable]: `ana:hush@${await hub.tinyproxy("BasicAuth ana hush")}` };
     for (const args of commandsFor(hub.url)) {
-      const { code, stderr } = await ollie(args, { env });
-      assert.equal(code, 0, `${args[0]}: ${stderr}`);
+      const { code, stdout, stderr } = await ollie(args, { env });
+      assert.equal(code, 0, `${args[0]}: ${stdout}${stderr}`);
     }
     assert.equal((await ollie(["sub", "--all", `${hub.path}/bus`])).stdout, "redgreen");
   });

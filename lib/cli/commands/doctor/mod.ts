@@ -71,11 +71,14 @@ async function examine(address: string, given: Parameters<typeof readBusOptions>
   const backend = findBackend(address);
   checkShared(address);
   const options = await readBusOptions(address, given);
-  keepPermissions(...permissionsFor(await backend.access(address)));
-  const open = () => openBus(address, options);
+  const permissions = permissionsFor(await backend.access(address));
+  // To open a bus may load modules, so it comes first. The checks report its failure.
+  const bus = openBus(address, options);
+  await Promise.allSettled([bus]);
+  keepPermissions(...permissions);
   return await (backend.name === "hub"
-    ? checkHub(address, open, options.ca)
-    : checkServer(withoutSecrets(address), open));
+    ? checkHub(address, bus, options.ca)
+    : checkServer(withoutSecrets(address), bus));
 }
 
 function lineOf({ check, level, found, remedy }: Finding): string {

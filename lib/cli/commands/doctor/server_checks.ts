@@ -25,20 +25,20 @@ interface HubAccess {
  * Checks any server.
  *
  * @param address of the bus, for the results
- * @param open opens the bus at that address
+ * @param opened the bus at that address
  */
-export async function checkServer(address: string, open: () => Promise<Bus>): Promise<readonly Finding[]> {
-  return [await checkIdentity(address, open, "start the server, or correct the address")];
+export async function checkServer(address: string, opened: Promise<Bus>): Promise<readonly Finding[]> {
+  return [await checkIdentity(address, opened, "start the server, or correct the address")];
 }
 
 /**
  * Checks a hub.
  *
  * @param address of the hub, as a bus
- * @param open opens the bus at that address
+ * @param opened the bus at that address
  * @param ca further certificates to trust, PEM
  */
-export async function checkHub(address: string, open: () => Promise<Bus>, ca?: string): Promise<readonly Finding[]> {
+export async function checkHub(address: string, opened: Promise<Bus>, ca?: string): Promise<readonly Finding[]> {
   const parsed = parseHubAddress(address, undefined, ca);
   const proxy = proxyFor(new URL(parsed.url));
   const way = proxy === undefined ? "" : ` through ${proxy.name}`;
@@ -62,7 +62,7 @@ export async function checkHub(address: string, open: () => Promise<Bus>, ca?: s
     reached,
     ok("token", access.name === undefined ? "the hub asks for no token" : `the hub knows you as ${access.name}`),
     // Some proxies pass HTTP, but no WebSocket.
-    await checkIdentity(parsed.url, open, "let the proxy before the hub pass WebSockets"),
+    await checkIdentity(parsed.url, opened, "let the proxy before the hub pass WebSockets"),
     checkHubClock(access, askedAt),
     access.version === VERSION ? ok("version", `the hub has version ${VERSION}, as this program`) : note(
       "version",
@@ -94,9 +94,9 @@ function parseAccess(text: string): HubAccess | undefined {
 }
 
 /** Asks a bus for its identity, as each client does first. */
-async function checkIdentity(address: string, open: () => Promise<Bus>, remedy: string): Promise<Finding> {
+async function checkIdentity(address: string, opened: Promise<Bus>, remedy: string): Promise<Finding> {
   try {
-    await using bus = await open();
+    await using bus = await opened;
     return ok("bus", `${address} serves the bus ${await awaitAnswer(bus.identity())}`);
   } catch (error) {
     if (isTimeout(error)) return problem("bus", `${address} does not answer`, remedy);
