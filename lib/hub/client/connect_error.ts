@@ -25,14 +25,15 @@ export function isForbidden({ status, code }: { readonly status?: number; readon
   return status === 401 || status === 403 || code === UNAUTHORIZED;
 }
 
-/**
- * Describes a connection that a hub has closed with {@linkcode UNAUTHORIZED}.
- *
- * @param hub name of the hub
- * @param reason the reason that the hub has given
- */
-export function revokedError(hub: string, reason: string): BusError {
-  return new BusError(`${hub} has closed the connection: ${reason}; ask its operator for another token`);
+/** A hub has closed a connection with {@linkcode UNAUTHORIZED}. */
+export class RevokedError extends BusError {
+  /** The code and the reason that the hub has given. */
+  readonly status: { readonly reason: string; readonly code: number };
+
+  constructor(hub: string, reason: string) {
+    super(`${hub} has closed the connection: ${reason}; ask its operator for another token`);
+    this.status = { reason, code: UNAUTHORIZED };
+  }
 }
 
 /** The server that a client could not connect to. */
@@ -57,7 +58,7 @@ export async function connectError(
 ): Promise<BusError> {
   client.pause();
   const { opened, reason, status, code } = ending;
-  if (code === UNAUTHORIZED) return revokedError(hub.name, reason);
+  if (code === UNAUTHORIZED) return new RevokedError(hub.name, reason);
   const explained = opened ? undefined : await hub.explain?.(reason, status);
   return new BusError(`cannot connect to ${hub.name}: ${explained ?? reason}`);
 }

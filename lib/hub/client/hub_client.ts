@@ -16,7 +16,7 @@ import { retryDelay, waitAtMost } from "../../internal/async/timers.ts";
 import { isControl } from "../protocol/envelope.ts";
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import { bareFrameOf, lacks, readBareEvent } from "./bare_server.ts";
-import { revokedError } from "./connect_error.ts";
+import { RevokedError } from "./connect_error.ts";
 import { ClientConnection, type Ending } from "./connection.ts";
 import { type ClientTiming, type HubClientHandlers, type HubClientOptions, TIMING } from "./options.ts";
 import { PublishQueue } from "./publish_queue.ts";
@@ -278,7 +278,7 @@ export class HubClient {
     if (!canReconnect || ending.code === UNAUTHORIZED) {
       this.fail(
         canReconnect
-          ? revokedError(name, ending.reason)
+          ? new RevokedError(name, ending.reason)
           : new BusError(`cannot reach the hub over ${name}: ${ending.reason}; open another connection`),
       );
       this.#handlers.ended?.(ending);

@@ -6,12 +6,13 @@
 import { BusError } from "../../bus/errors.ts";
 import { isNewer } from "../../bus/event/event.ts";
 import { filterOfName } from "../../bus/event/typed_events.ts";
+import { RevokedError } from "../client/connect_error.ts";
 import { HubClient } from "../client/hub_client.ts";
 import type { Subscriber } from "../client/options.ts";
 import type { Received } from "../client/received.ts";
+import type { Transport } from "../client/transport.ts";
 import { connect, toTransport } from "./connect.ts";
 import { eventOf, type SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
-import type { Transport } from "../client/transport.ts";
 
 /** Options of a {@linkcode SpokeState}. */
 export interface SpokeStateOptions {
@@ -90,8 +91,9 @@ export class SpokeState<Detail = unknown> extends EventTarget
       from: "latest",
       restarts: true,
       event: (topic, received) => this.#receive(topic, received),
-      fail: ({ message }) => {
-        this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail: { reason: message, topic: filter } }));
+      fail: (error) => {
+        const detail = error instanceof RevokedError ? error.status : { reason: error.message, topic: filter };
+        this.dispatchEvent(new CustomEvent<SpokeStatus>("error", { detail }));
       },
     };
     this.#isShared = hub instanceof HubClient;
