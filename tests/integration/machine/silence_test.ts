@@ -51,12 +51,12 @@ Deno.test({
   const atOnce = /^/;
   const cases: readonly (readonly [address: string, port: number, from: RegExp, subcommands: string])[] = [
     ["ws://HOST/", hub, atOnce, "jobs later clients pub events stat topics request doctor"],
-    ["tcp:HOST", ninep, atOnce, "jobs pub"],
+    ["tcp:HOST", ninep, atOnce, "stat pub"],
     ["nats://HOST/a", nats.port, atOnce, "later pub"],
     ["redis://HOST/a", redis.port, atOnce, "stat pub"],
     // After the handshake of a WebSocket, after Tattach, and at the commands that publish or read.
     ["ws://HOST/", hub, /^[^G]/, "pub events stat request"],
-    ["tcp:HOST", ninep, /^.{4}n/s, "jobs pub events request"],
+    ["tcp:HOST", ninep, /^.{4}n/s, "stat pub events request"],
     ["nats://HOST/a", nats.port, /PUB a\.t|CONSUMER/, "pub events"],
     ["redis://HOST/a", redis.port, /XADD|XRANGE|XREAD|EVAL/i, "pub events"],
   ];

@@ -123,7 +123,7 @@ Deno.test("if many clients list the same day at once, the server answers in seve
   using directory = temporaryDirectory();
   await using bus = new DirectoryBus(directory.path);
   const { time } = await bus.publish("n", "1");
-  const listings = Array.from({ length: 50 }, () => {
+  const listings = Array.from({ length: 100 }, () => {
     return bus.catalog.eventsOf(time.slice(0, "2026-12-07".length))[Symbol.asyncIterator]();
   });
   const turns = await turnsDuring(Promise.all(listings.map((listing) => listing.next())));
