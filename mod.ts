@@ -55,7 +55,7 @@ export type {
 } from "./lib/bus/bus.ts";
 export type { DelayedEvent, DelayedEvents } from "./lib/bus/delayed.ts";
 export { AbstractBus } from "./lib/bus/abstract_bus.ts";
-export type { CatalogEntry, EventCatalog } from "./lib/bus/catalog.ts";
+export type { BusSummary, CatalogEntry, EventCatalog, TopicCount } from "./lib/bus/catalog.ts";
 export type { CursorStore } from "./lib/bus/position/cursor_store.ts";
 export {
   BusEvent,

@@ -9,9 +9,19 @@ const LAYERS = [
   ["filter"],
   ["bus"],
   ["work", "link"],
-  ["auth"],
+  ["auth", "store"],
   ["serving"],
-  ["backends/directory", "backends/memory", "backends/nats", "backends/redis", "hub", "ninep", "mqtt", "ntfy"],
+  [
+    "backends/directory",
+    "backends/memory",
+    "backends/nats",
+    "backends/redis",
+    "backends/sqlite",
+    "hub",
+    "ninep",
+    "mqtt",
+    "ntfy",
+  ],
   ["iroh", "pubsub"],
   ["backends"],
   ["cli"],
@@ -93,7 +103,7 @@ Deno.test("one module creates the files of a bus and of a cursor", () => {
   const creates =
     /\bDeno\.(?:mkdir|create|write\w*File|copyFile|makeTemp|link|symlink|chmod|chown)|\bcreate(?:New)?: true/;
   const modules = [...IMPORTS.keys()].filter((path) =>
-    /^lib\/(?:backends\/directory|bus|work|internal\/files)\//.test(path)
+    /^lib\/(?:backends\/(?:directory|sqlite)|store|bus|work|internal\/files)\//.test(path)
   );
   const found = modules.filter((path) => creates.test(readCode(path)));
   assert.deepEqual(found, ["lib/internal/files/writer.ts"]);

@@ -3,11 +3,11 @@
  *
  * @module
  */
+import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
-import type { CursorStore } from "./position/cursor_store.ts";
-import type { EventCatalog } from "./catalog.ts";
 import type { GapError, UnreadableEventError } from "./errors.ts";
 import type { BusEvent, EventHeaders, EventKey } from "./event/event.ts";
+import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "./work.ts";
 
@@ -46,6 +46,13 @@ export interface Bus extends Publisher {
    * server subscribes to find them.
    */
   readonly catalog?: EventCatalog;
+
+  /**
+   * Counts the stored events by topic, if the backend can do so without reading them.
+   *
+   * @throws {BusError} If the bus cannot be read.
+   */
+  summary?(): Promise<BusSummary>;
 
   /**
    * Whether events keep the header `published-by`, in which a server names the token of their publisher. A server adds

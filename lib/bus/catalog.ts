@@ -30,6 +30,14 @@ export interface TopicCount {
   readonly last: string;
 }
 
+/** The stored events of a bus. */
+export interface BusSummary {
+  /** The topics that have events, in no order. */
+  readonly topics: readonly TopicCount[];
+  /** The time of the last removed event: ISO 8601, UTC. */
+  readonly pruned: string | undefined;
+}
+
 /** Lists and finds the stored events of a bus. */
 export interface EventCatalog {
   /**

@@ -28,9 +28,15 @@ export function lacksRoom(error: unknown): boolean {
   return says(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
 }
 
+/** The files or the rows of a database were removed or changed by another program. */
+export class CorruptDatabaseError extends Error {
+  override name = "CorruptDatabaseError";
+}
+
 /** Whether the files are not those of a sound database. Rows that contradict each other break a constraint. */
 export function isCorrupt(error: unknown): boolean {
-  return says(error, /malformed|not a database|unsupported file|constraint failed/);
+  return error instanceof CorruptDatabaseError ||
+    says(error, /malformed|not a database|unsupported file|constraint failed/);
 }
 
 /** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
@@ -38,15 +44,9 @@ export class Sqlite {
   readonly #connection: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
 
-  /**
-   * @param location the path of the file, or `:memory:`
-   * @param readOnly whether the connection cannot write
-   * @throws {Error} If this runtime has no SQLite.
-   */
-  constructor(location: string, readOnly = false) {
-    const sqlite = globalThis.process?.getBuiltinModule?.("node:sqlite");
-    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
-    this.#connection = new sqlite.DatabaseSync(location, { readOnly });
+  /** The caller imports `node:sqlite`, since browsers load this module, too. */
+  constructor(connection: DatabaseSync) {
+    this.#connection = connection;
   }
 
   /** The file that was opened. SQLite follows links, but reads and writes nothing before the first query. */
@@ -59,6 +59,11 @@ export class Sqlite {
     return this.all<{ sql: string }>(
       "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND name != 'sqlite_sequence' ORDER BY sql",
     ).map(({ sql }) => sql).join();
+  }
+
+  /** Returns the value of a pragma that is a number, such as `page_count`. */
+  pragma(name: string): number {
+    return this.get<Record<string, number>>(`PRAGMA ${name}`)?.[name] ?? 0;
   }
 
   /** Runs statements that return nothing. */
@@ -94,6 +99,16 @@ export class Sqlite {
       // After some errors, SQLite has rolled back already.
       this.attempt("ROLLBACK");
       throw error;
+    }
+  }
+
+  /** Runs transactions that block until they are on the disk. Only then do other processes see them. */
+  withFullSync<Result>(write: () => Result): Result {
+    this.exec("PRAGMA synchronous = FULL");
+    try {
+      return write();
+    } finally {
+      this.attempt("PRAGMA synchronous = NORMAL");
     }
   }
 

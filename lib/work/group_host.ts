@@ -4,9 +4,9 @@
  * @module
  */
 import { BusError } from "../bus/errors.ts";
-import { reasonOf } from "../internal/errors.ts";
 import type { BusEvent, EventHead } from "../bus/event/event.ts";
-import { isCorrupt, type Sqlite } from "../internal/sqlite.ts";
+import { reasonOf } from "../internal/errors.ts";
+import type { Sqlite } from "../internal/sqlite.ts";
 
 /** The database of the groups. */
 export interface GroupDatabase {
@@ -59,6 +59,8 @@ export interface ProcessLock extends Disposable {
 export interface GroupHost {
   /** Names the bus in messages. */
   readonly name: string;
+  /** Returns the reason of an error of its files, with a remedy if there is one. */
+  describeError?(error: unknown): string;
   /** Opens the database, or returns the one that is open. Returns `undefined` if there is none. */
   open(): Promise<GroupDatabase | undefined>;
   /** Opens the database, which is created if it is missing. */
@@ -96,8 +98,8 @@ export interface GroupHost {
 }
 
 /** Returns the error for a caller that has used the groups of a bus. */
-export function toGroupError({ name }: GroupHost, error: unknown): BusError {
+export function toGroupError(host: GroupHost, error: unknown): BusError {
   if (error instanceof BusError) return error;
-  const remedy = isCorrupt(error) ? `; restore ${name}/work from a backup, or remove it to begin all groups anew` : "";
-  return new BusError(`cannot use the work groups of ${name}: ${reasonOf(error, name)}${remedy}`, { cause: error });
+  const reason = host.describeError?.(error) ?? reasonOf(error);
+  return new BusError(`cannot use the work groups of ${host.name}: ${reason}`, { cause: error });
 }

@@ -1,13 +1,13 @@
 /** Work groups in a directory, after a worker was stopped or killed, or files were removed or damaged. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { DamagedIndexError } from "../../lib/backends/directory/index/database.ts";
 import { EventIndex } from "../../lib/backends/directory/index/event_index.ts";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { CorruptDatabaseError } from "../../lib/internal/sqlite.ts";
 import { readLines } from "../../tools/bench/lines.ts";
 import { within } from "../support/deadline.ts";
 import { takeJob } from "../support/reading.ts";
-import { databasePath, runSql } from "./database.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
+import { databasePath, runSql } from "./database.ts";
 
 Deno.test("a stopped worker keeps its job, and another worker adds the next events", async () => {
   using directory = temporaryDirectory();
@@ -70,7 +70,7 @@ Deno.test("an operator counts all waiting jobs if the index is removed meanwhile
   EventIndex.prototype.afterSeq = () => {
     EventIndex.prototype.afterSeq = afterSeq;
     Deno.removeSync(`${path}/index`, { recursive: true });
-    throw new DamagedIndexError("its files were removed");
+    throw new CorruptDatabaseError("its files were removed");
   };
   assert.equal((await bus.groups.list())[0].jobs.waiting, 3);
 });

@@ -3,20 +3,16 @@
  *
  * @module
  */
-import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
+import type { CatalogEntry } from "../../bus/catalog.ts";
 import { BusError } from "../../bus/errors.ts";
 import type { BusEvent, EventHead } from "../../bus/event/event.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { reasonOf } from "../../internal/errors.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
+import { TableCatalog } from "../../store/catalog.ts";
+import type { Row } from "../../store/event_table.ts";
 import type { EventFiles } from "./event_files.ts";
-import type { EventIndex, Row } from "./index/event_index.ts";
+import type { EventIndex } from "./index/event_index.ts";
 import { parseName } from "./name.ts";
-
-const DAY_LENGTH = "2026-12-07".length;
-
-/** Number of events in one piece of a list. A caller may keep that many entries for long. */
-const PIECE = 50;
 
 /** Maximum bytes of a file name. */
 const MAX_NAME_BYTES = 255;
@@ -25,7 +21,7 @@ const MAX_NAME_BYTES = 255;
 export type Ask = <Result>(question: (index: EventIndex | undefined) => Result) => Promise<Result>;
 
 /** Lists and finds the events of one directory. */
-export class DirectoryCatalog implements EventCatalog {
+export class DirectoryCatalog extends TableCatalog {
   readonly #bus: string;
   readonly #files: EventFiles;
   readonly #ask: Ask;
@@ -36,30 +32,18 @@ export class DirectoryCatalog implements EventCatalog {
    * @param ask asks its index
    */
   constructor(bus: string, files: EventFiles, ask: Ask) {
+    super();
     this.#bus = bus;
     this.#files = files;
     this.#ask = ask;
   }
 
-  async days(): Promise<readonly string[]> {
-    const index = await this.#ask((index) => index);
-    const days: string[] = [];
-    for (let row; (row = this.#after(index, `${days.at(-1) ?? ""}${days.length > 0 ? "~" : ""}`, 1)[0]);) {
-      days.push(row.key.slice(0, DAY_LENGTH));
-      if (isTurnOver()) await yieldToEventLoop();
-    }
-    return days;
+  protected open(): Promise<EventIndex | undefined> {
+    return this.#ask((index) => index);
   }
 
-  async *eventsOf(day: string): AsyncIterable<readonly CatalogEntry[]> {
-    const index = await this.#ask((index) => index);
-    for (let key = day; key.startsWith(day);) {
-      // Thousands of callers may have waited for the same update.
-      if (isTurnOver()) await yieldToEventLoop();
-      const rows = this.#after(index, key, PIECE);
-      yield rows.flatMap(({ key, name }) => key.startsWith(day) ? this.#entry(name) ?? [] : []);
-      key = rows[PIECE - 1]?.key ?? "";
-    }
+  protected toEntry({ id }: Row): CatalogEntry | undefined {
+    return this.#entry(id);
   }
 
   // deno-lint-ignore require-await -- so that an error becomes a rejection
@@ -73,15 +57,6 @@ export class DirectoryCatalog implements EventCatalog {
     return typeof event === "string" ? undefined : event;
   }
 
-  #after(index: EventIndex | undefined, key: string, limit: number): Row[] {
-    const all = Number.MAX_SAFE_INTEGER;
-    try {
-      return index?.afterKey(key, { filters: [">"], upTo: all, removedAfter: all, limit }) ?? [];
-    } catch (error) {
-      throw this.#failure(error);
-    }
-  }
-
   /** Returns the entry of a file; `undefined` if it is missing or not an event. */
   #entry(name: string): CatalogEntry | undefined {
     const parsed = parseName(name);
@@ -91,11 +66,11 @@ export class DirectoryCatalog implements EventCatalog {
       const { isFile, size } = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`)) ?? {};
       return isFile ? { id: name, name, ...parsed, bytes: size ?? 0 } : undefined;
     } catch (error) {
-      throw this.#failure(error);
+      throw this.wrapError(error);
     }
   }
 
-  #failure(error: unknown): BusError {
+  protected wrapError(error: unknown): BusError {
     return new BusError(`cannot list the events in ${this.#bus}: ${reasonOf(error, this.#bus)}`, { cause: error });
   }
 }

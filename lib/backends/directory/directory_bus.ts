@@ -23,7 +23,7 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { EventCatalog, TopicCount } from "../../bus/catalog.ts";
+import type { BusSummary, EventCatalog } from "../../bus/catalog.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import { BusEvent, type EventParts } from "../../bus/event/event.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
@@ -34,18 +34,20 @@ import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { followOwnLink } from "../../internal/files/own_link.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
+import type { EventTable } from "../../store/event_table.ts";
+import { type LoadEvent, TableLog } from "../../store/log.ts";
+import { type Offset, parsePosition } from "../../store/position.ts";
+import { SharedEvents } from "../../store/shared_events.ts";
 import { StoredGroups } from "../../work/groups.ts";
 import { Workers } from "../../work/workers.ts";
 import { type Ask, DirectoryCatalog } from "./catalog.ts";
 import { DueSchedule } from "./delayed/due_publisher.ts";
-import { EventFiles, SharedEvents } from "./event_files.ts";
+import { EventFiles } from "./event_files.ts";
 import { directoryIdentity } from "./identity.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import { indexInMemory, openPrivateIndex, openSharedIndex, trySharedIndex } from "./index/open.ts";
-import { type Offset, parsePosition } from "./index/position.ts";
 import { recordCursor } from "./known_cursors.ts";
-import { DirectoryLog } from "./log.ts";
-import { isEventName, timeOf } from "./name.ts";
+import { FILE_NAMES, isEventName } from "./name.ts";
 import { CompletePublisher } from "./publish/complete_publisher.ts";
 import { DirectoryReader } from "./reader.ts";
 import { DirectoryHost } from "./work/directory_host.ts";
@@ -64,14 +66,6 @@ export interface DirectoryBusOptions {
    * @param total number of its files, if known
    */
   readonly onProgress?: (doing: "listing" | "indexing", done: number, total: number | undefined) => void;
-}
-
-/** The stored events of a directory. */
-export interface DirectorySummary {
-  /** The topics that have events, in no order. */
-  readonly topics: readonly TopicCount[];
-  /** The time of the last removed event: ISO 8601, UTC. */
-  readonly pruned: string | undefined;
 }
 
 /** A subscription that is not ready yet. */
@@ -139,7 +133,7 @@ export class DirectoryBus extends AbstractBus {
     this.#reader = this.#newReader(async () => await trySharedIndex(path) ?? indexInMemory(path));
     this.#fallback = this.#newReader(() => Promise.resolve(indexInMemory(path)));
     this.#files = new EventFiles(path);
-    this.#events = new SharedEvents((name) => this.#files.read(name));
+    this.#events = new SharedEvents((row) => this.#files.read(row.id, row));
     this.catalog = new DirectoryCatalog(path, this.#files, this.#ask);
     this.#publisher = new CompletePublisher(path, {
       clock: options.clock,
@@ -155,7 +149,7 @@ export class DirectoryBus extends AbstractBus {
       update: () => this.#ask((index) => index),
       read: (name) => this.#files.read(name),
       publish: (topic, payload, options) => this.publish(topic, payload, options),
-      subscribe: (filters, options) => this.#subscribe(filters, options, (name) => this.#files.readHead(name)),
+      subscribe: (filters, options) => this.#subscribe(filters, options, ({ id }) => this.#files.readHead(id)),
     });
     this.#workers = new Workers(this.#host);
     this.groups = new StoredGroups(this.#host);
@@ -212,10 +206,10 @@ export class DirectoryBus extends AbstractBus {
     options: SubscribeOptions,
     cursor?: SubscribeOptions["cursor"],
   ): Subscription {
-    return this.#subscribe(filters, { ...options, cursor }, (name) => {
-      const own = this.#reader.follower.findOwnEvent(name);
+    return this.#subscribe(filters, { ...options, cursor }, (row) => {
+      const own = this.#reader.follower.findOwnEvent(row.id);
       // A single subscription reads each event only once.
-      return own ?? (this.#subscriptions.size > 1 ? this.#events.read(name) : this.#files.read(name));
+      return own ?? (this.#subscriptions.size > 1 ? this.#events.load(row) : this.#files.read(row.id, row));
     });
   }
 
@@ -228,9 +222,9 @@ export class DirectoryBus extends AbstractBus {
     });
   }
 
-  #subscribe(filters: readonly string[], options: SubscribeOptions, read: EventFiles["read"]): Subscription {
+  #subscribe(filters: readonly string[], options: SubscribeOptions, load: LoadEvent): Subscription {
     const { from, signal } = options;
-    if (typeof from === "object" && "after" in from && !isEventName(from.after)) parsePosition(from.after);
+    if (typeof from === "object" && "after" in from && !isEventName(from.after)) parsePosition(from.after, FILE_NAMES);
     const beginning: Beginning = { firstPublished: undefined };
     this.#beginnings.add(beginning);
     this.#dueSchedule ??= new DueSchedule(this.#path);
@@ -239,8 +233,8 @@ export class DirectoryBus extends AbstractBus {
       options,
       open: async (query) => {
         const reader = await this.#chooseReader(query, options);
-        const firstPublished = () => beginning.firstPublished;
-        return new DirectoryLog(query, { reader, read, isResumable: options.resumable === true, firstPublished });
+        const findFirstLive = (index: EventTable) => index.findSeq(beginning.firstPublished ?? "");
+        return new TableLog(query, { reader, load, isResumable: options.resumable === true, findFirstLive });
       },
       onEnd: (query) => this.#detach(subscription, query),
     });
@@ -292,11 +286,8 @@ export class DirectoryBus extends AbstractBus {
    *
    * @throws {BusError} If the directory cannot be read.
    */
-  summary(): Promise<DirectorySummary> {
-    return this.#ask((index) => {
-      const pruned = index?.lastRemoved();
-      return { topics: index?.topics() ?? [], pruned: pruned === undefined ? undefined : timeOf(pruned) };
-    });
+  summary(): Promise<BusSummary> {
+    return this.#ask((index) => index?.summary() ?? { topics: [], pruned: undefined });
   }
 
   /**

@@ -11,17 +11,18 @@ import { BusError, OversizedEventError, UnreadableEventError } from "../../bus/e
 import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../bus/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
 import { isVia, MAX_HOPS } from "../../bus/identity.ts";
-import { queuedBytes } from "../../bus/subscription/subscription.ts";
-import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
+import { isOutOfFiles, reasonOf, unlessThrown } from "../../internal/errors.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import {
   isSharedDirectory,
   NotPlainError,
   openPlain,
+  readChecked,
   readPlain,
   readPlainText,
   TooLargeError,
 } from "../../internal/files/plain_file.ts";
+import type { Content } from "../../store/event_table.ts";
 import { checkPart } from "./layout.ts";
 import { isLinked, mayHaveHeaders, parseName } from "./name.ts";
 
@@ -57,23 +58,26 @@ export class EventFiles {
    * Reads an event.
    *
    * @param name the name of its file
+   * @param cached its row in the index. To check the file takes a fraction of the time that it takes to open it
    * @returns the event, which callers share; `"gone"` if the file is missing; `"none"` for a directory, or for a
    * name that is not an event's
    * @throws {UnreadableEventError} If the file cannot be read, or is larger than a payload may be.
    * @throws {BusError} If this process has too many open files. Another call may succeed.
    */
-  read(name: string): BusEvent | "gone" | "none" {
+  read(name: string, cached?: Content): BusEvent | "gone" | "none" {
     if (this.#last?.id === name) return this.#last;
     const path = `${this.#bus}/events/${name}`;
     const parsed = parseName(name);
     if (parsed === undefined) return "none";
-    const head = { id: name, ...parsed };
+    const head = { id: name, time: parsed.time, topic: parsed.topic };
     try {
       const isShared = this.#isShared();
       // Read these first, since prune removes them after the event.
       const { via, headers } = this.readBeside(name);
-      const payload = readPlain(path, isShared, MAX_PAYLOAD_BYTES);
-      return this.#last = new BusEvent({ ...head, payload, via, headers });
+      const payload = cached?.payload && cached.stamp === stampFile(Deno.lstatSync(path))
+        ? cached.payload
+        : readPlain(path, isShared, MAX_PAYLOAD_BYTES);
+      return this.#last = new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
       if (error instanceof TooLargeError) throw new OversizedEventError(this.#bus, head, error.bytes);
       // Deno replaces invalid UTF-8 in a name, and then cannot find the file by it.
@@ -83,6 +87,11 @@ export class EventFiles {
       if (isOutOfFiles(error)) throw new BusError(message, { cause: error });
       throw new UnreadableEventError(message, { cause: error, event: head });
     }
+  }
+
+  /** Reads the payload in a plain file, if that is possible and it is still the file that the caller has checked. */
+  readUnlessReplaced(name: string, checked: Deno.FileInfo): Uint8Array | undefined {
+    return unlessThrown(() => readChecked(`${this.#bus}/events/${name}`, checked, this.#isShared()));
   }
 
   /**
@@ -153,45 +162,10 @@ export class EventFiles {
   }
 }
 
-/** Time for which an event is kept, in milliseconds. Its file may be removed meanwhile. */
-const KEEP_MS = 1000;
-
-/** Maximum bytes of the events that are kept, besides the last one. Each counts as its payload and 256 bytes. */
-const MAX_BYTES = 4 * 1024 * 1024;
-
-/**
- * Events that several subscriptions read at about the same time. After a server was restarted, all its clients resume
- * at once. To read each file for each of them took most of the time, and on a busy bus they never caught up.
- */
-export class SharedEvents {
-  readonly #read: EventFiles["read"];
-  readonly #events = new Map<string, BusEvent>();
-  #bytes = 0;
-  /** When to forget all events, on the clock of `performance.now()`. */
-  #forgetAt = 0;
-
-  /** @param read reads an event from its file */
-  constructor(read: EventFiles["read"]) {
-    this.#read = read;
-  }
-
-  /** Does what {@linkcode EventFiles.read} does. */
-  read(name: string): ReturnType<EventFiles["read"]> {
-    const now = performance.now();
-    if (now >= this.#forgetAt || this.#bytes > MAX_BYTES) {
-      this.#events.clear();
-      this.#bytes = 0;
-      this.#forgetAt = now + KEEP_MS;
-    }
-    const known = this.#events.get(name);
-    if (known !== undefined) return known;
-    const event = this.#read(name);
-    if (typeof event !== "string") {
-      this.#events.set(name, event);
-      this.#bytes += queuedBytes(event);
-    }
-    return event;
-  }
+/** Returns a number that changes with the content or the permissions of a file, as an entry of Git's index does. */
+export function stampFile({ mtime, ctime, size, ino, mode, uid, gid }: Deno.FileInfo): number {
+  const facts = [mtime?.getTime(), ctime?.getTime(), size, ino, mode, uid, gid];
+  return facts.reduce<number>((hash, fact) => Math.imul(hash ^ (hash >>> 15) ^ (fact ?? 0), 0x85ebca6b), 0);
 }
 
 /** Bytes of a piece. */

@@ -14,16 +14,20 @@ import { BusError } from "../../bus/errors.ts";
 import type { BusEvent } from "../../bus/event/event.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { queuedBytes, warn } from "../../bus/subscription/subscription.ts";
+import type { TailListener } from "../../bus/subscription/tail.ts";
 import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../internal/async/event_loop.ts";
 import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
+import { isOnNetwork } from "../../internal/files/network_file_system.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import { isSame } from "../../internal/files/plain_file.ts";
-import { isLocked, lacksRoom } from "../../internal/sqlite.ts";
+import { isCorrupt, isLocked, lacksRoom } from "../../internal/sqlite.ts";
+import { type Head, PAGE } from "../../store/event_table.ts";
+import { readNewRows } from "../../store/log.ts";
+import type { Offset } from "../../store/position.ts";
 import { PlantedFileError } from "./database_file.ts";
-import { isDamaged, LOCKED } from "./index/database.ts";
-import type { EventIndex, Head, Row } from "./index/event_index.ts";
+import { LOCKED } from "./index/database.ts";
+import type { EventIndex } from "./index/event_index.ts";
 import { addAll, freshnessNow, isFresh, list, type ListingOptions, refresh, whenUnlocked } from "./index/listing.ts";
-import { isOnNetwork } from "./index/open.ts";
 import { checkPart } from "./layout.ts";
 import { DirectoryWatcher } from "./watcher.ts";
 
@@ -58,23 +62,12 @@ const MAX_FAILURES = 5;
 /** Maximum bytes of this process's events that are kept until their watch events come. */
 const MAX_OWN_BYTES = 4 * 1024 * 1024;
 
-/** Number of rows that are read at once. */
-export const PAGE = 256;
-
 /** Options of a {@linkcode Follower}. */
 export interface FollowerOptions extends Pick<ListingOptions, "onProgress"> {
   /** Opens the index. The directory has `events/`. */
   open(): Promise<EventIndex>;
   /** The directory cannot be read any more. */
   failed(error: unknown): void;
-}
-
-/** Receives what a {@linkcode Follower} finds. */
-export interface FollowerListener {
-  /** Another index has been opened. */
-  opened(): void;
-  /** Receives the new rows up to a number, in order. */
-  arrived(rows: readonly Row[], reached: Head): void;
 }
 
 /** Follows one directory. */
@@ -86,7 +79,7 @@ export class Follower {
   /** Why new events get no number, if that is so. */
   stall: string | undefined;
   /** Without a listener, new rows are not read. */
-  listener: FollowerListener | undefined;
+  listener: TailListener<Offset> | undefined;
   readonly #bus: string;
   readonly #options: FollowerOptions;
   #stop = new AbortController();
@@ -224,7 +217,7 @@ export class Follower {
           await this.#report();
           break;
         } catch (failure) {
-          if (!isDamaged(failure)) throw this.#failure(failure);
+          if (!isCorrupt(failure)) throw this.#failure(failure);
         }
       }
     }
@@ -271,18 +264,18 @@ export class Follower {
     try {
       this.head = index.head();
     } catch (error) {
-      if (isDamaged(error)) index.database.discard();
+      if (isCorrupt(error)) index.database.discard();
       else index.database.close();
       throw error;
     }
     this.index = index;
-    this.listener?.opened();
+    this.listener?.start(this.head);
     return index;
   }
 
   /** Prepares the next attempt after an error. Throws the error if there is no remedy. */
   #prepareRetry(error: unknown): void {
-    if (isDamaged(error)) {
+    if (isCorrupt(error)) {
       this.#unwatch();
       this.index?.database.discard();
       this.index = undefined;
@@ -390,7 +383,7 @@ export class Follower {
       for (const name of this.#appeared.splice(0, PAGE)) {
         (!this.#own.has(name) && index.has(name) ? this.#vanished : names).push(name);
       }
-      await addAll(index, names, signal, this.#own);
+      await addAll(index, names, signal, { known: this.#own, caches: true });
       await this.#report();
       if (isTurnOver()) await yieldToEventLoop();
     }
@@ -399,13 +392,12 @@ export class Follower {
   /** Reports the rows that any process has added. */
   async #report(): Promise<void> {
     for (let index; (index = this.index) !== undefined; await yieldToEventLoop()) {
-      const { epoch, seq } = index.head();
-      const query = { filters: [">"], upTo: seq, removedAfter: 0, limit: PAGE };
-      if (seq === this.head.seq) return;
-      const rows = this.listener === undefined ? [] : index.afterSeq(this.head.seq, query);
-      this.head = { epoch, seq: rows[PAGE - 1]?.seq ?? seq };
-      this.listener?.arrived(rows, this.head);
-      if (rows.length < PAGE) return;
+      if (this.listener === undefined) return void (this.head = index.head());
+      const page = readNewRows(index, this.head);
+      if (page === undefined) return;
+      this.head = page.reached;
+      this.listener.append(page);
+      if (page.entries.length < PAGE) return;
     }
   }
 

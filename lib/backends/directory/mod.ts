@@ -14,9 +14,11 @@
  *
  * @module
  */
-export { DirectoryBus, type DirectoryBusOptions, type DirectorySummary } from "./directory_bus.ts";
+export { DirectoryBus, type DirectoryBusOptions } from "./directory_bus.ts";
 export type { DirectoryOptions } from "./backend.ts";
-export { prune, type Pruned, type PruneOptions, type PruneProgress } from "./prune/prune.ts";
-export type { PruneLimits, PrunePolicy, PruneRule } from "./prune/rules.ts";
-export type { TopicCount } from "../../bus/catalog.ts";
-export { retain, type RetainOptions, type Retention } from "./prune/retention.ts";
+export { prune } from "./prune/prune.ts";
+export type { PruneLimits, PrunePolicy, PruneRule } from "../../store/retention/rules.ts";
+export type { BusSummary, TopicCount } from "../../bus/catalog.ts";
+export { retain } from "./prune/retention.ts";
+export type { Pruned, PruneOptions, PruneProgress } from "../../store/retention/pruning.ts";
+export type { RetainOptions, Retention } from "../../store/retention/retention.ts";

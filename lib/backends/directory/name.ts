@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { decodeTopic, encodeTopic } from "../../bus/event/topic.ts";
 import { formatTime } from "../../bus/event/time.ts";
+import { decodeTopic, encodeTopic } from "../../bus/event/topic.ts";
+import type { IdFormat } from "../../store/event_table.ts";
 
 /** The parts of a name. */
 export interface EventName {
@@ -118,3 +119,15 @@ export function nameOfKey(key: string): string {
 export function keyBefore(time: string): string {
   return time.replace(".", ",").slice(0, -1);
 }
+
+/** The names as the ids of a table. */
+export const FILE_NAMES: IdFormat = {
+  store: "a directory",
+  example: "2026-05-08T12:34:56,123456789+00:00_color",
+  isId: isEventName,
+  toKey: keyOf,
+  toId: nameOfKey,
+  parseTime: timeOf,
+  parseTopic: topicOfName,
+  keyBefore,
+};

@@ -6,42 +6,23 @@
  */
 import { BusError } from "../../bus/errors.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
-import type { Entry, EventReference } from "../../bus/subscription/page.ts";
 import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
 import { RETRY_MS, sleep } from "../../internal/async/timers.ts";
 import { reasonOf } from "../../internal/errors.ts";
+import { isCorrupt } from "../../internal/sqlite.ts";
+import type { Head } from "../../store/event_table.ts";
+import type { TableReader } from "../../store/log.ts";
+import type { Offset } from "../../store/position.ts";
 import { Follower, type FollowerOptions } from "./follower.ts";
-import { isDamaged } from "./index/database.ts";
-import type { EventIndex, Row } from "./index/event_index.ts";
-import type { Offset } from "./index/position.ts";
-import { timeOf } from "./name.ts";
-
-/** The event of a row. Few subscriptions need its time, which takes long to parse. */
-class RowReference implements EventReference {
-  readonly id: string;
-  readonly topic: string | undefined;
-  readonly isRemoved: boolean;
-
-  constructor({ name, topic, removed }: Row) {
-    this.id = name;
-    this.topic = topic;
-    this.isRemoved = removed > 0;
-  }
-
-  get time(): string {
-    return timeOf(this.id);
-  }
-}
-
-/** Converts a row to an entry of the log. */
-export function toEntry<After>(row: Row, offset: After): Entry<After> {
-  return { offset, content: new RowReference(row) };
-}
+import type { EventIndex } from "./index/event_index.ts";
+import { FILE_NAMES } from "./name.ts";
 
 /** Reads a directory through one index. */
-export class DirectoryReader {
+export class DirectoryReader implements TableReader {
   /** The directory. */
-  readonly bus: string;
+  readonly name: string;
+  readonly tableName = "its index";
+  readonly ids = FILE_NAMES;
   readonly follower: Follower;
   readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
   readonly #queries = new Set<LogQuery>();
@@ -53,7 +34,7 @@ export class DirectoryReader {
    * @param options how to open the index, and who learns of the progress of a listing
    */
   constructor(bus: string, options: Omit<FollowerOptions, "failed">) {
-    this.bus = bus;
+    this.name = bus;
     this.follower = new Follower(bus, { ...options, failed: (error) => this.#failTail?.(error) });
   }
 
@@ -67,6 +48,16 @@ export class DirectoryReader {
     this.#queries.add(query);
     if (query.isLive) this.follower.follow();
     if (needsUpdate || !this.follower.isFollowing) await this.follower.update();
+  }
+
+  get head(): Head {
+    return this.follower.head;
+  }
+
+  async update({ isLive }: LogQuery): Promise<void> {
+    // An update may list the directory, and a query without live events has had one a moment ago.
+    if (isLive) await this.follower.update();
+    this.#checkIndex();
   }
 
   /** Removes a subscription. */
@@ -89,7 +80,7 @@ export class DirectoryReader {
       signal.throwIfAborted();
       if (follower.index === undefined) await follower.update();
       const { index, stall } = follower;
-      if (!isLive) this.checkIndex();
+      if (!isLive) this.#checkIndex();
       if (index === undefined && stall === undefined) return undefined;
       try {
         if (index !== undefined) return await read(index);
@@ -100,10 +91,10 @@ export class DirectoryReader {
   }
 
   /** @throws {BusError} If the directory exists, but its index cannot be opened at the moment. */
-  checkIndex(): void {
+  #checkIndex(): void {
     const { index, stall } = this.follower;
     if (index === undefined && stall !== undefined) {
-      throw new BusError(`cannot read the events in ${this.bus}: ${stall}`);
+      throw new BusError(`cannot read the events in ${this.name}: ${stall}`);
     }
   }
 
@@ -123,8 +114,10 @@ export class DirectoryReader {
           return question(index);
         } catch (error) {
           if (error instanceof BusError) throw error;
-          if (!isDamaged(error) || damages === 2) {
-            throw new BusError(`cannot read the index of ${this.bus}: ${reasonOf(error, this.bus)}`, { cause: error });
+          if (!isCorrupt(error) || damages === 2) {
+            throw new BusError(`cannot read the index of ${this.name}: ${reasonOf(error, this.name)}`, {
+              cause: error,
+            });
           }
           this.follower.recover(index, error);
         }
@@ -139,12 +132,7 @@ export class DirectoryReader {
     const { follower } = this;
     listener.start(follower.head);
     return new Promise((resolve, reject) => {
-      follower.listener = {
-        opened: () => listener.start(follower.head),
-        arrived: (rows, reached) => {
-          listener.append({ entries: rows.map((row) => toEntry(row, { ...reached, seq: row.seq })), reached });
-        },
-      };
+      follower.listener = listener;
       this.#failTail = reject;
       signal.addEventListener("abort", () => resolve(follower.listener = undefined));
     });

@@ -6,7 +6,7 @@
  */
 import type { BusEvent } from "../event/event.ts";
 import type { Position, StartPosition } from "../position/position.ts";
-import type { Page } from "./page.ts";
+import type { EventReference, Page } from "./page.ts";
 import type { OffsetOrder, Tails } from "./tail.ts";
 
 /** The events that one subscription wants. */
@@ -57,12 +57,12 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
   scan(after: Offset, end: Offset, hadEvents: boolean): AsyncIterable<Page<Offset>>;
 
   /**
-   * Reads the event of an `EventReference`, when the subscriber asks for it.
+   * Reads the event of a reference from this log or its tails, when the subscriber asks for it.
    *
    * @returns `"gone"` if it was removed; `"none"` if it is not an event; `"later"` if another call may succeed
    * @throws {UnreadableEventError} If it cannot be read.
    */
-  load?(id: string): BusEvent | "gone" | "none" | "later";
+  load?(reference: EventReference): BusEvent | "gone" | "none" | "later";
 }
 
 /** Where a subscription begins. */

@@ -227,7 +227,7 @@ export class LogSubscription<Offset> extends PulledSubscription {
     if (content instanceof BusEvent) return withinLimit(this.#log?.name ?? "", content);
     let loaded;
     try {
-      loaded = content.isRemoved ? "gone" : this.#log?.load?.(content.id);
+      loaded = content.isRemoved ? "gone" : this.#log?.load?.(content);
     } catch (error) {
       if (error instanceof UnreadableEventError) return error;
       throw error;

@@ -3,18 +3,19 @@
  *
  * @module
  */
+import { prune } from "../../backends/directory/prune/prune.ts";
 import { pathOfBus } from "../../backends/registry.ts";
-import { prune, type Pruned } from "../../backends/directory/prune/prune.ts";
-import { hasLimit } from "../../backends/directory/prune/rules.ts";
-import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
+import type { Pruned } from "../../store/retention/pruning.ts";
+import { hasLimit } from "../../store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
+import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { resolveAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
 import { parseLimits } from "../options/limits.ts";
 import { print } from "../output/stdout.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
 import { ProgressBar } from "../output/terminal.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
 import { firstSignal, INTERRUPTED } from "../signals.ts";
 
 const options = {

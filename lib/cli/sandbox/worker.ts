@@ -8,7 +8,7 @@ import type { Bus } from "../../bus/bus.ts";
 import { DueSchedule } from "../../backends/directory/delayed/due_publisher.ts";
 import { makeBus } from "../../backends/directory/presence.ts";
 import { retain } from "../../backends/directory/prune/retention.ts";
-import type { PruneRule } from "../../backends/directory/prune/rules.ts";
+import type { PruneRule } from "../../store/retention/rules.ts";
 import { openBus } from "../../backends/open.ts";
 import { tunnelProxyOf } from "../../hub/backend.ts";
 import { keepProxyVariables, type ProxyVariables } from "../../internal/network/proxy.ts";

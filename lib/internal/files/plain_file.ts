@@ -70,12 +70,20 @@ function retried<Result>(attempt: () => Result | undefined): Result {
  * @throws {TooLargeError} If it is larger.
  */
 export function readPlain(path: string, isShared = false, maxBytes = Infinity): Uint8Array<ArrayBuffer> {
-  const read = isShared && Deno.build.os === "linux" ? readWithoutWaiting : readOpened;
   return retried(() => {
     const looked = look(path);
     if (looked.size > maxBytes) throw new TooLargeError(looked.size);
-    return read(path, looked);
+    return readChecked(path, looked, isShared);
   });
+}
+
+/** Reads a plain file that the caller has checked. Returns `undefined` if it was replaced or truncated since. */
+export function readChecked(
+  path: string,
+  looked: Deno.FileInfo,
+  isShared: boolean,
+): Uint8Array<ArrayBuffer> | undefined {
+  return isShared && Deno.build.os === "linux" ? readWithoutWaiting(path, looked) : readOpened(path, looked);
 }
 
 /** Reads a file as text, as {@linkcode readPlain} does. */

@@ -157,8 +157,8 @@ Deno.test("a row whose name leads out of the bus is neither read nor removed", a
   await succeed("events", bus);
   for (const name of ["secret", nameAt(0)]) Deno.writeTextFileSync(`${directory.path}/${name}`, "secret\n");
   const index = new DatabaseSync(`${bus}/${INDEX}`);
-  index.exec(`UPDATE events SET key = '../../secret' WHERE seq = 1;
-    UPDATE events SET key = '2020/../../../${nameAt(0)}' WHERE seq = 2`);
+  index.exec(`UPDATE log SET key = '../../secret' WHERE seq = 1;
+    UPDATE log SET key = '2020/../../../${nameAt(0)}' WHERE seq = 2`);
   index.close();
   assert.equal((await ollie(["events", bus])).stdout, "1\n2\n3\n");
   await prune(bus, { keep: 0 });

@@ -60,7 +60,7 @@ export class Ledger implements Disposable {
   readOrder(): void {
     this.#index ??= new DatabaseSync(`${this.#bus}/index/${SHARED_FILE}`, { readOnly: true });
     try {
-      const rows = this.#index.prepare("SELECT seq, key FROM events WHERE seq > ? ORDER BY seq").all(this.#lastSeq);
+      const rows = this.#index.prepare("SELECT seq, key FROM log WHERE seq > ? ORDER BY seq").all(this.#lastSeq);
       for (const { seq, key } of rows) this.note(nameOfKey(String(key))).seq = this.#lastSeq = Number(seq);
     } catch (error) {
       if (!isLocked(error)) throw error;

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { DatabaseSync } from "node:sqlite";
 import { isDiskFull } from "../../../internal/errors.ts";
 import { openLockFile } from "../../../internal/files/locked_file.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
@@ -16,7 +17,7 @@ import {
   syncPath,
   temporaryPath,
 } from "../../../internal/files/writer.ts";
-import { isCorrupt, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
+import { CorruptDatabaseError, isCorrupt, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
 import {
   checkConnection,
   checkDatabaseFiles,
@@ -44,16 +45,6 @@ const RESERVE_BYTES = 64 * 1024;
 /** The reason and the remedy if an index stays locked. */
 export const LOCKED = "another process holds the lock of its index; if that process is stopped, continue or kill it";
 
-/** Whether the files are not those of an index any more. */
-export function isDamaged(error: unknown): boolean {
-  return error instanceof DamagedIndexError || isCorrupt(error);
-}
-
-/** The files of an index were removed or changed by another program. */
-export class DamagedIndexError extends Error {
-  override name = "DamagedIndexError";
-}
-
 /** The open database of an index. */
 export class Database extends Sqlite {
   /** Its directory; `undefined` if it is in memory. */
@@ -67,7 +58,7 @@ export class Database extends Sqlite {
   #isClosed = false;
 
   private constructor(directory: string | undefined, path: string) {
-    super(path);
+    super(new DatabaseSync(path));
     this.directory = directory;
     this.#path = path;
   }
@@ -98,7 +89,7 @@ export class Database extends Sqlite {
     const wasDamaged = checkDatabaseFiles(path)[0] !== undefined;
     await createDatabase(directory, path, schema);
     const created = attempt();
-    if (created === undefined) throw new DamagedIndexError("it was changed while it was created");
+    if (created === undefined) throw new CorruptDatabaseError("it was changed while it was created");
     created.wasDamaged = wasDamaged;
     return created;
   }
@@ -113,7 +104,7 @@ export class Database extends Sqlite {
       database.#files = checkDatabaseFiles(path);
       if (found === schema.toSorted().join()) return database;
     } catch (error) {
-      if (!isDamaged(error)) {
+      if (!isCorrupt(error)) {
         database.close();
         throw error;
       }
@@ -124,6 +115,8 @@ export class Database extends Sqlite {
 
   #configure(): void {
     this.exec("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16000; PRAGMA journal_size_limit = 16000000");
+    // The cached payload of a removed event must not stay in the file.
+    this.exec("PRAGMA secure_delete = ON");
     // Each checkpoint waits for the disk twice.
     this.exec("PRAGMA wal_autocheckpoint = 4000");
   }
@@ -132,10 +125,10 @@ export class Database extends Sqlite {
    * Checks that the files are still those that were opened. Call it before each use: to touch the shared memory of a
    * truncated side file kills the process.
    *
-   * @throws {DamagedIndexError} If one of them was removed, replaced or truncated.
+   * @throws {CorruptDatabaseError} If one of them was removed, replaced or truncated.
    */
   verify(): void {
-    if (this.#isClosed) throw new DamagedIndexError("it has been closed");
+    if (this.#isClosed) throw new CorruptDatabaseError("it has been closed");
     const now = performance.now();
     if (now - this.#verifiedAt < VERIFY_MS) return;
     this.#files = this.#files.map((before, at) => {
@@ -143,9 +136,14 @@ export class Database extends Sqlite {
       // SQLite itself shortens the log, but only a long one.
       const size = DATABASE_ENDINGS[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
       if (before === undefined || (info !== undefined && isSame(info, before) && info.size >= size)) return info;
-      throw new DamagedIndexError("its files were removed or changed");
+      throw new CorruptDatabaseError("its files were removed or changed");
     });
     this.#verifiedAt = now;
+  }
+
+  /** Its file, as it was last seen; `undefined` if it is in memory. */
+  get file(): Deno.FileInfo | undefined {
+    return this.#files[0];
   }
 
   /**
@@ -169,12 +167,7 @@ export class Database extends Sqlite {
   /** Runs a transaction that writes. Other processes see the change only once it would survive a power cut. */
   writeDurably<Result>(change: () => Result): Result {
     this.verify();
-    this.exec("PRAGMA synchronous = FULL");
-    try {
-      return this.write(change);
-    } finally {
-      this.attempt("PRAGMA synchronous = NORMAL");
-    }
+    return this.withFullSync(() => this.write(change));
   }
 
   override snapshot(): Disposable {
@@ -215,7 +208,7 @@ async function createDatabase(directory: string, path: string, schema: readonly 
   const temporary = path.replace(/db$/, "nu");
   unlessMissing(() => Deno.removeSync(temporary));
   createFile(temporary, "", inheritPermissions(Deno.statSync(directory), "writers' file")).close();
-  const database = checkConnection(new Sqlite(temporary), temporary);
+  const database = checkConnection(new Sqlite(new DatabaseSync(temporary)), temporary);
   try {
     // Small pages, since each event changes several of them. The switch to WAL cannot use a journal file.
     database.exec(`PRAGMA page_size = 2048; PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;

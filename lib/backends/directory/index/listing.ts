@@ -3,17 +3,16 @@
  *
  * @module
  */
-import type { EventParts } from "../../../bus/event/event.ts";
 import { formatTime, systemClock, timeAt } from "../../../bus/event/time.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
+import { sleep } from "../../../internal/async/timers.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
+import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
 import { checkPart, SETTLED_MS } from "../layout.ts";
 import { isEventName, keyBefore, keyOf, nameOfKey } from "../name.ts";
-import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
-import { type EventIndex, findFutureKey, type Freshness } from "./event_index.ts";
+import type { AddOptions, EventIndex, Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";
-import { sleep } from "../../../internal/async/timers.ts";
 
 /** The same as {@linkcode SETTLED_MS}, on a file system that counts in ticks of the kernel. */
 const TICK_MS = 30;
@@ -85,10 +84,10 @@ export async function addAll(
   index: EventIndex,
   names: readonly string[],
   signal?: AbortSignal,
-  known?: ReadonlyMap<string, EventParts>,
+  options?: AddOptions,
 ): Promise<void> {
   try {
-    await whenUnlocked(index, () => index.add(names, known), signal);
+    await whenUnlocked(index, () => index.add(names, options), signal);
   } catch (error) {
     if (!lacksRoom(error) || names.length === 1) throw error;
     await addAll(index, names.slice(0, names.length >> 1), signal);
@@ -130,7 +129,7 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   const before = freshnessNow(index.bus);
   const moment = systemClock();
   const [earlier, began] = [moment - 1n, moment].map((time) => keyBefore(formatTime(time)));
-  let future = findFutureKey(index.bus);
+  let future = index.findFutureKey();
   const { seq } = index.head();
   const turn = async () => {
     await yieldToEventLoop();
@@ -154,7 +153,7 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
       if (!isDirectory && known.mark(name) === "missing" && isEventName(name) && seen.add(name)) {
         const key = keyOf(name);
         // An event that arrives during this listing may be later than `future`, too.
-        const isMisdated = key > future && key > (future = findFutureKey(index.bus));
+        const isMisdated = key > future && key > (future = index.findFutureKey());
         found.add(isMisdated ? `${estimateArrival(index.bus, name, earlier, future)}/${name}` : key);
         hasNew ||= key < began && !index.has(name);
       }
@@ -174,12 +173,14 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   let done = 0;
   let reached = seq;
   let isWhole = true;
-  for (const keys of found.pieces(found.size > 10 * LARGE_BATCH ? LARGE_BATCH : BATCH)) {
+  // To open each file would make the rebuild of a large index several times as long.
+  const isLarge = found.size > 10 * LARGE_BATCH;
+  for (const keys of found.pieces(isLarge ? LARGE_BATCH : BATCH)) {
     const settled = hasChanged ? keys.filter((key) => key < began || key > ended) : keys;
     isWhole &&= settled.length === keys.length;
     // Other processes may number the same events. Then they need the lock, and this one does not.
     const names = settled.map(nameOfKey);
-    await addAll(index, index.head().seq === reached ? names : index.unnumbered(names), signal);
+    await addAll(index, index.head().seq === reached ? names : index.unnumbered(names), signal, { caches: !isLarge });
     reached = index.head().seq === reached + names.length ? reached + names.length : -1;
     onProgress?.("indexing", done += keys.length, found.size);
     await turn();

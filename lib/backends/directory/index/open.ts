@@ -3,19 +3,17 @@
  *
  * @module
  */
+import { warn } from "../../../bus/subscription/subscription.ts";
 import { isOutOfFiles } from "../../../internal/errors.ts";
+import { isOnNetwork } from "../../../internal/files/network_file_system.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { NotPlainError, openPlain } from "../../../internal/files/plain_file.ts";
 import { createPrivateDirectory, isGranted } from "../../../internal/files/writer.ts";
-import { warn } from "../../../bus/subscription/subscription.ts";
+import { isCorrupt, isLocked, lacksRoom } from "../../../internal/sqlite.ts";
 import { MAX_DATABASE_PATH_BYTES, PlantedFileError, resolveDatabasePath } from "../database_file.ts";
 import { checkPart, makePart } from "../layout.ts";
-import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
-import { Database, isDamaged, SHARED_FILE } from "./database.ts";
+import { Database, SHARED_FILE } from "./database.ts";
 import { EventIndex, SCHEMA } from "./event_index.ts";
-
-/** The types of NFS, SMB, CIFS, SMB2, 9P, Ceph, AFS, Lustre and FUSE in statfs(2). */
-const NETWORK = [0x6969, 0x517b, 0xff534d42, 0xfe534d42, 0x1021997, 0xc36400, 0x5346414f, 0xbd00bd0, 0x65735546];
 
 /** Returns a new index that only this process has. */
 export function indexInMemory(bus: string): EventIndex {
@@ -56,7 +54,7 @@ export async function openSharedIndex(bus: string): Promise<EventIndex | undefin
     unlessMissing(() => openPlain(`${directory}/lock`, { write: true }))?.close();
     return new EventIndex(bus, await Database.open(directory, SHARED_FILE, SCHEMA));
   } catch (error) {
-    if (isLocked(error) || lacksRoom(error) || isDamaged(error) || isOutOfFiles(error)) throw error;
+    if (isLocked(error) || lacksRoom(error) || isCorrupt(error) || isOutOfFiles(error)) throw error;
     if (error instanceof NotPlainError) throw new PlantedFileError(`the lock of its index is not a plain file`);
     if (error instanceof PlantedFileError) throw error;
     return undefined;
@@ -81,12 +79,4 @@ export function sharedIndexPath(bus: string): string | undefined {
   const directory = `${bus}/index`;
   const path = new TextEncoder().encode(resolveDatabasePath(directory, SHARED_FILE));
   return path.length > MAX_DATABASE_PATH_BYTES ? undefined : directory;
-}
-
-/** Whether other machines may change a directory. SQLite cannot share memory with them. */
-export function isOnNetwork(bus: string, { dev }: Deno.FileInfo): boolean {
-  // A disk has a major device number. It takes 28 ms to load node:fs.
-  if (Deno.build.os !== "linux" || (dev & 0xfff00) !== 0) return false;
-  if (Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state !== "granted") return false;
-  return NETWORK.includes(globalThis.process.getBuiltinModule("node:fs").statfsSync(bus).type >>> 0);
 }

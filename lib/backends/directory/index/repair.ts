@@ -4,9 +4,9 @@
  * @module
  */
 import { reasonOf } from "../../../internal/errors.ts";
-import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { isCorrupt, isLocked, lacksRoom } from "../../../internal/sqlite.ts";
 import { PlantedFileError } from "../database_file.ts";
-import { fillReserve, isDamaged } from "./database.ts";
+import { fillReserve } from "./database.ts";
 import type { EventIndex } from "./event_index.ts";
 import { list, type ListingOptions, whenUnlocked } from "./listing.ts";
 import { openSharedIndex } from "./open.ts";
@@ -59,7 +59,7 @@ function isSound(index: EventIndex): boolean {
   try {
     return index.isSound();
   } catch (error) {
-    if (isDamaged(error)) return false;
+    if (isCorrupt(error)) return false;
     throw error;
   }
 }

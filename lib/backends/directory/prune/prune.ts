@@ -8,18 +8,25 @@
  * @module
  */
 import { BusError } from "../../../bus/errors.ts";
-import { timeAt } from "../../../bus/event/time.ts";
 import { warn } from "../../../bus/subscription/subscription.ts";
-import { TimeSlice } from "../../../internal/async/event_loop.ts";
-import { isDiskFull, reasonOf } from "../../../internal/errors.ts";
+import { isDiskFull, messageOf, reasonOf } from "../../../internal/errors.ts";
 import { openLockFile } from "../../../internal/files/locked_file.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame } from "../../../internal/files/plain_file.ts";
 import { syncPath, UNFINISHED } from "../../../internal/files/writer.ts";
-import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { isCorrupt, isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import type { EventTable, Row } from "../../../store/event_table.ts";
+import {
+  type Pruned,
+  type PruneOptions,
+  type PruneRun,
+  Pruning,
+  type RunOptions,
+} from "../../../store/retention/pruning.ts";
+import { listRules, type Rule } from "../../../store/retention/rules.ts";
+import { compileUnfinished } from "../../../store/work/unfinished_events.ts";
 import {
   fillReserve,
-  isDamaged,
   isFull,
   LOCK_WAIT_MS,
   LOCKED,
@@ -27,67 +34,20 @@ import {
   removeDatabase,
   SHARED_FILE,
 } from "../index/database.ts";
-import type { EventIndex, Row } from "../index/event_index.ts";
+import type { EventIndex } from "../index/event_index.ts";
 import { recordPruned, type Removal } from "../index/last_pruned.ts";
 import { refresh, whenUnlocked } from "../index/listing.ts";
 import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
 import { checkPart, isNameInUse, type Part } from "../layout.ts";
-import { isLinked, keyBefore, mayHaveHeaders } from "../name.ts";
+import { isLinked, mayHaveHeaders } from "../name.ts";
 import { removeStaleKeys, type Window } from "../publish/idempotency_key.ts";
-import { unfinishedEvents } from "../work/unfinished_events.ts";
-import { hasLimit, listRules, type PrunePolicy, type Rule, RuleEvents, SLICE } from "./rules.ts";
-
-/** Limits and options of {@linkcode prune}. */
-export interface PruneOptions extends PrunePolicy {
-  /**
-   * Whether to remove events that a work group has not finished, too. Their jobs are then dead.
-   *
-   * @default {false}
-   */
-  readonly force?: boolean;
-  /**
-   * Whether to count the events that exceed the limits, and remove none.
-   *
-   * @default {false}
-   */
-  readonly dryRun?: boolean;
-  /** Stops early when aborted. The result counts what was removed before. */
-  readonly signal?: AbortSignal;
-  /** Receives the progress, once for each file. */
-  readonly onProgress?: (progress: PruneProgress) => void;
-}
-
-/** Progress of a run. */
-export interface PruneProgress {
-  /** The current phase. */
-  readonly doing: "looking" | "removing";
-  /** Number of files that this phase has handled. */
-  readonly done: number;
-  /** Number of files in this phase, if known. */
-  readonly total: number | undefined;
-}
-
-/** The events that were removed, or would be with `dryRun`. */
-export interface Pruned {
-  /** Number of events. */
-  readonly events: number;
-  /** Bytes of their payloads. */
-  readonly bytes: number;
-  /** Number of files in `tmp/` that killed writers have left. */
-  readonly orphans: number;
-  /** Number of events that are dated in the future, and stay. */
-  readonly ahead: number;
-  /** Number of events beyond the limits that stay, since a work group has not finished them. */
-  readonly unfinished: number;
-  /** Number of events beyond the limits that stay, since they are the retained ones of their topics. */
-  readonly retained: number;
-}
+import { DirectoryGroupDatabase } from "../work/group_database.ts";
 
 /** Rest for each removed file, in milliseconds. A watch takes as long to handle the removal. */
 const REMOVING_REST_MS = 0.06;
 
 /** Minimum age of a file without an event, in milliseconds, for its writer not to need it any more. */
-export const ORPHAN_MS = 3_600_000;
+const ORPHAN_MS = 3_600_000;
 
 /** The name of a temporary file. A user's own files may be beside the parts of a bus. */
 const TEMPORARY = new RegExp(`^${UNFINISHED}.*-[0-9a-f-]{36}$`);
@@ -131,30 +91,6 @@ export interface KeptIndex {
   hasWarned?: boolean;
 }
 
-/** Options of one run. */
-export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
-  /** Whether to leave the orphans. To find them takes a system call for each event with headers. `@default {false}` */
-  readonly skipsOrphans?: boolean;
-}
-
-/** The counts of one rule in a run. */
-export interface RuleRun {
-  readonly rule: Rule;
-  /** Number of its events before the run, without those dated in the future. */
-  readonly total: number;
-  /** Number of these that are left. */
-  readonly left: number;
-}
-
-/** The result of a run, and its cost. */
-export interface PruneRun {
-  readonly removed: Pruned;
-  /** The rules that have a limit, in their order. */
-  readonly rules: readonly RuleRun[];
-  /** Time that this process has worked, in milliseconds, without the orphans and the removing itself. */
-  readonly looked: number;
-}
-
 /**
  * Does what {@linkcode prune} does, except for the keys, for a caller that prunes again and again.
  *
@@ -170,7 +106,7 @@ export async function pruneOnce(
   options: RunOptions,
   kept?: KeptIndex,
 ): Promise<PruneRun> {
-  const pruning = new Pruning(bus, options);
+  const pruning = new DirectoryPruning(bus, options);
   try {
     if (unlessMissing(() => Deno.statSync(bus)) === undefined) throw new Error("there is no such directory");
     if (unlessMissing(() => checkPart(bus, "events")) === undefined) {
@@ -181,17 +117,12 @@ export async function pruneOnce(
       await pruning.removeOrphans();
       // The delayed events stay, but killed publishers may have left files beside them.
       if (unlessMissing(() => checkPart(bus, "later")) !== undefined) {
-        await new Pruning(`${bus}/later`, options).removeOrphans();
+        await new DirectoryPruning(`${bus}/later`, options).removeOrphans();
       }
     }
     await pruning.removeEvents(rules, kept);
   } catch (error) {
-    if (!options.signal?.aborted) {
-      const { events } = pruning.removed;
-      const before = events === 0 ? "" : `; ${events} events were removed before that`;
-      const reason = isLocked(error) ? LOCKED : reasonOf(error, bus);
-      throw new BusError(`cannot prune ${bus}: ${reason}${before}`, { cause: error });
-    }
+    pruning.fail(bus, isLocked(error) ? LOCKED : reasonOf(error, bus), error);
   }
   return pruning;
 }
@@ -210,21 +141,8 @@ export async function pruneKeys(bus: string, window: Window, signal?: AbortSigna
   }
 }
 
-/** The events of a rule that exceed `keep` or `maxBytes`. */
-interface Excess {
-  /** Number of the events, without those dated in the future. */
-  readonly total: number;
-  /** The key of the last one in excess among these. */
-  readonly lastKey: string;
-  /** The number up to which the events dated in the future are in excess. */
-  readonly lastSeq: number;
-}
-
 /** One run over one directory. */
-class Pruning implements PruneRun {
-  /** The counts so far. */
-  readonly removed = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
-  readonly rules: RuleRun[] = [];
+class DirectoryPruning extends Pruning {
   /** The shared index, which records the removals. */
   #shared: EventIndex | undefined;
   /** Whether the shared index is to be created as soon as there is room for it. */
@@ -232,27 +150,17 @@ class Pruning implements PruneRun {
   /** Why some removals are not in `DIR/pruned`, if that is so. */
   #unrecorded: string | undefined;
   readonly #bus: string;
-  readonly #options: RunOptions;
-  readonly #timeSlice = new TimeSlice();
-  /** Time spent on orphans and on removing, in milliseconds. */
-  #removing = 0;
   /** The directories from which files were removed, as they were at the first removal. */
   readonly #parts = new Map<Part, Deno.FileInfo>();
-  #looks = 0;
 
   constructor(bus: string, options: RunOptions) {
+    super(options);
     this.#bus = bus;
-    this.#options = options;
-  }
-
-  /** Time that this process has worked, in milliseconds, without the orphans and the removing itself. */
-  get looked(): number {
-    return this.#timeSlice.worked - this.#removing;
   }
 
   /** Removes the files that killed writers have left, and the sidecar files of events that were removed by hand. */
   async removeOrphans(): Promise<void> {
-    const before = this.#timeSlice.worked;
+    const before = this.timeSlice.worked;
     this.removed.orphans = await this.#removeOrphansIn("tmp", () => true);
     await this.#removeOrphansIn(".", (name) => TEMPORARY.test(name));
     await this.#removeOrphansIn("recurring", (name) => name.startsWith(UNFINISHED));
@@ -261,7 +169,7 @@ class Pruning implements PruneRun {
         return unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`)) === undefined;
       });
     }
-    this.#removing += this.#timeSlice.worked - before;
+    this.removing += this.timeSlice.worked - before;
   }
 
   async #removeOrphansIn(part: Part, isOrphan: (name: string) => boolean): Promise<number> {
@@ -269,7 +177,7 @@ class Pruning implements PruneRun {
     if (unlessMissing(() => checkPart(this.#bus, part)) === undefined) return 0;
     let count = 0;
     for await (const { name, isFile } of Deno.readDir(directory)) {
-      await this.#looked();
+      await this.step();
       const mayRemove = (isFile || name.startsWith(UNFINISHED)) && isOrphan(name);
       const info = mayRemove ? unlessMissing(() => Deno.lstatSync(`${directory}/${name}`)) : undefined;
       // A time far in the future is from a clock that was wrong.
@@ -284,10 +192,8 @@ class Pruning implements PruneRun {
     this.#shared = kept?.index;
     let index: EventIndex | undefined;
     try {
-      index = await this.#timeSlice.waiting(this.#freshIndex());
-      for (const [at, rule] of rules.entries()) {
-        if (hasLimit(rule)) await this.#applyRule(index, rule, rules.slice(0, at));
-      }
+      index = await this.timeSlice.waiting(this.#freshIndex());
+      await this.applyRules(index, rules);
       if (this.#unrecorded !== undefined && !kept?.hasWarned) {
         if (kept !== undefined) kept.hasWarned = true;
         warn({
@@ -295,14 +201,12 @@ class Pruning implements PruneRun {
             "subscribers without the shared index get no gap error for events that they have not seen",
         });
       }
-      if (this.#shared?.database.directory === undefined || this.#options.dryRun) return;
+      if (this.#shared?.database.directory === undefined || this.options.dryRun) return;
       fillReserve(this.#shared.database.directory);
-      for (let hasMore = true; hasMore; await this.#looked()) {
-        hasMore = false;
-        await this.#record((shared) => hasMore = shared.forgetOldTopics());
-      }
+      const forgetTopics = (shared: EventIndex) => shared.database.write(() => shared.forgetOldTopics());
+      while (this.#shared.hasOldTopics && await this.#record(forgetTopics)) await this.step();
     } catch (error) {
-      if (!isDamaged(error)) throw error;
+      if (!isCorrupt(error)) throw error;
       this.#giveUpIndex();
       throw new Error("its index was damaged, and has been removed; prune again", { cause: error });
     } finally {
@@ -314,7 +218,7 @@ class Pruning implements PruneRun {
 
   /** Returns an index that has all events. If the shared one has no room for them, it is one in memory. */
   async #freshIndex(): Promise<EventIndex> {
-    const { signal, onProgress } = this.#options;
+    const { signal, onProgress } = this.options;
     const refreshed = async (index: EventIndex) => {
       await refresh(index, { signal, onProgress: (_, done, total) => onProgress?.({ doing: "looking", done, total }) });
       return index;
@@ -325,9 +229,9 @@ class Pruning implements PruneRun {
         if (this.#shared !== undefined) return await refreshed(this.#shared);
         break;
       } catch (error) {
-        if (isDamaged(error)) this.#giveUpIndex();
+        if (isCorrupt(error)) this.#giveUpIndex();
         else if (!lacksRoom(error)) throw error;
-        else if (attempt === "first" && !this.#options.dryRun) this.#releaseReserve();
+        else if (attempt === "first" && !this.options.dryRun) this.#releaseReserve();
         else if (this.#shared === undefined && isFull(this.#bus)) this.#giveUpIndex();
         else if (this.#shared === undefined) throw error;
         // To number all events would take the room that the records of the removals need.
@@ -355,7 +259,7 @@ class Pruning implements PruneRun {
 
   /** Removes a shared index that cannot record the removals. Subscribers then learn that their positions are lost. */
   #giveUpIndex(): void {
-    if (this.#options.dryRun) return;
+    if (this.options.dryRun) return;
     const path = this.#indexPath;
     if (this.#shared !== undefined) this.#shared.database.discard();
     else if (path !== undefined) removeDatabase(`${path}/${SHARED_FILE}`);
@@ -363,133 +267,31 @@ class Pruning implements PruneRun {
     this.#lacksIndex = true;
   }
 
-  /**
-   * Finds the events that exceed `keep` or `maxBytes`.
-   *
-   * If events dated in the future counted as the newest, they would push out all others. So the others count by date,
-   * without them. One dated in the future is in excess if it exceeds a limit together with those that arrived later.
-   *
-   * @param now the key from which on events are dated in the future
-   */
-  async #findExcess(own: RuleEvents, { keep = Infinity, maxBytes = Infinity }: Rule, now: string): Promise<Excess> {
-    const findLastOver = async (pages: Iterable<Row[]>, events: number, bytes: number) => {
-      let last: Row | undefined;
-      for (const rows of pages) {
-        for (const row of rows) {
-          if (events <= keep && bytes <= maxBytes) return last;
-          last = row;
-          events--;
-          bytes -= row.bytes;
-        }
-        await this.#looked();
-      }
-      return last;
-    };
-    let { events, bytes } = own;
-    for (const rows of own.byDate(now)) {
-      events -= rows.length;
-      for (const row of rows) bytes -= row.bytes;
-      await this.#looked();
+  protected async findUnfinished(index: EventTable, opened: DisposableStack): Promise<(row: Row) => boolean> {
+    try {
+      const { sql } = opened.use(await DirectoryGroupDatabase.open(this.#bus));
+      return compileUnfinished(sql, this.#shared ?? index);
+    } catch (error) {
+      if (error instanceof Deno.errors.NotFound) return () => false;
+      throw new Error(`cannot read its work groups: ${messageOf(error)}`, { cause: error });
     }
-    const byDate = await findLastOver(own.byDate(""), events, bytes);
-    const byArrival = events < own.events ? await findLastOver(own.byArrival(), own.events, own.bytes) : undefined;
-    return { total: events, lastKey: byDate?.key ?? "", lastSeq: byArrival?.seq ?? 0 };
-  }
-
-  /** Yields the events that are beyond a limit, by date, with `undefined` after each page. */
-  *#selectBeyond(own: RuleEvents, { olderThanMs }: Rule, excess: Excess, now: string): Generator<Row | undefined> {
-    const oldest = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
-    const oldestKey = keyBefore(timeAt(oldest));
-    // An event is too old, whatever its date, if a later one has been here for too long.
-    let lastOldSeq = 0;
-    present: for (const rows of own.byDate("")) {
-      for (const row of rows) {
-        const isOver = row.key <= excess.lastKey;
-        if (row.key >= now || (!isOver && row.key >= oldestKey)) break present;
-        const { age, stay } = isOver ? { age: 0, stay: 0 } : this.#readAge(row.name);
-        if (stay > (olderThanMs ?? Infinity)) lastOldSeq = Math.max(lastOldSeq, row.seq);
-        // A write far in the future is from a clock that was wrong. Then the date decides.
-        if (isOver || Math.abs(age) > (olderThanMs ?? Infinity)) yield row;
-      }
-      yield undefined;
-    }
-    for (const rows of own.byDate(now)) {
-      for (const row of rows) {
-        const isOver = row.seq <= Math.max(excess.lastSeq, lastOldSeq);
-        if (isOver || (olderThanMs !== undefined && this.#readAge(row.name).age > olderThanMs)) yield row;
-        else this.removed.ahead++;
-      }
-      yield undefined;
-    }
-  }
-
-  /** Returns the milliseconds since the last write to an event, and since its arrival. A copy can have an old write. */
-  #readAge(name: string): { readonly age: number; readonly stay: number } {
-    const { mtime, ctime } = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`)) ?? {};
-    return { age: Date.now() - (mtime?.getTime() ?? -Infinity), stay: Date.now() - (ctime?.getTime() ?? Infinity) };
-  }
-
-  /** Removes the events of one rule that are beyond its limits, except for those that have to stay. */
-  async #applyRule(index: EventIndex, rule: Rule, earlier: readonly Rule[]): Promise<void> {
-    // The totals and the rows must agree. Otherwise the events that another prune removes meanwhile would count twice.
-    using snapshot = new DisposableStack();
-    snapshot.use(index.database.snapshot());
-    const own = await RuleEvents.count(index, rule, earlier, () => this.#looked());
-    // No skew is allowed here: a clock that is seconds ahead would push out the new events of a busy bus.
-    const now = keyBefore(timeAt(Date.now() + 1));
-    const excess = await this.#findExcess(own, rule, now);
-    snapshot.dispose();
-
-    const before = this.removed.events;
-    const isCounted = rule.olderThanMs === undefined && rule.maxBytes === undefined && excess.total === own.events;
-    const expected = isCounted ? before + excess.total - (rule.keep ?? 0) : undefined;
-    const slice: Row[] = [];
-    const flush = () => slice.length > 0 ? this.#removeSlice(slice.splice(0), index, expected) : undefined;
-    using opened = new DisposableStack();
-    let stays: ((row: Row) => "unfinished" | "latest" | undefined) | undefined;
-    for (const row of this.#selectBeyond(own, rule, excess, now)) {
-      if (row === undefined || slice.length === SLICE) {
-        await flush();
-        await this.#looked();
-      }
-      if (row === undefined) continue;
-      if (row.isRetained) {
-        // An event that clears a topic may go once the earlier ones are gone.
-        if (row.bytes === 0) await flush();
-        if (index.isInForce(row)) {
-          this.removed.retained++;
-          continue;
-        }
-      }
-      if (stays === undefined) {
-        const { keepLatest } = rule;
-        const unfinished = opened.use(this.#options.force ? undefined : await unfinishedEvents(this.#shared ?? index));
-        stays = (row) =>
-          keepLatest && index.isLatest(row) ? "latest" : unfinished?.has(row.name) ? "unfinished" : undefined;
-      }
-      const reason = stays(row);
-      if (reason === "unfinished") this.removed.unfinished++;
-      else if (reason === undefined) slice.push(row);
-    }
-    await flush();
-    this.rules.push({ rule, total: excess.total, left: Math.max(0, excess.total - (this.removed.events - before)) });
   }
 
   /** Numbers some events, removes them, and records that. On a full disk, it does so with fewer at a time. */
-  async #removeSlice(slice: readonly Row[], index: EventIndex, total: number | undefined): Promise<void> {
-    const { signal, onProgress } = this.#options;
-    const names = slice.map(({ name }) => name);
+  protected async removeSlice(slice: readonly Row[], index: EventTable, total: number | undefined): Promise<void> {
+    const { signal, onProgress } = this.options;
+    const names = slice.map(({ id }) => id);
     if (index !== this.#shared && !await this.#record((shared) => shared.add(names))) {
       this.#releaseReserve();
       if (slice.length > 1) {
-        await this.#removeSlice(slice.slice(0, slice.length >> 1), index, total);
-        return await this.#removeSlice(slice.slice(slice.length >> 1), index, total);
+        await this.removeSlice(slice.slice(0, slice.length >> 1), index, total);
+        return await this.removeSlice(slice.slice(slice.length >> 1), index, total);
       }
       if (this.#shared !== undefined && !isFull(this.#bus)) throw new Error("its index cannot be written");
       if (this.#shared !== undefined) this.#giveUpIndex();
     }
-    const before = this.#timeSlice.worked;
-    const removals = this.#options.dryRun ? [] : slice.flatMap(({ name, seq }) => {
+    const before = this.timeSlice.worked;
+    const removals = this.options.dryRun ? [] : slice.flatMap(({ id: name, seq }) => {
       const info = unlessMissing(() => Deno.lstatSync(`${this.#bus}/events/${name}`));
       return info === undefined ? [] : { name, seq, time: info.ctime?.getTime() ?? 0 };
     });
@@ -497,14 +299,14 @@ class Pruning implements PruneRun {
     const removed: string[] = [];
     let sinceRest = 0;
     try {
-      for (const { name, bytes } of slice) {
+      for (const { id: name, bytes } of slice) {
         signal?.throwIfAborted();
         onProgress?.({ doing: "removing", done: this.removed.events, total });
         if (!this.#remove("events", name)) continue;
         removed.push(name);
         this.removed.events++;
         this.removed.bytes += bytes;
-        const rest = this.#timeSlice.turn(++sinceRest * REMOVING_REST_MS);
+        const rest = this.timeSlice.turn(++sinceRest * REMOVING_REST_MS);
         if (rest === undefined) continue;
         sinceRest = 0;
         await rest;
@@ -515,18 +317,18 @@ class Pruning implements PruneRun {
       if (obstacle !== undefined) this.#unrecorded = await this.#recordPruned(removals, index);
       // If there is no room for the record, the next listing makes up for it.
       if (this.#shared !== undefined) await this.#record((shared) => shared.remove(names));
-      this.#removing += this.#timeSlice.worked - before;
+      this.removing += this.timeSlice.worked - before;
     }
   }
 
   /** Records removals in `DIR/pruned`. Returns the reason if the disk is full, or this user may not write the file. */
-  async #recordPruned(removals: readonly Removal[], index: EventIndex): Promise<string | undefined> {
+  async #recordPruned(removals: readonly Removal[], index: EventTable): Promise<string | undefined> {
     if (removals.length === 0) return undefined;
     const directory = this.#shared?.database.directory;
     try {
       // Another prune must not replace this record by an older one.
       using _lock = directory === undefined ? undefined : await openLockFile(`${directory}/lock`, LOCK_WAIT_MS);
-      await this.#timeSlice.waiting(recordPruned(this.#bus, removals, (name) => index.seqOf(name)));
+      await this.timeSlice.waiting(recordPruned(this.#bus, removals, (name) => index.findSeq(name)));
     } catch (error) {
       if (!isDiskFull(error) && !(error instanceof Deno.errors.PermissionDenied)) throw error;
       return reasonOf(error, this.#bus);
@@ -536,14 +338,14 @@ class Pruning implements PruneRun {
   /** Removes the sidecar files of removed events. A power cut must not bring back an event without them. */
   async #removeSidecars(removed: readonly string[]): Promise<void> {
     const names = removed.filter(mayHaveHeaders);
-    if (names.length === 0 || this.#options.dryRun) return;
-    await this.#timeSlice.waiting(syncPath(`${this.#bus}/events`));
+    if (names.length === 0 || this.options.dryRun) return;
+    await this.timeSlice.waiting(syncPath(`${this.#bus}/events`));
     for (const name of names) {
       // A link may have copied the event again meanwhile.
       if (isNameInUse(this.#bus, name)) continue;
       if (isLinked(name)) this.#remove("via", name);
       this.#remove("headers", name);
-      await this.#timeSlice.turn();
+      await this.timeSlice.turn();
     }
   }
 
@@ -553,7 +355,7 @@ class Pruning implements PruneRun {
       if (this.#lacksIndex) this.#shared ??= await trySharedIndex(this.#bus);
       this.#lacksIndex = false;
       const shared = this.#shared;
-      if (shared !== undefined && !this.#options.dryRun) await whenUnlocked(shared, () => change(shared));
+      if (shared !== undefined && !this.options.dryRun) await whenUnlocked(shared, () => change(shared));
       return true;
     } catch (error) {
       if (lacksRoom(error)) return false;
@@ -563,7 +365,7 @@ class Pruning implements PruneRun {
 
   /** Removes a file, unless it is missing. Returns whether it was there. */
   #remove(part: Part, name: string): boolean {
-    if (this.#options.dryRun) return true;
+    if (this.options.dryRun) return true;
     return unlessMissing(() => {
       // Check immediately before the removal. The files in another directory must not be removed.
       const info = checkPart(this.#bus, part);
@@ -573,13 +375,5 @@ class Pruning implements PruneRun {
       Deno.removeSync(`${this.#bus}/${part}/${name}`, { recursive: name.startsWith(UNFINISHED) });
       return true;
     }) ?? false;
-  }
-
-  /** Counts one more file, and rests if the time slice is over. */
-  #looked(): Promise<void> | undefined {
-    const { signal, onProgress } = this.#options;
-    signal?.throwIfAborted();
-    onProgress?.({ doing: "looking", done: ++this.#looks, total: undefined });
-    return this.#timeSlice.turn();
   }
 }

@@ -1,74 +1,28 @@
 /**
- * Prunes a directory again and again while a server runs.
- *
- * The time until the next run depends on the rate of new events, so that few are over the limits. It also depends on
- * the duration of a run, so that all runs together take a small share of the time.
+ * Keeps a directory within limits while a server runs: its events, and the files of its keys.
  *
  * @module
  */
 import { unlessMissing } from "../../../internal/files/paths.ts";
-import { messageOf } from "../../../internal/errors.ts";
+import type { PruneRun, RunOptions } from "../../../store/retention/pruning.ts";
+import {
+  type RetainOptions,
+  type Retention,
+  RetentionLoop,
+  type RetentionTarget,
+} from "../../../store/retention/retention.ts";
+import type { Rule } from "../../../store/retention/rules.ts";
 import { Follower } from "../follower.ts";
 import { indexInMemory, sharedIndexPath, trySharedIndex } from "../index/open.ts";
 import { SETTLED_MS } from "../layout.ts";
 import { isBus } from "../presence.ts";
-import { type KeptIndex, ORPHAN_MS, pruneKeys, pruneOnce, type RuleRun } from "./prune.ts";
-import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
-import { sleep } from "../../../internal/async/timers.ts";
-
-/** By how much a directory may exceed a limit while the rate of events does not change, as a share of the limit. */
-const TOLERANCE = 1 / 20;
-
-/** The same for a sudden burst, and the rate of that burst in events a second. */
-const BURST_TOLERANCE = 1 / 2;
-const BURST_RATE = 2000;
-
-/**
- * Time between two runs, as a multiple of the time that a run looks at files. The time for removing files does not
- * count: it is only a part of the time that publishing them took.
- */
-const SHARE = 20;
-
-/** The same if the directory would otherwise exceed a limit by more than in a burst. */
-const URGENT_SHARE = 4;
-
-/**
- * A run takes some time for each event in the directory. Other programs can make one run slow, so the estimate of that
- * time grows by this factor at most from one run to the next.
- */
-const DEARER = 1.1;
-
-/**
- * The first estimate of that cost in milliseconds, several times the usual one. Other programs may interrupt the first
- * run for a second, which must not delay the next one by half a minute.
- */
-const FIRST_COST_MS = 0.05;
-
-/** Minimum and maximum time between two runs, in milliseconds. */
-const MIN_WAIT_MS = 100;
-const MAX_WAIT_MS = 600_000;
+import { type KeptIndex, pruneKeys, pruneOnce } from "./prune.ts";
 
 /** Minimum time between two removals of the keys whose two minutes have ended, in milliseconds. */
 const KEYS_WAIT_MS = 60_000;
 
-/** Time until the next try in milliseconds: if the bus is missing, and after an error. */
-const MISSING_WAIT_MS = 1000;
-const FAILURE_WAIT_MS = 5000;
-
-const UNFINISHED_STAY =
-  'some events beyond the limits stay, since work groups have not finished them; "ollie jobs" shows the groups';
-
-/** Limits and options of {@linkcode retain}. */
-export interface RetainOptions extends PrunePolicy {
-  /** Receives messages for the operator, such as that events cannot be removed. The next attempt follows. */
-  readonly log?: (message: string) => void;
-}
-
-/** A directory that {@linkcode retain} keeps within limits. */
-export interface Retention extends AsyncDisposable {
-  /** Stops removing events. */
-  close(): Promise<void>;
-}
+/** Time until `deliveries/` is read again if that was in vain, as a multiple of the time that it took. */
+const DELIVERIES_REST_FACTOR = 20;
 
 /**
  * Keeps a directory within limits until it is closed, as `--retention` of `ollie hub` does. It removes events when
@@ -90,135 +44,61 @@ export interface Retention extends AsyncDisposable {
  * ```
  */
 export function retain(directory: string, options: RetainOptions): Retention {
-  return new DirectoryRetention(directory, options);
+  return new RetentionLoop(new DirectoryTarget(directory), options);
 }
 
-class DirectoryRetention implements Retention {
-  readonly #bus: string;
-  readonly #rules: readonly Rule[];
-  readonly #log: (message: string) => void;
-  readonly #stop = new AbortController();
+class DirectoryTarget implements RetentionTarget {
+  readonly name: string;
   readonly #kept: KeptIndex = {};
-  /** Resolves after the last run; it does not reject. */
-  readonly #running: Promise<void>;
   /** Keeps the index up to date, if the rules have filters. */
   #follower: Follower | undefined;
   /** When each task may run next, on the clock of `performance.now()`. */
-  readonly #due = { events: 0, orphans: 0, keys: 0, deliveries: 0 };
+  readonly #due = { keys: 0, deliveries: 0 };
   /** Whether `deliveries/` may have keys that count no more. */
   #hasStaleDeliveries = false;
-  /** The counts of the last run, when it began, and the time from its end to the next one. */
-  #last: { readonly rules: readonly RuleRun[]; readonly began: number; readonly wait: number } | undefined;
-  /**
-   * Modification time of the directory before that run, in milliseconds since 1970; `undefined` if a later change may
-   * have the same time.
-   */
-  #settled: number | undefined;
-  /** Cost of a look at an event, in milliseconds. */
-  #cost = FIRST_COST_MS;
-  /** Whether the last run left events that work groups have not finished. */
-  #hasUnfinished = false;
-  /** The last message in the log, which is not repeated. */
-  #complaint: string | undefined;
 
-  constructor(bus: string, { log = () => {}, ...policy }: RetainOptions) {
-    this.#bus = bus;
-    this.#rules = listRules(policy);
-    this.#log = log;
-    this.#running = this.#run();
+  constructor(bus: string) {
+    this.name = bus;
   }
 
-  async close(): Promise<void> {
-    this.#stop.abort();
-    this.#follower?.rest();
-    await this.#running;
-    await this.#follower?.close();
-    this.#kept.index?.database.close();
+  exists(): boolean {
+    return isBus(this.name);
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.close();
+  readVersion(): number | undefined {
+    const changed = unlessMissing(() => Deno.statSync(`${this.name}/events`))?.mtime?.getTime();
+    return changed !== undefined && Math.abs(Date.now() - changed) > SETTLED_MS ? changed : undefined;
   }
 
-  async #run(): Promise<void> {
-    const { signal } = this.#stop;
-    while (!signal.aborted) {
-      let wait = MISSING_WAIT_MS;
-      try {
-        if (isBus(this.#bus)) wait = await this.#runDueTasks();
-        else this.#hasUnfinished = false;
-        if (this.#hasUnfinished) this.#logLine(`${this.#bus}: ${UNFINISHED_STAY}`);
-        else this.#complaint = undefined;
-      } catch (error) {
-        this.#logLine(messageOf(error));
-        wait = FAILURE_WAIT_MS;
-        this.#settled = undefined;
-      }
-      await sleep(Math.max(MIN_WAIT_MS, wait), signal);
-    }
+  async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
+    if (rules.some(({ filters }) => !filters.includes(">"))) await this.#follow(options.signal);
+    const run = await pruneOnce(this.name, rules, options, this.#kept);
+    this.#hasStaleDeliveries ||= !options.skipsOrphans || run.removed.events > 0;
+    return run;
   }
 
-  /** Removes events, orphans and keys, each at its own pace. Returns the time until the next task, in milliseconds. */
-  async #runDueTasks(): Promise<number> {
+  async pruneKeys(signal: AbortSignal): Promise<number> {
     const due = this.#due;
-    const { signal } = this.#stop;
-    if (performance.now() >= due.events) {
-      const removesOrphans = performance.now() >= due.orphans;
-      if (removesOrphans || this.#mayBeDue()) await this.#prune(removesOrphans);
-      if (removesOrphans) due.orphans = performance.now() + ORPHAN_MS;
-      due.events = performance.now() + Math.min(MAX_WAIT_MS, this.#last?.wait ?? 0);
-    }
     if (this.#hasStaleDeliveries && performance.now() >= due.deliveries) {
       const began = performance.now();
-      const removed = await pruneKeys(this.#bus, "days", signal);
+      const removed = await pruneKeys(this.name, "days", signal);
       this.#hasStaleDeliveries = false;
       // This reads each key, which is in vain if the removed events were not webhooks.
-      due.deliveries = performance.now() + (performance.now() - began) * (removed > 0 ? 1 : SHARE);
+      due.deliveries = performance.now() + (performance.now() - began) * (removed > 0 ? 1 : DELIVERIES_REST_FACTOR);
     }
     if (performance.now() >= due.keys) {
-      await pruneKeys(this.#bus, "minutes", signal);
+      await pruneKeys(this.name, "minutes", signal);
       due.keys = performance.now() + KEYS_WAIT_MS;
     }
-    return Math.min(due.events, due.keys, this.#hasStaleDeliveries ? due.deliveries : Infinity) - performance.now();
-  }
-
-  /** Whether events may be over a limit: new ones, or some that are too old by now. */
-  #mayBeDue(): boolean {
-    if (this.#settled === undefined || this.#settled !== this.#changed()) return true;
-    return performance.now() >= (this.#last?.began ?? 0) + this.#agePeriod;
-  }
-
-  /** Returns the modification time of the directory, in milliseconds since 1970. */
-  #changed(): number | undefined {
-    return unlessMissing(() => Deno.statSync(`${this.#bus}/events`))?.mtime?.getTime();
-  }
-
-  /** Prunes the events, and plans the next run. */
-  async #prune(removesOrphans: boolean): Promise<void> {
-    if (this.#rules.some(({ filters }) => !filters.includes(">"))) await this.#follow();
-    const changed = this.#changed();
-    this.#settled = changed !== undefined && Math.abs(Date.now() - changed) > SETTLED_MS ? changed : undefined;
-    const began = performance.now();
-    const options = { skipsOrphans: !removesOrphans, signal: this.#stop.signal };
-    const { removed, rules, looked } = await pruneOnce(this.#bus, this.#rules, options, this.#kept);
-    this.#hasStaleDeliveries ||= removesOrphans || removed.events > 0;
-    this.#hasUnfinished = removed.unfinished > 0;
-    const size = rules.reduce((sum, { total }) => sum + total, 1);
-    this.#cost = Math.min(this.#cost * DEARER, looked / size);
-    const times = rules.map((run, at) => this.#untilTooMany(run, this.#last?.rules[at], began));
-    const planned = Math.min(...times.map(({ planned }) => planned));
-    const latest = Math.min(...times.map(({ latest }) => latest));
-    // The first run may have had a backlog, so its time says nothing about the next one.
-    const took = this.#last === undefined ? 0 : this.#cost * size;
-    const rest = Math.max(took * URGENT_SHARE, Math.min(took * SHARE, latest));
-    this.#last = { rules, began, wait: Math.max(rest, Math.min(this.#agePeriod, planned)) };
+    return Math.min(due.keys, this.#hasStaleDeliveries ? due.deliveries : Infinity);
   }
 
   /** Watches the directory. Otherwise each run for a busy topic would list the events of all other topics. */
-  async #follow(): Promise<void> {
-    if (sharedIndexPath(this.#bus) === undefined) return;
-    this.#follower ??= new Follower(this.#bus, {
-      open: async () => await trySharedIndex(this.#bus) ?? indexInMemory(this.#bus),
+  async #follow(signal: AbortSignal | undefined): Promise<void> {
+    if (sharedIndexPath(this.name) === undefined) return;
+    if (this.#follower === undefined) signal?.addEventListener("abort", () => this.#follower?.rest());
+    this.#follower ??= new Follower(this.name, {
+      open: async () => await trySharedIndex(this.name) ?? indexInMemory(this.name),
       // The next run follows again, and reports the error.
       failed: () => this.#follower?.rest(),
     });
@@ -226,31 +106,8 @@ class DirectoryRetention implements Retention {
     await this.#follower.update();
   }
 
-  /**
-   * Returns the time until too many events are over a limit of a rule, in milliseconds, if their rate does not change.
-   * `latest` is the time until there are as many as in a burst.
-   */
-  #untilTooMany(run: RuleRun, last: RuleRun | undefined, began: number): { planned: number; latest: number } {
-    const { rule: { keep, maxBytes }, total, left } = run;
-    if (keep === undefined && maxBytes === undefined) return { planned: Infinity, latest: Infinity };
-    if (this.#last === undefined || last === undefined) return { planned: 0, latest: Infinity };
-    const rate = Math.max(0, total - last.left) / (began - this.#last.began);
-    // The number of events that fit in a number of bytes is not known.
-    const room = keep === undefined || maxBytes !== undefined ? 1 : Math.max(1, keep - left);
-    const burst = room + left * BURST_TOLERANCE;
-    return {
-      planned: Math.min((room + left * TOLERANCE) / rate, burst * 1000 / BURST_RATE),
-      latest: burst / rate - (performance.now() - began),
-    };
-  }
-
-  /** Time between two looks for events that are too old, in milliseconds. */
-  get #agePeriod(): number {
-    return Math.min(...this.#rules.map(({ olderThanMs = Infinity }) => olderThanMs)) * TOLERANCE;
-  }
-
-  #logLine(message: string): void {
-    if (message !== this.#complaint) this.#log(message);
-    this.#complaint = message;
+  async close(): Promise<void> {
+    await this.#follower?.close();
+    this.#kept.index?.database.close();
   }
 }

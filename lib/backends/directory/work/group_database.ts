@@ -4,10 +4,12 @@
  *
  * @module
  */
+import { DatabaseSync } from "node:sqlite";
 import { warn } from "../../../bus/subscription/subscription.ts";
 import { sleep } from "../../../internal/async/timers.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
 import { openLockFile } from "../../../internal/files/locked_file.ts";
+import { isOnNetwork } from "../../../internal/files/network_file_system.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isSame, openPlain } from "../../../internal/files/plain_file.ts";
 import { createLockFile, inheritPermissions, putFile, syncIfReadable } from "../../../internal/files/writer.ts";
@@ -15,7 +17,6 @@ import { isLocked, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
 import type { GroupDatabase } from "../../../work/group_host.ts";
 import { SCHEMA } from "../../../work/job_store.ts";
 import { checkConnection, checkDatabaseFiles, padDatabaseName, resolveDatabasePath } from "../database_file.ts";
-import { isOnNetwork } from "../index/open.ts";
 import { checkPart } from "../layout.ts";
 
 const FILE = padDatabaseName("groups");
@@ -48,7 +49,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     this.#file = file;
     this.#reserve = new Reserve(bus);
     try {
-      this.sql = checkConnection(new Sqlite(path), path);
+      this.sql = checkConnection(new Sqlite(new DatabaseSync(path)), path);
     } catch (error) {
       throw explained(error, bus, path, file);
     }
@@ -168,7 +169,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     let last: Sqlite | undefined;
     try {
       // The last connection removes these files, unless it can only read.
-      if (!this.isRemoved) (last = new Sqlite(this.#path, true)).schema();
+      if (!this.isRemoved) (last = new Sqlite(new DatabaseSync(this.#path, { readOnly: true }))).schema();
     } catch {
       // The next process creates them again.
     }

@@ -1,11 +1,11 @@
 /**
- * The positions in a directory: `EPOCH.SEQ`, and what is left of the stored events with which a subscription began.
+ * The positions in a table: `EPOCH.SEQ`, and what is left of the stored events with which a subscription began.
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
-import type { Position } from "../../../bus/position/position.ts";
-import type { EventIndex, Head } from "./event_index.ts";
+import { BusError } from "../bus/errors.ts";
+import type { Position } from "../bus/position/position.ts";
+import type { EventTable, Head, IdFormat } from "./event_table.ts";
 
 /** The stored events with which a subscription begins. */
 export interface Selection {
@@ -22,7 +22,7 @@ export interface Offset extends Head {
   readonly selection?: Selection;
 }
 
-const POSITION = /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{29}))?)?$/;
+const POSITION = /^([0-9a-z]{1,12})\.(\d{1,15})(?:\.(\d{1,15})(?:\.(latest)|\.(\d{1,15})\.([\dT:,-]{23,29}))?)?$/;
 
 /** Formats a position. */
 export function formatPosition({ epoch, seq, selection }: Offset): Position {
@@ -34,14 +34,14 @@ export function formatPosition({ epoch, seq, selection }: Offset): Position {
 /**
  * Parses a position.
  *
- * @throws {BusError} If the text is not a position in a directory.
+ * @throws {BusError} If the text is not a position.
  */
-export function parsePosition(text: string): Offset {
+export function parsePosition(text: string, { store, example }: IdFormat): Offset {
   const [, epoch, seq, upTo, latest, floorSeq, time] = POSITION.exec(text) ?? [];
   if (epoch === undefined) {
     throw new BusError(
-      `${JSON.stringify(text)} is not the id of an event in a directory, or a position there: ` +
-        "such an id looks like 2026-05-08T12:34:56,123456789+00:00_color",
+      `${JSON.stringify(text)} is not the id of an event in ${store}, or a position there: ` +
+        `such an id looks like ${example}`,
     );
   }
   if (upTo === undefined) return { epoch, seq: Number(seq) };
@@ -50,14 +50,14 @@ export function parsePosition(text: string): Offset {
 }
 
 /**
- * Finds a position in an index. After a power cut or a restore, the index may have lost the last rows before it.
+ * Finds a position in a table. After a power cut or a restore, the table may have lost the last rows before it.
  *
- * @returns the same object if the index has all of them; an earlier position if it has lost some; `undefined` if it
+ * @returns the same object if the table has all of them; an earlier position if it has lost some; `undefined` if it
  * does not know the epoch
  */
-export function locatePosition(index: EventIndex, offset: Offset): Offset | undefined {
+export function locatePosition(table: EventTable, offset: Offset): Offset | undefined {
   const { epoch, seq, selection } = offset;
-  const end = index.findEpochEnd(epoch);
+  const end = table.findEpochEnd(epoch);
   if (end === undefined) return undefined;
   if (Math.max(seq, selection?.upTo ?? 0) <= end) return offset;
   return {

@@ -1,19 +1,19 @@
 /**
  * The rules that decide which limits apply to an event, and the stored events of each rule.
  *
- * The first rule that matches a topic applies to it. So the rules divide the topics, and the index can count and read
+ * The first rule that matches a topic applies to it. So the rules divide the topics, and the table can count and read
  * the events of one rule without those of the others.
  *
  * @module
  */
-import { compileFilters, filterCovers, filterList } from "../../../filter/filter.ts";
-import type { EventIndex, Query, Row } from "../index/event_index.ts";
+import { compileFilters, filterCovers, filterList } from "../../filter/filter.ts";
+import type { EventTable, Query, Row } from "../event_table.ts";
 
-/** Limits of a directory. An event over any of them is removed, unless it is the retained one of its topic. */
+/** Limits of a bus. An event over any of them is removed, unless it is the retained one of its topic. */
 export interface PruneLimits {
   /**
-   * Maximum age of an event in milliseconds. Both the date in its name and the time of the last write to its file must
-   * be older. So a new event of a publisher whose clock is behind stays.
+   * Maximum age of an event in milliseconds. Both its date and the time when it was written to this bus must be older.
+   * So a new copy of an old event stays.
    */
   readonly olderThanMs?: number;
   /** Maximum number of events. The newest stay. */
@@ -41,7 +41,7 @@ export interface Rule extends PruneLimits {
   readonly filters: readonly string[];
 }
 
-/** Number of events that are read from the index and removed at once. */
+/** Number of events that are read from the table and removed at once. */
 export const SLICE = 256;
 
 /** Each page of rows takes a search in each topic of a rule. Larger pages bound the searches for each row to this. */
@@ -75,47 +75,47 @@ export function listRules(policy: PrunePolicy): Rule[] {
   return rules;
 }
 
-/** The events to which one rule applies, as an index had them at one moment. */
+/** The events to which one rule applies, as a table had them at one moment. */
 export class RuleEvents {
   /** Their number. */
   events = 0;
   /** Bytes of their payloads. */
   bytes = 0;
-  readonly #index: EventIndex;
+  readonly #table: EventTable;
   readonly #upTo: number;
   readonly #applies: (topic: string) => boolean;
   /** The ids of their topics; `undefined` if it is faster to read the rows of all topics. */
   #topics: number[] | undefined;
 
-  private constructor(index: EventIndex, upTo: number, applies: (topic: string) => boolean) {
-    this.#index = index;
+  private constructor(table: EventTable, upTo: number, applies: (topic: string) => boolean) {
+    this.#table = table;
     this.#upTo = upTo;
     this.#applies = applies;
   }
 
   /**
-   * Counts the events of a rule. Call it in a snapshot of the index.
+   * Counts the events of a rule. Call it in a snapshot of the table.
    *
    * @param earlier the rules before it
    * @param rest is awaited after each piece of work
    */
   static async count(
-    index: EventIndex,
+    table: EventTable,
     rule: Rule,
     earlier: readonly Rule[],
     rest: () => unknown,
   ): Promise<RuleEvents> {
     const matches = compileFilters(rule.filters);
     const isTaken = compileFilters(earlier.flatMap(({ filters }) => filters));
-    const all = index.totals();
-    const own = new RuleEvents(index, all.upTo, (topic) => matches(topic) && !isTaken(topic));
+    const all = table.totals();
+    const own = new RuleEvents(table, all.upTo, (topic) => matches(topic) && !isTaken(topic));
     if (earlier.length === 0 && rule.filters.includes(">")) {
       own.events = all.events;
       own.bytes = all.bytes;
       return own;
     }
     const ids: number[] = [];
-    for (const topics of index.countTopics(SLICE)) {
+    for (const topics of table.countTopics(SLICE)) {
       for (const { id, topic, events, bytes } of topics) {
         if (!own.#applies(topic)) continue;
         ids.push(id);
@@ -130,12 +130,12 @@ export class RuleEvents {
 
   /** Returns the events after a key, by date and in pages. */
   byDate(key: string): Generator<Row[]> {
-    return this.#readPages((last, query) => this.#index.afterKey(last?.key ?? key, query));
+    return this.#readPages((last, query) => this.#table.afterKey(last?.key ?? key, query));
   }
 
   /** Returns the events in order of arrival, in pages. */
   byArrival(): Generator<Row[]> {
-    return this.#readPages((last, query) => this.#index.afterSeq(last?.seq ?? 0, query));
+    return this.#readPages((last, query) => this.#table.afterSeq(last?.seq ?? 0, query));
   }
 
   *#readPages(read: (last: Row | undefined, query: Query) => Row[]): Generator<Row[]> {

@@ -1,0 +1,321 @@
+/**
+ * A table of events as a log: its rows, in the order of their sequence numbers. An event is loaded when the subscriber
+ * asks for it.
+ *
+ * @module
+ */
+import { GapError } from "../bus/errors.ts";
+import type { BusEvent } from "../bus/event/event.ts";
+import { formatTime, systemClock } from "../bus/event/time.ts";
+import type { Position } from "../bus/position/position.ts";
+import type { Log, LogQuery, Start } from "../bus/subscription/log.ts";
+import type { Entry, EventReference, Page } from "../bus/subscription/page.ts";
+import type { Tails } from "../bus/subscription/tail.ts";
+import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { isOutOfFiles } from "../internal/errors.ts";
+import { type EventTable, type Head, type IdFormat, PAGE, type Row } from "./event_table.ts";
+import {
+  formatPosition,
+  isBelowFloor,
+  locatePosition,
+  type Offset,
+  parsePosition,
+  type Selection,
+} from "./position.ts";
+
+/** A text that comes after all keys. */
+const LAST_KEY = "~";
+
+/** The access to a table that the subscriptions of a bus share. */
+export interface TableReader {
+  /** Names the bus in errors. */
+  readonly name: string;
+  /** Names its table there, such as `its index`. */
+  readonly tableName: string;
+  readonly ids: IdFormat;
+  readonly tails: Tails<Offset>;
+  /** The last row that has been reported to the tails. */
+  readonly head: Head;
+  /** Moves {@linkcode head} past all events that are stored now, for a query that is about to end. */
+  update(query: LogQuery): Promise<void>;
+  /**
+   * Reads from the table, and retries while it is locked.
+   *
+   * @returns `undefined` if the bus does not exist yet
+   * @throws {BusError} If it cannot be read.
+   */
+  read<Result>(query: LogQuery, read: (table: EventTable) => Result | Promise<Result>): Promise<Result | undefined>;
+}
+
+/** Loads the event of a row, as {@linkcode Log.load} does. */
+export type LoadEvent = (row: Row) => BusEvent | "gone" | "none" | "later";
+
+/** Options of a {@linkcode TableLog}. */
+export interface TableLogOptions {
+  /** It has been updated for the query. */
+  readonly reader: TableReader;
+  readonly load: LoadEvent;
+  /** Whether the subscriber needs positions. Otherwise, its stored events come by date. */
+  readonly isResumable: boolean;
+  /** Returns the number of the first event since the call of `subscribe`, as far as the subscriber can know of one. */
+  findFirstLive(table: EventTable): number | undefined;
+}
+
+/** The log of a table, for one subscription. */
+export class TableLog implements Log<Offset> {
+  readonly name: string;
+  readonly tails: Tails<Offset>;
+  readonly #query: LogQuery;
+  readonly #options: TableLogOptions;
+  readonly #reader: TableReader;
+  readonly #ids: IdFormat;
+  /** The key from which on the subscriber wants no events. */
+  readonly #endKey: string;
+
+  constructor(query: LogQuery, options: TableLogOptions) {
+    this.#query = query;
+    this.#options = options;
+    this.#reader = options.reader;
+    this.#ids = options.reader.ids;
+    this.name = options.reader.name;
+    this.tails = options.reader.tails;
+    this.#endKey = query.before === undefined ? LAST_KEY : this.#ids.keyBefore(query.before);
+  }
+
+  compare(a: Offset, b: Offset): number {
+    return a.seq - b.seq;
+  }
+
+  format(offset: Offset): Position | undefined {
+    return this.#options.isResumable ? formatPosition(offset) : undefined;
+  }
+
+  async head(): Promise<Offset> {
+    await this.#reader.update(this.#query);
+    return this.#reader.head;
+  }
+
+  load({ row }: RowReference): ReturnType<LoadEvent> {
+    try {
+      return this.#options.load(row);
+    } catch (error) {
+      // The clients of a server can cause this, and it must not cost other clients an event.
+      if (isOutOfFiles(error)) return "later";
+      throw error;
+    }
+  }
+
+  // Where a subscription begins.
+
+  async locate(head: Offset): Promise<Start<Offset>> {
+    // Thousands of subscriptions may have waited for the same update.
+    if (isTurnOver()) await yieldToEventLoop();
+    const { from } = this.#query;
+    const after = typeof from === "object" && "after" in from ? from.after : undefined;
+    if (after !== undefined && !this.#ids.isId(after)) return { after: parsePosition(after, this.#ids) };
+    const start = await this.#reader.read(this.#query, (table) => this.#findStart(table, this.#reader.head));
+    return { ...start ?? { after: head }, afterEventId: after };
+  }
+
+  async #findStart(table: EventTable, head: Offset): Promise<Start<Offset>> {
+    const { from } = this.#query;
+    const { epoch, seq: upTo } = head;
+    const startAt = (seq = upTo + 1, selection?: Selection) => ({ after: { epoch, seq: seq - 1, selection } });
+    if (from === "now") {
+      return startAt(Math.min(upTo + 1, this.#options.findFirstLive(table) ?? Infinity));
+    }
+    if (from === "latest" && this.#options.isResumable) return startAt(1, { upTo, isLatest: true });
+    if (from === "latest" || from === "retained") {
+      const rows = await this.#findLatest(table, upTo, from === "latest" ? "all" : "retained");
+      return {
+        after: head,
+        snapshot: { pages: [this.#toUnpositionedPage(rows.sort((a, b) => a.key < b.key ? -1 : 1))] },
+      };
+    }
+    if (from === "start") return this.#startAtDate(table, head, undefined);
+    if ("since" in from) return this.#startAtDate(table, head, { time: this.#ids.keyBefore(from.since), seq: 0 });
+    if ("after" in from) {
+      const seq = table.findSeq(from.after);
+      // The number of an event is forgotten some time after its removal. Then its date has to do.
+      return startAt(seq === undefined ? table.firstAfter(this.#ids.toKey(from.after)) : seq + 1);
+    }
+    if (from.last === 0) return { after: head };
+    const newest = this.#endKey === LAST_KEY ? await this.#findFirstOfLast(table, 1, upTo, "date") : undefined;
+    if (newest !== undefined && newest.key > table.findFutureKey()) {
+      // An event that is dated in the future would stay among the last ones for ever.
+      return startAt((await this.#findFirstOfLast(table, from.last, upTo, "arrival"))?.seq ?? 1, { upTo });
+    }
+    const first = await this.#findFirstOfLast(table, from.last, upTo, "date");
+    return this.#startAtDate(
+      table,
+      head,
+      first && { time: this.#ids.keyBefore(this.#ids.parseTime(first.id)), seq: first.seq },
+    );
+  }
+
+  /** Begins with the stored events from a date on, or with all. */
+  #startAtDate(table: EventTable, head: Offset, floor: Selection["floor"]): Start<Offset> {
+    const selection = { upTo: head.seq, floor };
+    if (!this.#options.isResumable) return { after: head, snapshot: { pages: this.#readByDate(head, selection) } };
+    const first = floor === undefined ? 1 : table.firstAfter(floor.time) ?? head.seq + 1;
+    return { after: { epoch: head.epoch, seq: first - 1, selection } };
+  }
+
+  /** Returns the first of the last few events; `undefined` if there are fewer. */
+  async #findFirstOfLast(table: EventTable, count: number, upTo: number, order: "date" | "arrival") {
+    const { filters, signal } = this.#query;
+    const query = { filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER };
+    for (
+      let before = { key: this.#endKey, seq: upTo + 1 }, found = 0, limit = Math.min(count, PAGE);
+      !signal.aborted;
+    ) {
+      const rows = order === "date"
+        ? table.beforeKey(before.key, { ...query, limit })
+        : table.beforeSeq(before.seq, { ...query, limit });
+      for (const row of rows) if (this.#matches(row) && ++found === count) return row;
+      if (rows.length < limit) break;
+      [before, limit] = [rows[limit - 1], PAGE];
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+  }
+
+  /** Returns the newest stored event of each topic, or the newest retained one, in no order. */
+  async #findLatest(table: EventTable, upTo: number, among: "all" | "retained"): Promise<Row[]> {
+    const latest: Row[] = [];
+    for (const rows of table.latest({ filters: this.#query.filters, upTo, limit: PAGE }, among)) {
+      // An empty event clears the retained one.
+      for (const row of rows) if (this.#matches(row) && (among === "all" || row.bytes > 0)) latest.push(row);
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+    return latest;
+  }
+
+  #matches({ topic }: Row): boolean {
+    return topic === undefined || this.#query.matches(topic);
+  }
+
+  // Reading.
+
+  /** Reads stored events by date, as the shell pair does. If the table is replaced, the scan after this repeats all. */
+  async *#readByDate(head: Offset, selection: Selection): AsyncGenerator<Page<undefined>> {
+    const { filters } = this.#query;
+    for (let key = selection.floor?.time ?? ""; key < this.#endKey;) {
+      const rows = await this.#reader.read(this.#query, (table) => {
+        const upTo = locatePosition(table, head)?.seq ?? 0;
+        return table.afterKey(key, { filters, upTo, removedAfter: upTo, limit: PAGE, withContent: true });
+      }) ?? [];
+      yield this.#toUnpositionedPage(rows.filter((row) => !isBelowFloor(selection, row.seq, row.key)));
+      key = rows[PAGE - 1]?.key ?? LAST_KEY;
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+  }
+
+  async *scan(after: Offset, end: Offset): AsyncGenerator<Page<Offset>> {
+    for (;;) {
+      const page = await this.#reader.read(this.#query, (table) => {
+        if (locatePosition(table, end) !== end) end = this.#reader.head;
+        const found = locatePosition(table, after);
+        if (found !== after) return this.#reportLostOffset(found);
+        const { seq, selection } = after;
+        if (selection?.isLatest && seq < selection.upTo) return this.#readLatest(table, after, selection.upTo);
+        return seq < end.seq ? this.#readRange(table, after, end) : undefined;
+      });
+      if (page === undefined) return;
+      yield page;
+      after = page.reached;
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+  }
+
+  #readRange(table: EventTable, { seq, selection }: Offset, { epoch, seq: upTo }: Offset): Page<Offset> {
+    const { filters } = this.#query;
+    const rows = table.afterSeq(seq, {
+      filters,
+      upTo,
+      removedAfter: selection?.upTo ?? 0,
+      limit: PAGE,
+      withContent: true,
+    });
+    const selected = rows.filter((row) => !isBelowFloor(selection, row.seq, row.key));
+    return {
+      entries: selected.map((row) => this.#toEntry(row, { epoch, seq: row.seq, selection })),
+      reached: { epoch, seq: rows[PAGE - 1]?.seq ?? upTo, selection },
+    };
+  }
+
+  /** Reads the rest of the events that were the latest at a number. One that was removed since has its tombstone. */
+  async #readLatest(table: EventTable, after: Offset, upTo: number): Promise<Page<Offset>> {
+    const stored = await this.#findLatest(table, upTo, "all");
+    const newest = new Map(stored.map(({ topic, key }) => [topic, key]));
+    const removed = table.findRemovedSince(upTo).filter(({ topic, key }) => key > (newest.get(topic) ?? ""));
+    const rows = [...stored, ...removed].filter(({ seq }) => seq > after.seq).sort((a, b) => a.seq - b.seq);
+    return {
+      entries: rows.map((row) => this.#toEntry(row, { ...after, seq: row.seq })),
+      reached: { ...after, seq: upTo },
+    };
+  }
+
+  /**
+   * Returns the gap for an offset that the table cannot vouch for.
+   *
+   * @param found the last offset before it that the table has, if it knows the epoch
+   */
+  #reportLostOffset(found: Offset | undefined): Page<Offset> {
+    const { epoch, seq: upTo } = this.#reader.head;
+    const { tableName } = this.#reader;
+    const offset = found ?? { epoch, seq: 0, selection: { upTo } };
+    const gap = new GapError(this.name, { after: undefined, until: { id: "", time: formatTime(systemClock()) } });
+    gap.message = found === undefined
+      ? `${this.name}: ${tableName} does not know the subscriber's position, since it is new or from a backup; ` +
+        "all stored events follow, some may be repeats, and removed ones are not reported"
+      : `${this.name}: ${tableName} has lost its last entries, by a power cut or a restore; ` +
+        "the stored ones of these events follow, and some may be repeats";
+    return { entries: [{ offset, content: gap }], reached: offset };
+  }
+
+  #toUnpositionedPage(rows: readonly Row[]): Page<undefined> {
+    return { entries: rows.map((row) => this.#toEntry(row, undefined)), reached: undefined };
+  }
+
+  #toEntry<After>(row: Row, offset: After): Entry<After> {
+    return { offset, content: new RowReference(row, this.#ids) };
+  }
+}
+
+/** Returns the next rows that any process has added, for the tails; `undefined` if there are none. */
+export function readNewRows(table: EventTable, after: Head): Page<Offset> | undefined {
+  const { epoch, seq } = table.head();
+  if (seq === after.seq) return undefined;
+  const rows = table.afterSeq(after.seq, {
+    filters: [">"],
+    upTo: seq,
+    removedAfter: 0,
+    limit: PAGE,
+    withContent: true,
+  });
+  return {
+    entries: rows.map((row) => ({ offset: { epoch, seq: row.seq }, content: new RowReference(row, table.ids) })),
+    reached: { epoch, seq: rows[PAGE - 1]?.seq ?? seq },
+  };
+}
+
+/** The event of a row. Few subscriptions need its time, which takes long to parse. */
+class RowReference implements EventReference {
+  readonly row: Row;
+  readonly id: string;
+  readonly topic: string | undefined;
+  readonly isRemoved: boolean;
+  readonly #ids: IdFormat;
+
+  constructor(row: Row, ids: IdFormat) {
+    this.row = row;
+    this.id = row.id;
+    this.topic = row.topic;
+    this.isRemoved = row.removed > 0;
+    this.#ids = ids;
+  }
+
+  get time(): string {
+    return this.#ids.parseTime(this.id);
+  }
+}

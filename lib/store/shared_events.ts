@@ -1,0 +1,49 @@
+/**
+ * A cache of the events that the subscriptions of one bus have just loaded.
+ *
+ * @module
+ */
+import type { BusEvent } from "../bus/event/event.ts";
+import { queuedBytes } from "../bus/subscription/subscription.ts";
+import type { Row } from "./event_table.ts";
+import type { LoadEvent } from "./log.ts";
+
+/** Time for which an event is kept, in milliseconds. It may be removed meanwhile. */
+const KEEP_MS = 1000;
+
+/** Maximum bytes of the events that are kept, besides the last one. Each counts as its payload and 256 bytes. */
+const MAX_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Events that several subscriptions read at about the same time. After a server was restarted, all its clients resume
+ * at once. To read each event for each of them took most of the time, and on a busy bus they never caught up.
+ */
+export class SharedEvents {
+  readonly #load: LoadEvent;
+  readonly #events = new Map<string, BusEvent>();
+  #bytes = 0;
+  /** When to forget all events, on the clock of `performance.now()`. */
+  #forgetAt = 0;
+
+  constructor(load: LoadEvent) {
+    this.#load = load;
+  }
+
+  /** Loads the event of a row, unless it is in the cache. */
+  load(row: Row): ReturnType<LoadEvent> {
+    const now = performance.now();
+    if (now >= this.#forgetAt || this.#bytes > MAX_BYTES) {
+      this.#events.clear();
+      this.#bytes = 0;
+      this.#forgetAt = now + KEEP_MS;
+    }
+    const known = this.#events.get(row.id);
+    if (known !== undefined) return known;
+    const event = this.#load(row);
+    if (typeof event !== "string") {
+      this.#events.set(row.id, event);
+      this.#bytes += queuedBytes(event);
+    }
+    return event;
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * The position of a work group in a table of events. In a directory, the processes of a group may have different
+ * indexes, and an index can be removed. So the position has a place in each table that was used lately.
+ *
+ * In a table that knows none of them, the group begins anew. It skips the events that it has made jobs of, since it
+ * remembers these for as long as they are stored.
+ *
+ * @module
+ */
+import { timeAt } from "../../bus/event/time.ts";
+import type { EventTable } from "../event_table.ts";
+import { formatPosition, isBelowFloor, locatePosition, type Offset, parsePosition } from "../position.ts";
+
+/** Maximum number of indexes. While the shared one has stalled, each process has its own. */
+const MAX_PLACES = 100;
+
+/** A position, as one table sees it. Its text is the group's earliest date, or `-`, and the places. */
+export class GroupPosition {
+  /** The place in this table. */
+  readonly place: Offset;
+  readonly #table: EventTable;
+  readonly #since: string;
+  readonly #others: readonly string[];
+
+  /**
+   * Returns the text of a new group's position.
+   *
+   * @param since the date before which the events do not belong to the group, as `keyBefore` returns it
+   */
+  static start(table: EventTable, since: string | undefined): string {
+    const head = table.head();
+    return since === undefined || head.seq === 0 ? "-" : new GroupPosition(table, since).movedTo(head);
+  }
+
+  constructor(table: EventTable, text: string) {
+    const [since, ...places] = text.split(" ");
+    const own = places.find((text) => {
+      const place = parsePosition(text, table.ids);
+      // If the table has lost rows, they may be those of events before the group began.
+      return locatePosition(table, place) === place;
+    });
+    this.#table = table;
+    this.#since = since;
+    this.#others = places.filter((place) => place !== own);
+    this.place = own === undefined ? this.#beginning() : parsePosition(own, table.ids);
+  }
+
+  #beginning(): Offset {
+    const { epoch, seq: upTo } = this.#table.head();
+    return {
+      epoch,
+      seq: 0,
+      selection: { upTo, floor: this.#since === "-" ? undefined : { time: this.#since, seq: 0 } },
+    };
+  }
+
+  /** Whether the group has come past an event. */
+  hasPassed(id: string): boolean {
+    const seq = this.#table.findSeq(id) ?? Infinity;
+    return seq <= this.place.seq || this.excludes(id, seq);
+  }
+
+  /** Whether an event was there before a group that began without the stored ones. A later copy has an old date, too. */
+  excludes(id: string, seq: number): boolean {
+    if (!isBelowFloor(this.place.selection, seq, this.#table.ids.toKey(id))) return false;
+    const { written = 0 } = this.#table.readTimes(id);
+    return this.#table.ids.keyBefore(timeAt(written)) <= this.#since;
+  }
+
+  /** Returns the text of the position with another place in this table. */
+  movedTo(place: Offset): string {
+    return [this.#since, formatPosition(place), ...this.#others.slice(0, MAX_PLACES - 1)].join(" ");
+  }
+}

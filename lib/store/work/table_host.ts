@@ -1,0 +1,153 @@
+/**
+ * The part of a host of work groups that a directory and a database share: it finds a group's events in their table,
+ * and the other processes by the files that they lock.
+ *
+ * ```
+ * workers/   a locked file for each process with workers
+ * spare      an empty file, which becomes a worker's if the disk has no inode left
+ * ```
+ *
+ * @module
+ */
+import type { SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { EventHead } from "../../bus/event/event.ts";
+import { formatTime, systemClock } from "../../bus/event/time.ts";
+import { isDiskFull } from "../../internal/errors.ts";
+import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
+import { openPlain } from "../../internal/files/plain_file.ts";
+import { createFile, createLockFile, inheritPermissions } from "../../internal/files/writer.ts";
+import type { EventPage, GroupListener, GroupPlace, ProcessLock } from "../../work/group_host.ts";
+import { type EventTable, type IdFormat, PAGE } from "../event_table.ts";
+import { GroupPosition } from "./group_position.ts";
+
+/** Age at which the file of a lock is touched, in milliseconds. Programs that clean `/tmp` remove old files. */
+const TOUCH_MS = 3_600_000;
+
+/** A host whose events are in a table. */
+export abstract class TableHost {
+  readonly #ids: IdFormat;
+  readonly #ownKeys = new Set<string>();
+
+  constructor(ids: IdFormat) {
+    this.#ids = ids;
+  }
+
+  /** The open database of the groups. */
+  protected abstract readonly database: { readonly isRemoved: boolean } | undefined;
+  /** Asks the table. Returns `undefined` if there is none at the moment. */
+  protected abstract ask<Result>(question: (table: EventTable) => Result): Result | undefined;
+  /** Returns a stored event. */
+  protected abstract findHead(id: string): EventHead | undefined;
+  /** Subscribes to events whose payloads are not needed. */
+  protected abstract subscribe(filters: readonly string[], options: SubscribeOptions): Subscription;
+  /** Returns the directory that has `workers/`. Checks that neither is a link. */
+  protected abstract checkLockDirectory(): string;
+
+  // The events.
+
+  start(_: unknown, from: "start" | "now"): string {
+    const since = from === "now" ? this.#ids.keyBefore(formatTime(systemClock())) : undefined;
+    return this.ask((table) => GroupPosition.start(table, since)) ?? since ?? "-";
+  }
+
+  after({ filters, position: text }: GroupPlace): EventPage | undefined {
+    return this.ask((table) => {
+      const position = new GroupPosition(table, text);
+      const { seq, selection } = position.place;
+      const head = table.head();
+      if (seq >= head.seq) return undefined;
+      const rows = table.afterSeq(seq, { filters, upTo: head.seq, removedAfter: selection?.upTo ?? 0, limit: PAGE });
+      if (rows.length === 0) return undefined;
+      const page = { events: new Array<EventHead>(), removed: new Array<EventHead>() };
+      for (const { id, seq, removed, topic = this.#ids.parseTopic?.(id) ?? "" } of rows) {
+        if (position.excludes(id, seq)) continue;
+        page[removed > 0 ? "removed" : "events"].push({ id, time: this.#ids.parseTime(id), topic });
+      }
+      return { ...page, position: position.movedTo({ ...head, seq: rows[PAGE - 1]?.seq ?? head.seq, selection }) };
+    });
+  }
+
+  findAfter({ position }: GroupPlace, id: string): EventHead | undefined {
+    const event = this.findHead(id);
+    return event && !this.ask((table) => new GroupPosition(table, position).hasPassed(id)) ? event : undefined;
+  }
+
+  isStored(id: string): boolean {
+    return this.findHead(id) !== undefined;
+  }
+
+  follow({ filters }: GroupPlace, { arrived, failed }: GroupListener, signal: AbortSignal): void {
+    const events = this.subscribe(filters, { resumable: true, signal, onGap: arrived });
+    const read = async () => {
+      await events.ready;
+      arrived();
+      for await (const _ of events) arrived();
+    };
+    read().catch(failed);
+  }
+
+  // The processes. The system unlocks a file when its process ends, however it ends. A stopped process keeps its jobs.
+
+  lockProcess(): ProcessLock {
+    const key = crypto.randomUUID();
+    const path = this.#lockPath(key);
+    const { database } = this;
+    const file = this.#createLock(path);
+    file.lockSync(true);
+    this.#ownKeys.add(key);
+    return {
+      key,
+      renew() {
+        const { nlink, mtime } = file.statSync();
+        if (Math.abs(Date.now() - Number(mtime)) > TOUCH_MS) file.utimeSync(new Date(), new Date());
+        return nlink !== 0 && database?.isRemoved === false;
+      },
+      [Symbol.dispose]: () => {
+        file.close();
+        this.#ownKeys.delete(key);
+        unlessMissing(() => Deno.removeSync(this.#lockPath(key)));
+        this.#keepSpare();
+      },
+    };
+  }
+
+  /** Without a worker, prune would keep all events of a disk that has no inode left. */
+  #createLock(path: string): Deno.FsFile {
+    try {
+      const file = createFile(path, "", inheritPermissions(Deno.statSync(directoryOf(path)), "writers' file"));
+      this.#keepSpare();
+      return file;
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      unlessMissing(() => Deno.renameSync(`${this.checkLockDirectory()}/spare`, path));
+      const file = unlessMissing(() => openPlain(path, { read: true, write: true }));
+      if (file === undefined) throw error;
+      return file;
+    }
+  }
+
+  #keepSpare(): void {
+    try {
+      createLockFile(`${this.checkLockDirectory()}/spare`);
+    } catch {
+      // The disk is full.
+    }
+  }
+
+  /** Also removes the file of a lock that has ended. */
+  isAlive(key: string): boolean {
+    if (this.#ownKeys.has(key)) return true;
+    // Another user may have written any text into the database. It could lead out of the directory.
+    if (!/^[\w-]+$/.test(key)) return false;
+    return unlessMissing(() => {
+      const path = this.#lockPath(key);
+      using file = openPlain(path);
+      if (!file.tryLockSync(false)) return true;
+      Deno.removeSync(path);
+    }) ?? false;
+  }
+
+  #lockPath(key: string): string {
+    return `${this.checkLockDirectory()}/workers/${key}`;
+  }
+}
