@@ -72,7 +72,10 @@ const SUBCOMMANDS: Subcommands = {
   stat: { summary: "describe a bus", load: () => import(beside("./lib/cli/commands/stat.ts")) },
   clients: { summary: "list the clients of a hub", load: () => import(beside("./lib/cli/commands/clients.ts")) },
   doctor: { summary: "check a bus for problems", load: () => import(beside("./lib/cli/commands/doctor/mod.ts")) },
-  prune: { summary: "remove old events from a directory", load: () => import(beside("./lib/cli/commands/prune.ts")) },
+  prune: {
+    summary: "remove old events from a directory or a database",
+    load: () => import(beside("./lib/cli/commands/prune.ts")),
+  },
   token: {
     summary: "add, list and revoke the tokens of a hub",
     load: () => import(beside("./lib/cli/commands/token.ts")),

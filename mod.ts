@@ -20,6 +20,7 @@
  * | --- | --- | --- |
  * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, {@linkcode MemoryBus}, topics and filters | anywhere |
  * | `@ollie/ollie/directory` | `DirectoryBus`, `prune` and `retain`: a directory as a bus | Deno |
+ * | `@ollie/ollie/sqlite` | `SqliteBus`, `prune` and `retain`: a SQLite file as a bus | Deno |
  * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: a bus over WebSocket and HTTP | Deno; `Hub` and `HubBus` anywhere |
  * | `@ollie/ollie/ninep` | `serveNinep` and `NinepBus`: a bus as files, over 9P | Deno |
  * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for MQTT clients | Deno |

@@ -15,6 +15,7 @@ import { caProblem } from "../internal/network/certificates.ts";
  * | address | backend | where it runs |
  * | --- | --- | --- |
  * | a path, or `dir:PATH` | a directory | Deno |
+ * | `sqlite:FILE` | a SQLite database | Deno |
  * | `mem:` | a new bus within this process | anywhere |
  * | `unix:PATH`, `tcp:HOST:PORT` | the files of a 9P server, such as `ollie serve9p` | Deno |
  * | `ws://HOST:PORT`, `wss://HOST` | a hub, such as `ollie hub`; its token may stand before the host, as in `ws://:TOKEN@HOST` | anywhere |

@@ -6,21 +6,22 @@
 import { quoteAddress } from "../bus/address.ts";
 import type { Backend } from "../bus/backend.ts";
 import { BusError } from "../bus/errors.ts";
-import { directory, type DirectoryOptions, directoryPath } from "./directory/backend.ts";
 import { hub } from "../hub/backend.ts";
 import { iroh } from "../iroh/backend.ts";
+import { ninep } from "../ninep/backend.ts";
+import { directory, type DirectoryOptions, directoryPath } from "./directory/backend.ts";
 import { memory } from "./memory/backend.ts";
 import { nats } from "./nats/backend.ts";
 import type { NatsOptions } from "./nats/options.ts";
-import { ninep } from "../ninep/backend.ts";
 import { redis } from "./redis/backend.ts";
 import type { RedisOptions } from "./redis/options.ts";
+import { parseDatabasePath, sqlite } from "./sqlite/backend.ts";
 
 /** Options of a bus that are not in its address. Each backend uses its own and ignores the others. */
 export type BusOptions = DirectoryOptions & NatsOptions & RedisOptions;
 
 /** All backends, in the order in which the help lists them. */
-export const BACKENDS: readonly Backend<BusOptions>[] = [directory, memory, ninep, hub, iroh, nats, redis];
+export const BACKENDS: readonly Backend<BusOptions>[] = [directory, sqlite, memory, ninep, hub, iroh, nats, redis];
 
 /**
  * Finds the backend of an address.
@@ -48,6 +49,24 @@ export function findBackend(address: string): Backend<BusOptions> {
  */
 export function pathOfBus(address: string): string | undefined {
   return findBackend(address) === directory ? directoryPath(address) : undefined;
+}
+
+/** Where a bus is stored on this machine. Any other bus has neither member. */
+export interface BusFiles {
+  /** The path of a directory. */
+  readonly path?: string;
+  /** The path of a database. */
+  readonly database?: string;
+}
+
+/**
+ * Returns the files of a bus.
+ *
+ * @param address the bus's address
+ * @throws {BusError} If it is not an address of a bus.
+ */
+export function locateBus(address: string): BusFiles {
+  return findBackend(address) === sqlite ? { database: parseDatabasePath(address) } : { path: pathOfBus(address) };
 }
 
 /**

@@ -82,8 +82,8 @@ export interface BackendOption {
 
 /** The resources that a process uses for a bus or a server. */
 export interface BusAccess {
-  /** Directories to read and write, with their content. */
-  readonly directories?: readonly string[];
+  /** Files and directories to read and write, with their content. */
+  readonly files?: readonly string[];
   /** Unix sockets to listen at and to connect to. */
   readonly sockets?: readonly string[];
   /** `HOST:PORT`, to listen at and to connect to. */

@@ -14,8 +14,10 @@ import type { Jobs, WorkGroups, WorkOptions } from "./work.ts";
 /** Where events are published. */
 export interface Publisher extends AsyncDisposable {
   /**
-   * Publishes one event. When the promise resolves, the bus has the whole event. In a directory, it then survives a
-   * power cut. Events keep the order of the calls, even if the caller does not wait for each. There is one exception: a
+   * Publishes one event. When the promise resolves, the bus has the whole event. In a directory or a database,
+   * it then survives a power cut.
+   *
+   * Events keep the order of the calls, even if the caller does not wait for each. There is one exception: a
    * directory may store an event with a `deduplicationId` after the events of later calls.
    *
    * @param topic the event's topic
@@ -140,11 +142,13 @@ export interface Bus extends Publisher {
   close(): Promise<void>;
 }
 
-/** Options of a published event. */
+/** Options of a published event. A database treats them as a directory does. */
 export interface PublishOptions {
   /**
-   * Whether a directory waits until the event would survive a power cut. With `false`, a cut in the next half minute
-   * can remove the event, empty it, or strip its headers. Other backends ignore it: their server decides.
+   * Whether a directory or a database waits until the event would survive a power cut. With `false`, a cut in the next
+   * half minute can remove the event. In a directory, it can also empty it, or strip its headers.
+   *
+   * Other backends ignore it: their server decides.
    *
    * @default {true}
    */

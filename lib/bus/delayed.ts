@@ -35,7 +35,7 @@ export interface DelayedEvents {
   list(): Promise<readonly DelayedEvent[]>;
 
   /**
-   * Reads one of them with its payload and its headers. Only a directory and `mem:` have this method.
+   * Reads one of them with its payload and its headers. Only a directory, a database and `mem:` have this method.
    *
    * @param id of the delayed event, as `publish` returned it
    * @returns `undefined` if there is none with this id, or it recurs
@@ -53,7 +53,7 @@ export interface DelayedEvents {
   cancel(id: string): Promise<boolean>;
 
   /**
-   * Publishes the events that are due. Only a bus on NATS has this method.
+   * Publishes the events that are due. Only a database and NATS have this method.
    *
    * @returns the ids of the published events
    * @throws {BusError} If one of them cannot be published.

@@ -11,19 +11,18 @@ import { Server } from "./server.ts";
 import { freePort } from "../../tests/support/ports.ts";
 
 /** A directory that is on a disk, also where `/tmp` is in memory. See file-hierarchy(7). */
-const DISK = "/var/tmp";
+export const DISK = "/var/tmp";
 
 const ROUNDS = 3;
 const IN_FLIGHT = 100;
 const EVENTS = 10_000;
-const WARM_UP_EVENTS = 2000;
 const PAYLOAD = "x".repeat(100);
 
 /** The ports of a hub, and the token that it needs. */
 interface Hub {
   readonly port: number;
   readonly mqttPort: number;
-  readonly token: string | undefined;
+  readonly token?: string;
 }
 
 /** A connection to a hub. `publish` resolves with the acknowledgement. */
@@ -65,15 +64,24 @@ async function measure(
   const command = [...OLLIE, "hub", "--listen", "127.0.0.1:0", "--mqtt", `${mqttPort}`, ...options, bus];
   await using server = await Server.start(command, "stderr", {}, "any core");
   using client = await connect({ port: server.port, mqttPort, token });
-  const publishMany = (count: number) =>
-    Promise.all(Array.from({ length: IN_FLIGHT }, async () => {
-      while (count-- > 0) await client.publish();
-    }));
-  await publishMany(WARM_UP_EVENTS);
-  return await perSecond(EVENTS, () => publishMany(EVENTS));
+  return await measureRate(client.publish, IN_FLIGHT, EVENTS);
 }
 
-async function connectWebSocket({ port, token }: Hub): Promise<Client> {
+/** Returns the events a second that are acknowledged with a number of them in flight, after a warm-up. */
+export async function measureRate(
+  publish: (slot: number) => Promise<unknown>,
+  inFlight: number,
+  events: number,
+): Promise<number> {
+  const publishMany = (count: number) =>
+    Promise.all(Array.from({ length: inFlight }, async (_, slot) => {
+      while (count-- > 0) await publish(slot);
+    }));
+  await publishMany(events / 5);
+  return await perSecond(events, () => publishMany(events));
+}
+
+export async function connectWebSocket({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
   const socket = new WebSocket(
     `ws://127.0.0.1:${port}/`,
     token === undefined ? [] : [PLAIN_PROTOCOL, TOKEN_PROTOCOL_PREFIX + token],
@@ -97,7 +105,7 @@ async function connectWebSocket({ port, token }: Hub): Promise<Client> {
   };
 }
 
-function connectHttp({ port, token }: Hub): Promise<Client> {
+export function connectHttp({ port, token }: Omit<Hub, "mqttPort">): Promise<Client> {
   const client = Deno.createHttpClient({ poolMaxIdlePerHost: IN_FLIGHT });
   const headers = token === undefined ? undefined : { authorization: `Bearer ${token}` };
   // A text would get a content type, which is a header of the event.

@@ -7,7 +7,7 @@ export const CLI = new URL("../../cli.ts", import.meta.url).pathname;
 export const RUN = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-read", "--allow-write"];
 
 /** The unit of a figure. */
-export type Unit = "/s" | "ms" | "µs" | "MB" | "KB" | "% of a core" | "% of frames" | "frames" | "events";
+export type Unit = "/s" | "ms" | "µs" | "MB" | "KB" | "bytes" | "% of a core" | "% of frames" | "frames" | "events";
 
 /** A line of a table of docs/benchmarks.md. */
 export interface Row {

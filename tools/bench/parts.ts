@@ -15,12 +15,15 @@ import { redis } from "./redis.ts";
 import { tableOf } from "./report.ts";
 import { restart } from "./restart.ts";
 import { retention } from "./retention.ts";
+import { sqlite, sqliteQuestions } from "./sqlite.ts";
 import { work } from "./work.ts";
 
 /** The parts by name. Each receives an empty directory for its files, which the caller removes. */
 export const PARTS: Readonly<Record<string, (scratch: string) => Promise<Row[]>>> = {
   directory,
   durable,
+  sqlite,
+  questions: sqliteQuestions,
   million,
   retention,
   work,

@@ -17,8 +17,9 @@ export const NPM_PACKAGES = [
   "@redis/client@6.4.0",
 ];
 
-/** The peer from PyPI. */
+/** The peers from PyPI. */
 export const HUEY = "huey==3.5.5";
+export const HONKER = "honker==0.2.4";
 
 const CACHE = `${Deno.env.get("XDG_CACHE_HOME") ?? `${homedir()}/.cache`}/ollie-bench`;
 
@@ -40,11 +41,11 @@ export async function installNpmPackages(): Promise<string> {
   return CACHE;
 }
 
-/** Installs {@linkcode HUEY} if it is missing. Returns the directory for `PYTHONPATH`. */
-export async function installHuey(): Promise<string> {
+/** Installs a package from PyPI if it is missing. Returns the directory for `PYTHONPATH`. */
+export async function installPythonPackage(requirement: string): Promise<string> {
   need("python3");
-  const path = `${CACHE}/${HUEY}`;
+  const path = `${CACHE}/${requirement}`;
   const options = ["--quiet", "--root-user-action=ignore", "--target", path];
-  if (!existsSync(path)) await execute(["python3", "-m", "pip", "install", ...options, HUEY]);
+  if (!existsSync(path)) await execute(["python3", "-m", "pip", "install", ...options, requirement]);
   return path;
 }

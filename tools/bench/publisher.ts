@@ -1,5 +1,5 @@
 /** Publishers that load a directory. */
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { openBus } from "../../mod.ts";
 import { OLLIE, Running } from "../../tests/support/ollie.ts";
 import { sleep } from "./interrupt.ts";
 
@@ -19,10 +19,12 @@ export interface Bursts {
   readonly intervalMs: number;
 }
 
-/** Publishes a number of events to a directory, as fast as it can. */
-export async function fill(path: string, count: number): Promise<void> {
-  await using bus = new DirectoryBus(path);
-  for (let i = 0; i < count; i++) await bus.publish(TOPIC, LINE);
+/** Publishes a number of events to a bus, as fast as it can. */
+export async function fill(address: string, count: number): Promise<void> {
+  await using bus = await openBus(address);
+  for (let left = count; left > 0; left -= 100) {
+    await Promise.all(Array.from({ length: Math.min(left, 100) }, () => bus.publish(TOPIC, LINE)));
+  }
 }
 
 /** Publishes bursts through `ollie pub --lines`, which dates each event when it publishes it. */

@@ -1,7 +1,7 @@
 /** Describes the setup of a run: the machine, Deno, and the versions of the programs with which it compares Ollie. */
 import { cpus, tmpdir } from "node:os";
 import { execute } from "./measure.ts";
-import { HUEY, NPM_PACKAGES } from "./peers.ts";
+import { HONKER, HUEY, NPM_PACKAGES } from "./peers.ts";
 
 /** Commands that print the version of a peer or of its runtime. */
 const VERSIONS = [
@@ -12,7 +12,7 @@ const VERSIONS = [
 /** Returns the description as a list in Markdown. */
 export async function describeSetup(): Promise<string> {
   const fileSystem = await execute(["df", "--output=fstype", tmpdir()]);
-  const packages = [...NPM_PACKAGES, HUEY].map((name) => name.replace(/(@|==)(?=[\d.]+$)/, " "));
+  const packages = [...NPM_PACKAGES, HUEY, HONKER].map((name) => name.replace(/(@|==)(?=[\d.]+$)/, " "));
   return [
     `- Deno ${Deno.version.deno} on ${cpus()[0].model}, ${navigator.hardwareConcurrency} cores.`,
     `- Files on ${fileSystem.trim().split("\n").at(-1)}.`,

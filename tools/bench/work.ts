@@ -5,7 +5,7 @@
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { execute, inTurn, median, perSecond, quantile, type Row } from "./measure.ts";
-import { installHuey, installNpmPackages, PEERS } from "./peers.ts";
+import { HUEY, installNpmPackages, installPythonPackage, PEERS } from "./peers.ts";
 import { fill, TOPIC } from "./publisher.ts";
 import { startRedis } from "./redis.ts";
 
@@ -27,7 +27,7 @@ export async function work(scratch: string): Promise<Row[]> {
 
 async function againstQueues(scratch: string): Promise<Row[]> {
   const packages = await installNpmPackages();
-  const env = { PYTHONPATH: await installHuey() };
+  const env = { PYTHONPATH: await installPythonPackage(HUEY) };
   await using redis = await startRedis(scratch);
   await fill(`${scratch}/bus`, JOBS);
   await using bus = new DirectoryBus(`${scratch}/bus`);

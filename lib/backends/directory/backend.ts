@@ -8,7 +8,7 @@ import { BusError } from "../../bus/errors.ts";
 
 /** Options of a directory that are not in its address. */
 export interface DirectoryOptions {
-  /** The default of the option `sync`, of each event and each worker in a directory. `@default {true}` */
+  /** The default of the option `sync`, of each event and each worker in a directory or a database. `@default {true}` */
   readonly sync?: boolean;
 }
 
@@ -22,7 +22,7 @@ export const directory: Backend<DirectoryOptions> = {
     `An event is a file in PATH/events. The directory is made when the first event is published, and keeps all events until
 they are removed, for example by ollie prune. A PATH that looks like another address is written dir:PATH.
 
-Only a directory takes --no-sync, and the --retention of a server.`,
+Only a directory and a database take --no-sync, and the --retention of a server.`,
   needsDeno: true,
   isShared: true,
   options: {},
@@ -30,7 +30,7 @@ Only a directory takes --no-sync, and the --retention of a server.`,
     ["echo red | ollie pub /tmp/a color", "publish an event"],
     ["ollie sub -m /tmp/a", "print all events and wait for more"],
   ],
-  access: (address) => ({ directories: [directoryPath(address)] }),
+  access: (address) => ({ files: [directoryPath(address)] }),
   open: async (address, { sync }) =>
     new (await import("./directory_bus.ts")).DirectoryBus(directoryPath(address), { sync }),
 };

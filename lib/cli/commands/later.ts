@@ -36,7 +36,7 @@ export const command: Command = {
   name: "later",
   operands: [
     { value: "ACTION", words: ACTIONS, skippable: true },
-    { value: "BUS", backends: ["directory", "hub", "iroh", "nats"], optional: true },
+    { value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"], optional: true },
     { value: "ID...", optional: true },
   ],
   description:
@@ -68,12 +68,12 @@ export async function run(args: readonly string[]): Promise<number> {
   await using bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
   if (bus.later === undefined) {
     throw new UsageError(
-      `cannot list the delayed events of ${address}: it is not a directory, a hub, or NATS with a stream; ` +
-        "name one of these, such as the bus of a 9P server",
+      `cannot list the delayed events of ${address}: it is not a directory, a database, a hub, or NATS with a stream; ` +
+        "name one of these",
     );
   }
   keepPermissions(...found.permissions);
-  if (found.path !== undefined) requireBus(found.path);
+  requireBus(found);
 
   if (!isCancelling) {
     const events = (await bus.later.list()).map((event) => ({ ...event, topic: wordOfTopic(event.topic) }));

@@ -3,22 +3,22 @@
  *
  * @module
  */
-import { findBackend, pathOfBus } from "../../backends/registry.ts";
 import { hasIdentity } from "../../backends/directory/identity.ts";
 import { isBus } from "../../backends/directory/presence.ts";
 import { unlessThrown } from "../../internal/errors.ts";
-import { link } from "../../link/link.ts";
 import { openBus } from "../../backends/open.ts";
-import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
+import { findBackend, locateBus } from "../../backends/registry.ts";
+import { link } from "../../link/link.ts";
 import { UsageError } from "../errors.ts";
+import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { backendOptionsOf, checkShared, readLinkOptions } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
-import { logLine } from "../output/failure.ts";
 import { noteMissingBus } from "../options/missing_bus.ts";
-import { keepPermissions, permissionsFor } from "../sandbox/permissions.ts";
 import { NO_SYNC_OPTION, parseSync } from "../options/sync.ts";
+import { logLine } from "../output/failure.ts";
+import { keepPermissions, permissionsFor } from "../sandbox/permissions.ts";
 import { firstSignal, INTERRUPTED } from "../signals.ts";
 
 const options = {
@@ -75,7 +75,7 @@ export async function run(args: readonly string[]): Promise<number> {
   if (from === to) throw new UsageError(`cannot link ${from} to itself: name two buses`);
   const filter = parseFilters(values.event);
   if (values.cursor === "") throw new UsageError("--cursor needs the name of a file");
-  const sync = parseSync(values, pathOfBus(to));
+  const sync = parseSync(values, locateBus(to));
   const [fromOptions, toOptions] = await readLinkOptions(from, to, given);
   const stop = new AbortController();
   const signalled = firstSignal().then((signal) => stop.abort(signal));
@@ -84,7 +84,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const opening = Promise.all([openBus(from, fromOptions), openBus(to, { ...toOptions, sync })]);
   const buses = await Promise.race([opening, signalled]);
   if (buses === undefined) return exitStatus();
-  const path = pathOfBus(from);
+  const { path, database } = locateBus(from);
+  noteMissingBus("ollie link", { database });
   const source = { bus: buses[0], name: from, ...path === undefined ? {} : { exists: () => mayExist(path) } };
   const target = { bus: buses[1], name: to };
   keepPermissions(
@@ -100,7 +101,7 @@ export async function run(args: readonly string[]): Promise<number> {
     log: (message) => logLine("ollie link", message),
   });
   if (!stop.signal.aborted) {
-    if (path !== undefined) noteMissingBus("ollie link", path);
+    noteMissingBus("ollie link", { path });
     logLine("ollie link", `copying from ${from} to ${to}`);
     if (target.bus.noStream !== undefined) logLine("ollie link", target.bus.noStream);
   }

@@ -1,10 +1,11 @@
 /**
- * `ollie prune`: removes old events from a directory.
+ * `ollie prune`: removes old events from a directory or a database.
  *
  * @module
  */
-import { prune } from "../../backends/directory/prune/prune.ts";
-import { pathOfBus } from "../../backends/registry.ts";
+import { prune as pruneDirectory } from "../../backends/directory/prune/prune.ts";
+import { locateBus } from "../../backends/registry.ts";
+import { prune as pruneDatabase } from "../../backends/sqlite/prune.ts";
 import type { Pruned } from "../../store/retention/pruning.ts";
 import { hasLimit } from "../../store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
@@ -36,16 +37,17 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "prune",
-  operands: [{ value: "DIR" }],
-  description: `Remove old events from a directory: those beyond any of the limits. Give one limit at least. Files in
-DIR/tmp that are more than an hour old are removed, too: killed writers have left them there.
+  operands: [{ value: "BUS", backends: ["directory", "sqlite"] }],
+  description:
+    `Remove old events from a directory or a database: those beyond any of the limits. Give one limit at least. Files in
+a directory's tmp/ that are more than an hour old are removed, too: killed writers have left them there.
 
 A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
 dated in the future push out no others. The retained event of each topic stays: see ollie pub --retain.
 
-Events that a work group has not finished stay, unless you give --force. \`ollie jobs DIR\` shows them.
+Events that a work group has not finished stay, unless you give --force. \`ollie jobs BUS\` shows them.
 
-On most disks, each event takes 4 KB or more. So where payloads are small, give --keep as well as --max-bytes.`,
+On most disks, each event of a directory takes 4 KB or more. So where payloads are small, give --keep as well as --max-bytes.`,
   options,
   examples: [
     ["ollie prune --older-than 365d /tmp/a", "keep a year"],
@@ -66,9 +68,10 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, operands } = parseArgs(options, args);
   checkOperands(operands, 1);
   const [address] = operands;
-  if (address === undefined) throw new UsageError("name the directory: ollie prune DIR");
-  const path = pathOfBus(resolveAddress(address));
-  if (path === undefined) throw new UsageError(`cannot prune ${address}: it is not a directory`);
+  if (address === undefined) throw new UsageError("name the bus: ollie prune BUS");
+  const files = locateBus(resolveAddress(address));
+  const path = files.path ?? files.database;
+  if (path === undefined) throw new UsageError(`cannot prune ${address}: it is not a directory or a database`);
   const limits = parseLimits(values);
   if (!hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
   const filter = parseFilters(values.event);
@@ -81,7 +84,7 @@ export async function run(args: readonly string[]): Promise<number> {
   let pruned: Pruned;
   {
     using bar = new ProgressBar();
-    pruned = await prune(path, {
+    pruned = await (files.database === undefined ? pruneDirectory : pruneDatabase)(path, {
       ...limits,
       filter,
       keepLatest,

@@ -3,23 +3,21 @@
  *
  * @module
  */
+import { directoryIdentity, hasIdentity } from "../../backends/directory/identity.ts";
+import { type KnownCursor, knownCursors } from "../../backends/directory/known_cursors.ts";
 import { findBackend } from "../../backends/registry.ts";
 import { withoutSecrets } from "../../bus/address.ts";
 import { BusError } from "../../bus/errors.ts";
-import { directoryIdentity, hasIdentity } from "../../backends/directory/identity.ts";
-import { type KnownCursor, knownCursors } from "../../backends/directory/known_cursors.ts";
-import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { formatPortableJson } from "../../internal/text/json.ts";
 import { printable } from "../../internal/text/printable.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
-import { BACKEND_OPTIONS, findAnyBus } from "../options/backend.ts";
+import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { countOnBus, EventCounts } from "../output/event_counts.ts";
-import { logLine } from "../output/failure.ts";
 import { requireBus } from "../options/missing_bus.ts";
+import { countOnBus, EventCounts, summarize } from "../output/event_counts.ts";
+import { logLine } from "../output/failure.ts";
 import { printAnswer } from "../output/stdout.ts";
-import { ProgressBar } from "../output/terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 
 const options = {
@@ -33,7 +31,7 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }],
   description:
     `Describe a bus: its kind and identity, and how many events it keeps, of how many topics, with how many bytes of payload,
-and from when to when. For a directory, "pruned" is the time of the last event that has been removed. ollie also
+and from when to when. "pruned" is the time of the last event that has been removed. For a directory, ollie also
 lists the cursors of its subscribers on this machine, and when each last moved.
 
 BUS is a directory, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends all of its
@@ -71,13 +69,19 @@ export async function run(args: readonly string[]): Promise<number> {
     onMissing(error);
     return undefined;
   };
+  requireBus(found);
+  const summary = await summarize(found);
   const description: Description = {
     bus: withoutSecrets(address),
     kind: findBackend(address).name,
-    ...found.path !== undefined ? await describeDirectory(found.path) : {
-      identity: await found.bus.identity(),
-      ...describeCounts(await countOnBus(found.bus, [">"], onMissing).catch(reported)),
-    },
+    identity: await readIdentity(found),
+    ...describeCounts(
+      summary === undefined && found.path === undefined
+        ? await countOnBus(found.bus, [">"], onMissing).catch(reported)
+        : new EventCounts(summary?.topics),
+    ),
+    pruned: summary?.pruned,
+    cursors: found.path === undefined ? undefined : knownCursors(found.path),
   };
   const lines = Object.entries(description).flatMap(([name, value]) => formatMember(name, value));
   await printAnswer(values.json ? `${formatPortableJson(description)}\n` : lines.join(""));
@@ -91,18 +95,10 @@ function formatMember(name: string, value: Description[string]): string[] {
   return value.map(({ path, changed }) => `cursor    ${changed} ${printable(path)}\n`);
 }
 
-async function describeDirectory(path: string): Promise<Description> {
-  requireBus(path);
-  using bar = new ProgressBar();
-  await using bus = new DirectoryBus(path, { onProgress: bar.show.bind(bar) });
-  const { topics, pruned } = await bus.summary();
-  return {
-    // Do not create the identity, as the first request for it would.
-    identity: hasIdentity(path) ? directoryIdentity(path) : undefined,
-    ...describeCounts(new EventCounts(topics)),
-    pruned,
-    cursors: knownCursors(path),
-  };
+function readIdentity(found: FoundBus): Promise<string> | string | undefined {
+  if (found.path === undefined) return found.bus.identity();
+  // Do not create the identity, as the first request for it would.
+  return hasIdentity(found.path) ? directoryIdentity(found.path) : undefined;
 }
 
 function describeCounts(counts: EventCounts | undefined): Description {

@@ -17,7 +17,7 @@ export const options = {
   count: { short: "c", value: "N", help: "exit after N events" },
   timeout: { short: "W", value: "DURATION", help: "exit with status 124 when DURATION has passed" },
   all: { short: "a", help: "print the stored events and exit" },
-  historic: { short: "H", help: "begin with the stored events (default: for a directory)" },
+  historic: { short: "H", help: "begin with the stored events (default: for a directory or a database)" },
   new: { short: "n", help: "print only new events (default: for all other buses)" },
   latest: { help: "begin with the last event of each topic" },
   retained: { help: "begin with the retained event of each topic; see ollie pub --retain" },
@@ -61,8 +61,8 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }],
   description: `Print the first event, or with --monitor every event.
 
-BUS is a directory or another address (default: $OLLIE_BUS, or .). ollie waits for a missing directory. From another
-address, it prints only new events, unless you ask for stored ones. A FILTER is a topic in which a segment may be * (any one
+BUS is a directory or another address (default: $OLLIE_BUS, or .). ollie waits for a missing directory. From a
+server, it prints only new events, unless you ask for stored ones. A FILTER is a topic in which a segment may be * (any one
 segment) or name:* (any id), and the last may be > (one segment or more). A DURATION is such as 500ms, 5s, 2m or 1h.
 
 With --latest, --last or --since, ollie prints these events and exits; with --monitor or --count it continues. A template has {id}, {time}, {topic},

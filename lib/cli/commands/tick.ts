@@ -22,7 +22,7 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "tick",
-  operands: [{ value: "BUS", backends: ["directory", "nats"], optional: true }],
+  operands: [{ value: "BUS", backends: ["directory", "sqlite", "nats"], optional: true }],
   description:
     `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in, --at and --cron
 add such events.
@@ -47,12 +47,13 @@ export async function run(args: readonly string[]): Promise<number> {
   checkOperands(operands, 1);
   const address = busAddress(operands[0]);
   const found = await findBus(address, given);
+  requireBus(found);
   if (found.path === undefined) {
     await using bus = found.bus;
     const { later } = bus;
     if (later?.publishDue === undefined) {
       throw new UsageError(
-        `cannot publish the delayed events of ${address}: it is neither a directory nor NATS with a stream; ` +
+        `cannot publish the delayed events of ${address}: it is not a directory, a database, or NATS with a stream; ` +
           "name one of these, or leave it to the hub or the 9P server that serves one",
       );
     }
@@ -63,7 +64,6 @@ export async function run(args: readonly string[]): Promise<number> {
   }
   const { path } = found;
   keepPermissions("read", "write");
-  requireBus(path);
 
   const published: string[] = [];
   let status = 0;

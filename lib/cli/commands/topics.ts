@@ -4,6 +4,7 @@
  * @module
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
+import type { Bus } from "../../bus/bus.ts";
 import type { BusError } from "../../bus/errors.ts";
 import { momentOf } from "../../bus/event/parse_time.ts";
 import { formatTime } from "../../bus/event/time.ts";
@@ -16,10 +17,10 @@ import { findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, onlyBus, parseFilters } from "../options/filters.ts";
 import { requireBus } from "../options/missing_bus.ts";
-import { countingErrors, countOnBus, type EventCount, EventCounts } from "../output/event_counts.ts";
+import { countingErrors, countOnBus, type EventCount, EventCounts, summarize } from "../output/event_counts.ts";
 import { logLine } from "../output/failure.ts";
 import { printAnswer } from "../output/stdout.ts";
-import { LiveText, ProgressBar, tableInColumns, tableWithTabs } from "../output/terminal.ts";
+import { LiveText, tableInColumns, tableWithTabs } from "../output/terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 
 const options = {
@@ -71,22 +72,18 @@ export async function run(args: readonly string[]): Promise<number> {
     await watch(found, filters, onMissing);
     return status;
   }
-  if (found.path !== undefined) requireBus(found.path);
-  const counts = found.path !== undefined
-    ? await countInDirectory(found.path, filters)
-    : await countOnBus(found.bus, filters, onMissing);
+  requireBus(found);
+  const counts = await countStored(found, filters) ?? await countOnBus(open(found), filters, onMissing);
   await printAnswer(values.json ? jsonLines(counts) : topicTable(counts.topics, Deno.stdout.isTerminal()));
   return status;
 }
 
 /** Shows the counts until the subscription fails. */
 async function watch(found: FoundBus, filters: readonly string[], onMissing: (error: BusError) => void): Promise<void> {
-  const { path } = found;
-  const bus = found.path === undefined ? found.bus : new DirectoryBus(found.path);
-  // The index of a directory has the counts of the stored events. The subscription continues with the later ones.
-  const counts = path === undefined ? new EventCounts() : await countInDirectory(path, filters);
+  // The subscription continues after the events that the bus has counted.
+  const counts = await countStored(found, filters) ?? new EventCounts();
   const newest = counts.total?.last;
-  await using events = bus.subscribe(filters, {
+  await using events = open(found).subscribe(filters, {
     from: newest === undefined ? "start" : { since: formatTime(momentOf(newest) + 1n) },
     ...countingErrors(counts, onMissing),
   });
@@ -98,11 +95,15 @@ async function watch(found: FoundBus, filters: readonly string[], onMissing: (er
   }
 }
 
-async function countInDirectory(path: string, filters: readonly string[]): Promise<EventCounts> {
-  using bar = new ProgressBar();
-  await using bus = new DirectoryBus(path, { onProgress: bar.show.bind(bar) });
+function open(found: FoundBus): Bus {
+  return found.path === undefined ? found.bus : new DirectoryBus(found.path);
+}
+
+/** Returns the counts that a directory or a database has; `undefined` for another bus. */
+async function countStored(found: FoundBus, filters: readonly string[]): Promise<EventCounts | undefined> {
   const matches = compileFilters(filters);
-  return new EventCounts((await bus.summary()).topics.filter(({ topic }) => matches(topic)));
+  const summary = await summarize(found);
+  return summary && new EventCounts(summary.topics.filter(({ topic }) => matches(topic)));
 }
 
 function jsonLines({ topics }: EventCounts): string {

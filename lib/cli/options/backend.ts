@@ -3,23 +3,24 @@
  *
  * @module
  */
-import { BACKENDS, type BusOptions, findBackend, pathOfBus } from "../../backends/registry.ts";
+import { openBus } from "../../backends/open.ts";
+import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { BackendOption } from "../../bus/backend.ts";
+import type { Bus } from "../../bus/bus.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
 import { caProblem } from "../../internal/network/certificates.ts";
 import { settleProxy } from "../../internal/network/proxy.ts";
-import type { Bus } from "../../bus/bus.ts";
-import { openBus } from "../../backends/open.ts";
+import { CommandError, UsageError } from "../errors.ts";
+import { type PermissionKind, permissionsFor } from "../sandbox/permissions.ts";
 import type { GivenOptions } from "./args.ts";
 import { type Command, isBus, type OptionTable } from "./command.ts";
 import { optionalVariable } from "./environment.ts";
-import { CommandError, UsageError } from "../errors.ts";
 import { readOptionFile } from "./file.ts";
-import { type PermissionKind, permissionsFor } from "../sandbox/permissions.ts";
 import { OneShotBus } from "./one_shot_bus.ts";
 
 /** The BUS of a command line: a directory, which the subcommand opens itself, or a bus that is open. */
 export type FoundBus =
+  & BusFiles
   & { readonly permissions: readonly PermissionKind[] }
   & ({ readonly path: string } | { readonly path?: undefined; readonly bus: Bus });
 
@@ -27,6 +28,8 @@ export type FoundBus =
 export interface BusUse {
   /** Whether it fails if its server is silent or away, instead of waiting for it. `@default {false}` */
   readonly isOneShot?: boolean;
+  /** Whether its events wait for the disk of a database. `@default {true}` */
+  readonly sync?: boolean;
 }
 
 const ALL_OPTIONS: readonly BackendOption[] = BACKENDS.flatMap(({ options }) => Object.values(options));
@@ -64,11 +67,15 @@ export async function findAnyBus(address: string, given: GivenOptions, use: BusU
   checkShared(address);
   const options = await readBusOptions(address, given);
   const permissions = permissionsFor(await findBackend(address).access(address));
-  const path = pathOfBus(address);
+  const { path, database } = locateBus(address);
   if (path !== undefined) return { permissions, path };
-  const open = () => openBus(address, options);
+  const open = () => openBus(address, { ...options, sync: use.sync });
   const bus = await open();
-  return { permissions, bus: use.isOneShot ? new OneShotBus(bus, address, open) : bus };
+  return {
+    permissions,
+    database,
+    bus: use.isOneShot && database === undefined ? new OneShotBus(bus, address, open) : bus,
+  };
 }
 
 /**

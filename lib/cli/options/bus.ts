@@ -24,7 +24,7 @@ export interface BusOperand {
 }
 
 /** `HOST:PORT` without a scheme. It may have a login before it, and a path after it. */
-const SERVER = /^(?!(?:dir|unix|tcp)[:!]|\w+:\/\/)(?:\/\/)?(?:[^/]*@)?([^/@]*):(\d+)(?:[/?]|$)/;
+const SERVER = /^(?!(?:dir|sqlite|unix|tcp)[:!]|\w+:\/\/)(?:\/\/)?(?:[^/]*@)?([^/@]*):(\d+)(?:[/?]|$)/;
 
 /** The addresses of the servers that usually have these ports. Any other port is taken for that of a hub. */
 const SCHEMES: Readonly<Record<string, string>> = { 564: "tcp:", 5640: "tcp:", 4222: "nats://", 6379: "redis://" };
@@ -41,12 +41,15 @@ const SCHEMES: Readonly<Record<string, string>> = { 564: "tcp:", 5640: "tcp:", 4
  */
 export function busAddress(operand: string | undefined, { otherwise, instead }: BusOperand = {}): string {
   const address = resolveAddress(operand ?? optionalVariable(BUS_VARIABLE) ?? otherwise ?? currentBus());
-  const isRooted = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);
-  if (isRooted || address === "") return address;
   const refused = (reason: string) =>
     new UsageError(
       `cannot use ${quoteAddress(address)}${operand === undefined ? ` of $${BUS_VARIABLE}` : ""} as a bus: ${reason}`,
     );
+  if (isPath(address) && /\.(?:db|sqlite3?)$/i.test(address) && isMissing(address)) {
+    throw refused(`a database needs its prefix; write ${shellWord(`sqlite:${address}`)}`);
+  }
+  const isRooted = /^(?:[a-z]:)?[/\\](?!\/)/i.test(address);
+  if (isRooted || address === "") return address;
   const [, host, port] = SERVER.exec(address) ?? [];
   if (port !== undefined && isMissing(address)) {
     throw refused(`a server needs a scheme; write ${SCHEMES[port] ?? "ws://"}${host || "127.0.0.1"}:${port}`);
@@ -66,7 +69,9 @@ export function busAddress(operand: string | undefined, { otherwise, instead }: 
 
 /** Applies {@linkcode resolveParents} to the path in an address, if it has one. */
 export function resolveAddress(address: string): string {
-  return isPath(address) ? resolveParents(address) : address.replace(/(?<=^(?:dir:|unix[:!])).+/s, resolveParents);
+  return isPath(address)
+    ? resolveParents(address)
+    : address.replace(/(?<=^(?:dir:|sqlite:|unix[:!])).+/s, resolveParents);
 }
 
 function currentBus(): string {
@@ -94,7 +99,7 @@ export function mayBeBus(operand: string): boolean {
 
 /** Whether an operand is a bus, in a place where a topic or a payload may also have a colon or a slash. */
 export function looksLikeBus(operand: string): boolean {
-  return /^\.{0,2}\/|:\/\/|^(?:unix|tcp|dir):/.test(operand);
+  return /^\.{0,2}\/|:\/\/|^(?:unix|tcp|dir|sqlite):/.test(operand);
 }
 
 /** Returns a text as one word of a shell, for a command line that an error suggests. */

@@ -1,9 +1,9 @@
 /**
- * Limits of a directory: the options of `ollie prune`, and the same words in the value of `--retention`.
+ * Limits of a bus: the options of `ollie prune`, and the same words in the value of `--retention`.
  *
  * @module
  */
-import { pathOfBus } from "../../backends/registry.ts";
+import { locateBus } from "../../backends/registry.ts";
 import { hasLimit, listRules, type PruneLimits, type PruneRule } from "../../store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
@@ -38,12 +38,12 @@ export function parseLimits(texts: LimitTexts, before = "--"): PruneLimits {
   };
 }
 
-/** The option of the servers for the limits of their directory. */
+/** The option of the servers for the limits of their bus. */
 export const RETENTION_OPTION = {
   retention: {
     value: "RULE",
     many: true,
-    help: "prune BUS, a directory, while serving it; RULE is made of limits, such as " +
+    help: "prune BUS, a directory or a database, while serving it; RULE is made of limits, such as " +
       "older-than=7d,keep=100000,max-bytes=1G or keep-latest, and may have topic=FILTER. " +
       "Can be repeated: the first rule that matches an event applies",
   },
@@ -54,11 +54,14 @@ export const RETENTION_OPTION = {
  *
  * @param texts such as `topic=sensor.>,keep=50` and `older-than=7d,max-bytes=1G`
  * @param address the address of the bus
- * @throws {UsageError} If one is not a rule or can never apply, or the bus is not a directory.
+ * @throws {UsageError} If one is not a rule or can never apply, or the bus is not on this machine.
  */
 export function parseRetention(texts: readonly string[], address: string): PruneRule[] {
   if (texts.length === 0) return [];
-  if (pathOfBus(address) === undefined) throw new UsageError(`--retention needs a directory, not ${address}`);
+  const { path, database } = locateBus(address);
+  if ((path ?? database) === undefined) {
+    throw new UsageError(`--retention needs a directory or a database, not ${address}`);
+  }
   const rules = texts.map(parseRule);
   if (!rules.some(hasLimit)) {
     throw new UsageError(`--retention ${texts.at(-1)} removes nothing: add a limit, such as older-than=7d`);

@@ -1,35 +1,43 @@
 /**
- * A directory that is not a bus yet.
+ * A directory or a database that does not exist yet.
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
 import { isBus } from "../../backends/directory/presence.ts";
-import { reasonOf } from "../../internal/errors.ts";
+import type { BusFiles } from "../../backends/registry.ts";
+import { BusError } from "../../bus/errors.ts";
+import { reasonOf, unlessThrown } from "../../internal/errors.ts";
+import { unlessMissing } from "../../internal/files/paths.ts";
 import { logLine } from "../output/failure.ts";
 
 /**
- * Reports on standard error that there is no bus in a directory. Its path may have been mistyped.
+ * Reports on standard error that there is no bus. Its path may have been mistyped.
  *
  * @param who the program and subcommand, which wait for one
- * @param path the directory
  */
-export function noteMissingBus(who: string, path: string): void {
-  if (!isBus(path)) logLine(who, `there is no bus at ${path} yet: waiting for one`);
+export function noteMissingBus(who: string, { path, database }: BusFiles): void {
+  if (database !== undefined && !isDatabase(database)) {
+    logLine(who, `there is no bus at sqlite:${database} yet: creating one`);
+  }
+  if (path !== undefined && !isBus(path)) logLine(who, `there is no bus at ${path} yet: waiting for one`);
 }
 
 /**
- * Refuses a directory without a bus, for a subcommand that does not wait for one.
+ * Refuses a missing bus, for a subcommand that does not wait for one.
  *
- * @param path the directory
  * @throws {BusError} If there is no bus, or the directory cannot be read.
  */
-export function requireBus(path: string): void {
+export function requireBus({ path, database }: BusFiles): void {
   let reason = "there is no bus; check the path, or publish an event to create one";
   try {
-    if (isBus(path)) return;
+    if (path !== undefined ? isBus(path) : database === undefined || isDatabase(database)) return;
   } catch (error) {
     reason = reasonOf(error, path);
   }
-  throw new BusError(`cannot read the events in ${path}: ${reason}`);
+  throw new BusError(`cannot read the events in ${path ?? `sqlite:${database}`}: ${reason}`);
+}
+
+/** Whether a database may exist. To open it reports other failures. */
+function isDatabase(path: string): boolean {
+  return unlessThrown(() => unlessMissing(() => Deno.statSync(path)) !== undefined) ?? true;
 }

@@ -1,25 +1,27 @@
 /**
- * The option `--no-sync` of the subcommands that write to a directory.
+ * The option `--no-sync` of the subcommands that write to a directory or a database.
  *
  * @module
  */
+import type { BusFiles } from "../../backends/registry.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
 
 /** The option. */
 export const NO_SYNC_OPTION = {
-  "no-sync": { help: "do not wait for the disk of a directory; a power cut can then lose or empty the last events" },
+  "no-sync": { help: "do not wait for the disk; a power cut can then lose or empty the last events" },
 } as const satisfies OptionTable;
 
 /**
  * Reads the option.
  *
- * @param path the directory; `undefined` if the bus is not one
  * @returns whether to sync
  * @throws {UsageError} If it is given for another bus.
  */
-export function parseSync(values: { readonly "no-sync"?: boolean }, path: string | undefined): boolean {
+export function parseSync(values: { readonly "no-sync"?: boolean }, { path, database }: BusFiles): boolean {
   if (!values["no-sync"]) return true;
-  if (path === undefined) throw new UsageError("--no-sync needs a directory: a server decides itself when it syncs");
+  if ((path ?? database) === undefined) {
+    throw new UsageError("--no-sync needs a directory or a database: a server decides itself when it syncs");
+  }
   return false;
 }

@@ -3,10 +3,12 @@
  *
  * @module
  */
+import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../bus/bus.ts";
+import type { BusSummary, TopicCount } from "../../bus/catalog.ts";
 import { type BusError, OversizedEventError } from "../../bus/errors.ts";
 import type { EventHead } from "../../bus/event/event.ts";
-import type { TopicCount } from "../../bus/catalog.ts";
+import type { FoundBus } from "../options/backend.ts";
 import { ProgressBar } from "./terminal.ts";
 
 /** Counts of the events of one topic, or of several together. */
@@ -97,4 +99,12 @@ export function countingErrors(counts: EventCounts, onMissing: (error: BusError)
       else onMissing(error);
     },
   };
+}
+
+/** Asks a directory or a database for its counts. Returns `undefined` for another bus. */
+export async function summarize(found: FoundBus): Promise<BusSummary | undefined> {
+  if (found.path === undefined) return await found.bus.summary?.();
+  using bar = new ProgressBar();
+  await using bus = new DirectoryBus(found.path, { onProgress: bar.show.bind(bar) });
+  return await bus.summary();
 }

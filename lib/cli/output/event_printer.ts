@@ -70,14 +70,15 @@ export async function printEvents(
   // To open a bus on NATS waits for its server.
   const found = await Promise.race([findBus(address, given, { isOneShot: isStored && timeout === undefined }), timeUp]);
   if (typeof found === "number") return found;
-  const { path } = found;
+  const { path, database } = found;
   const writer = await eventWriter(output, { ...values, path });
   const bar = new ProgressBar();
   let isBeginning = true;
   const onProgress: ProgressBar["show"] = (...progress) => void (isBeginning && bar.show(...progress));
   const bus = found.path === undefined ? found.bus : new DirectoryBus(found.path, { onProgress });
   keepPermissions(...found.permissions, ...values.cursor === undefined ? [] : ["read", "write"] as const);
-  if (path !== undefined && isStored) requireBus(path);
+  if (isStored) requireBus(found);
+  noteMissingBus(who, { database });
 
   let complete = true;
   const onMissing = (error: BusError) => {
@@ -85,7 +86,7 @@ export async function printEvents(
     complete = false;
   };
   const subscription = bus.subscribe(filters, {
-    from: from ?? (path === undefined ? "now" : "start"),
+    from: from ?? ((path ?? database) === undefined ? "now" : "start"),
     until,
     ...values.cursor === undefined ? {} : { cursor: values.cursor, ack: "manual" },
     signal: stop.signal,
@@ -99,7 +100,7 @@ export async function printEvents(
     isBeginning = false;
     bar[Symbol.dispose]();
   });
-  if (path !== undefined) noteMissingBus(who, path);
+  noteMissingBus(who, { path });
   if (values.verbose) logLine(who, `subscribed to ${address}`);
   if (!stop.signal.aborted) reportReady();
   const isSingle = count === 1 && values.count === undefined;

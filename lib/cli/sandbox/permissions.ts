@@ -16,9 +16,9 @@ const KINDS = ["read", "write", "net", "env", "run", "sys", "ffi", "import"] as 
  *
  * @param access the resources that it uses
  */
-export function permissionsFor({ directories = [], sockets = [], hosts = [] }: BusAccess): PermissionKind[] {
+export function permissionsFor({ files = [], sockets = [], hosts = [] }: BusAccess): PermissionKind[] {
   return [
-    ...directories.length + sockets.length > 0 ? ["read", "write"] as const : [],
+    ...files.length + sockets.length > 0 ? ["read", "write"] as const : [],
     // A socket in the file system is a file and a part of the network.
     ...sockets.length + hosts.length > 0 ? ["net"] as const : [],
   ];

@@ -206,7 +206,7 @@ export async function runServer(server: Server, run: RunOptions = {}): Promise<n
     } else {
       const socket = held.use(await SocketFile.prepare(resolveParents(listener.path), mode));
       sockets.push(socket);
-      access.push({ directories: [socket.directory], sockets: [socket.path] });
+      access.push({ files: [socket.directory], sockets: [socket.path] });
       listeners.push({ ...listener, path: socket.path });
     }
   }

@@ -5,7 +5,8 @@
  *
  * @module
  */
-import { type BusOptions, findBackend, pathOfBus } from "../../backends/registry.ts";
+import { openBus } from "../../backends/open.ts";
+import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { BusAccess } from "../../bus/backend.ts";
 import type { Timer } from "../../bus/event/time.ts";
 import { withoutPermission } from "../../internal/errors.ts";
@@ -48,7 +49,7 @@ export async function readServedBus(
     address,
     options,
     retention: parseRetention(values.retention ?? [], address),
-    sync: parseSync(values, pathOfBus(address)),
+    sync: parseSync(values, locateBus(address)),
   };
 }
 
@@ -84,7 +85,7 @@ export interface SandboxedWorker<Settings, Ready> {
  */
 export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Settings, Ready>): Promise<number> {
   const { who, module, access, settings, transferred, shutDown, signal, log, onReady } = options;
-  const served = { ...options.served, address: prepareBus(options.served.address) };
+  const served = { ...options.served, address: await prepareBus(options.served.address) };
   const backend = findBackend(served.address);
   const others = { hosts: await backend.otherHosts?.(served.address, served.options) };
   const worker = workerFor(module, await backend.access(served.address), others, ...access);
@@ -131,9 +132,15 @@ export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Set
   }
 }
 
-/** Creates the directory of a bus, if it is one. Returns the address at which the worker opens the bus. */
-function prepareBus(address: string): string {
-  const path = pathOfBus(address);
+/** Creates the files of a bus, if it has some. Returns the address at which the worker opens the bus. */
+async function prepareBus(address: string): Promise<string> {
+  const { path, database } = locateBus(address);
+  if (database !== undefined) {
+    // The worker may not create files beside the database.
+    await using bus = await openBus(address);
+    await bus.identity();
+    return `sqlite:${resolvePath(database)}`;
+  }
   if (path === undefined) return address;
   try {
     // The worker may not read the parent, from which the directory inherits, and cannot sync it.
@@ -164,7 +171,7 @@ function workerFor(module: URL, ...access: readonly BusAccess[]): Worker {
     );
   }
   const all: WorkerAccess = {
-    directories: access.flatMap(({ directories = [] }) => directories),
+    files: access.flatMap(({ files = [] }) => files),
     sockets: access.flatMap(({ sockets = [] }) => sockets),
     hosts: access.flatMap(({ hosts = [] }) => hosts),
   };
@@ -182,9 +189,9 @@ function workerFor(module: URL, ...access: readonly BusAccess[]): Worker {
 }
 
 /** Finds the missing permission, since Deno only reports that one is missing. */
-function missingFor({ directories, sockets, hosts }: WorkerAccess): string {
+function missingFor({ files, sockets, hosts }: WorkerAccess): string {
   const wanted: readonly (readonly ["read" | "write" | "net", string])[] = [
-    ...[...directories, ...sockets].flatMap((path) => [["read", path], ["write", path]] as const),
+    ...[...files, ...sockets].flatMap((path) => [["read", path], ["write", path]] as const),
     ...hosts.map((host) => ["net", host] as const),
   ];
   const missing = wanted.find(([name, what]) => {
@@ -199,10 +206,10 @@ function missingFor({ directories, sockets, hosts }: WorkerAccess): string {
   return withoutPermission(name, what);
 }
 
-function startWorker(module: URL, { directories, sockets, hosts }: WorkerAccess): Worker {
-  const paths = [...directories, ...sockets];
+function startWorker(module: URL, { files, sockets, hosts }: WorkerAccess): Worker {
+  const paths = [...files, ...sockets];
   const mayStatfs = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
-  const sys = mayStatfs && directories.length > 0 ? ["statfs"] : false;
+  const sys = mayStatfs && files.length > 0 ? ["statfs"] : false;
   const rest = { import: originOf(module), env: false, ffi: false, run: false, sys };
   const net = [...hosts, ...sockets.map(unixScope)];
   return new Worker(module, { type: "module", deno: { permissions: { read: paths, write: paths, net, ...rest } } });

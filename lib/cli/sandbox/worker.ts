@@ -3,16 +3,16 @@
  *
  * @module
  */
-import { type BusOptions, findBackend, pathOfBus } from "../../backends/registry.ts";
-import type { Bus } from "../../bus/bus.ts";
 import { DueSchedule } from "../../backends/directory/delayed/due_publisher.ts";
 import { makeBus } from "../../backends/directory/presence.ts";
 import { retain } from "../../backends/directory/prune/retention.ts";
-import type { PruneRule } from "../../store/retention/rules.ts";
 import { openBus } from "../../backends/open.ts";
+import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
+import type { Bus } from "../../bus/bus.ts";
 import { tunnelProxyOf } from "../../hub/backend.ts";
 import { keepProxyVariables, type ProxyVariables } from "../../internal/network/proxy.ts";
 import { delegateShutDown } from "../../internal/network/shut_down.ts";
+import type { PruneRule } from "../../store/retention/rules.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, useLogFormat } from "../output/log.ts";
 
@@ -28,9 +28,9 @@ export interface ServedBus {
   readonly address: string;
   /** Options that are not in the address. */
   readonly options: BusOptions;
-  /** The limits that the server keeps it within, if it is a directory. */
+  /** The limits that the server keeps it within, if it is a directory or a database. */
   readonly retention: readonly PruneRule[];
-  /** Whether acknowledgements wait for the disk, if it is a directory. */
+  /** Whether acknowledgements wait for the disk, if it is a directory or a database. */
   readonly sync: boolean;
 }
 
@@ -98,7 +98,7 @@ async function openServedBus(
   held: AsyncDisposableStack,
   log: (message: string) => void,
 ): Promise<Bus> {
-  const path = pathOfBus(address);
+  const { path, database } = locateBus(address);
   if (path !== undefined) makeBus(path);
   // The worker may read no modules, and the names of those that bring packages are hidden. So write the names as
   // literals here: Deno then loads the modules in advance.
@@ -106,6 +106,13 @@ async function openServedBus(
   if (tunnelProxyOf(address) !== undefined) await import("../../hub/client/tunnel.ts");
   if (findBackend(address).name === "nats") await import("../../backends/nats/nats_bus.ts");
   if (findBackend(address).name === "redis") await import("../../backends/redis/redis_bus.ts");
+  if (database !== undefined) {
+    const sqlite = await import("../../backends/sqlite/mod.ts");
+    const bus = held.use(new sqlite.SqliteBus(database, { sync }));
+    await bus.serve();
+    if (retention.length > 0) held.use(sqlite.retain(database, { rules: retention, log }));
+    return bus;
+  }
   const bus = held.use(
     path === undefined
       ? await openBus(address, options)

@@ -229,9 +229,9 @@ function placeDirectory(path: string, mode: number, choose: (mode: number) => Pe
 }
 
 /** Creates an empty file for processes to lock, unless the name is taken. It appears with its permissions, too. */
-export function createLockFile(path: string): void {
+export function createLockFile(path: string, given?: Permissions): void {
   if (isTaken(path)) return;
-  const permissions = inheritPermissions(Deno.statSync(directoryOf(path)), "writers' file");
+  const permissions = given ?? inheritPermissions(Deno.statSync(directoryOf(path)), "writers' file");
   const temporary = temporaryPath(path);
   createFile(temporary, "", permissions).close();
   const isLinked = tryLinkFile(temporary, path);

@@ -1,10 +1,9 @@
-/** Six workers of `ollie work` run real commands, and are killed 500 times. */
+/** Six workers of `ollie work` run real commands, and are killed hundreds of times. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { openBus } from "../../../mod.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
-const KILLS = 500;
 const WORKERS = 6;
 const MAX_PAYLOAD_BYTES = 200_000;
 
@@ -24,16 +23,34 @@ const SCRIPT = `
   echo "$OLLIE_TOPIC done" >>"$0/report"
   echo ended`;
 
-Deno.test(`no job is lost, cut or run twice at once while workers are killed ${KILLS} times`, async () => {
+for (const [scheme, total] of [["dir:", 500], ["sqlite:", 60]] as const) {
+  Deno.test(`${scheme} no job is lost, cut or run twice at once while workers are killed ${total} times`, () =>
+    killAndCheck(scheme, total));
+}
+
+async function killAndCheck(scheme: string, total: number): Promise<void> {
   using directory = temporaryDirectory();
   const { path } = directory;
-  await using bus = new DirectoryBus(`${path}/bus`);
-  const args = ["-g", "g", "-j", "2", "--retries", `${KILLS}`, "--backoff", "1ms", `${path}/bus`, "--", "sh", "-c"];
+  await using bus = await openBus(`${scheme}${path}/bus`);
+  const args = [
+    "-g",
+    "g",
+    "-j",
+    "2",
+    "--retries",
+    `${total}`,
+    "--backoff",
+    "1ms",
+    `${scheme}${path}/bus`,
+    "--",
+    "sh",
+    "-c",
+  ];
   args.push(SCRIPT, path);
 
   const topics: string[] = [];
   const fillBacklog = async () => {
-    const [group] = await bus.groups.list();
+    const [group] = await bus.groups?.list() ?? [];
     while (topics.length < (group?.done ?? 0) + BACKLOG) {
       const topic = `job${topics.length}`;
       topics.push(topic);
@@ -44,7 +61,7 @@ Deno.test(`no job is lost, cut or run twice at once while workers are killed ${K
 
   let kills = 0;
   const killWorkers = async () => {
-    while (kills < KILLS) {
+    while (kills < total) {
       // One worker in five is killed about when it starts its first command. Each other one has a command that sleeps.
       const isEarly = kills++ % 5 === 0;
       await using worker = new Running([...OLLIE, "work", ...args, "100"]);
@@ -68,5 +85,5 @@ Deno.test(`no job is lost, cut or run twice at once while workers are killed ${K
     atOnce: report.filter((line) => line.endsWith(" at-once")),
   }, { lost: [], cut: [], atOnce: [] });
   assert.equal(code, 0, stderr);
-  assert.equal((await bus.groups.list())[0].done, topics.length);
-});
+  assert.equal((await bus.groups?.list())?.[0].done, topics.length);
+}

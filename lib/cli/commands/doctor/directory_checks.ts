@@ -241,7 +241,7 @@ function checkFileSystem({ fileSystem }: SystemFacts): Finding | undefined {
   return ok("disk", `${fileSystem} reports new events at once`);
 }
 
-function checkTemporaryDirectory(path: string): Finding | undefined {
+export function checkTemporaryDirectory(path: string): Finding | undefined {
   const real = `${resolvePath(path)}/`;
   const temporary = TEMPORARY.find((directory) => real.startsWith(`${resolvePath(directory)}/`));
   if (temporary === undefined) return undefined;

@@ -4,7 +4,7 @@
  * @module
  */
 import { openBus } from "../../../backends/open.ts";
-import { findBackend, pathOfBus } from "../../../backends/registry.ts";
+import { findBackend, locateBus } from "../../../backends/registry.ts";
 import { withoutSecrets } from "../../../bus/address.ts";
 import { formatPortableJson } from "../../../internal/text/json.ts";
 import { printable } from "../../../internal/text/printable.ts";
@@ -12,12 +12,13 @@ import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../../opti
 import { BACKEND_OPTIONS, checkShared, readBusOptions } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
 import type { Command } from "../../options/command.ts";
+import { printAnswer } from "../../output/stdout.ts";
+import { keepPermissions, permissionsFor } from "../../sandbox/permissions.ts";
+import { checkDatabase } from "./database_checks.ts";
 import { checkDirectory } from "./directory_checks.ts";
 import type { Finding } from "./finding.ts";
 import { checkHub, checkServer } from "./server_checks.ts";
 import { readSystemFacts } from "./system_facts.ts";
-import { printAnswer } from "../../output/stdout.ts";
-import { keepPermissions, permissionsFor } from "../../sandbox/permissions.ts";
 
 const options = {
   ...formatOptions("an object for each check, on a line, with check, level, found and remedy"),
@@ -34,7 +35,8 @@ what to do. The exit status is 1 if there is a problem. ollie doctor changes not
 it brings that up to date, and builds it anew if it is damaged.
 
 For a directory, it checks the owner and mode of each file, links that other users could plant, clocks, the
-files of killed publishers, the file system and its free space, and how many directories you may watch. For a server,
+files of killed publishers, the file system and its free space, and how many directories you may watch. For a database,
+it checks each page, the lock and the write-ahead log. For a server,
 it checks whether the server answers. For a hub, it also checks your token, the clocks and the versions.`,
   options,
   examples: [
@@ -60,7 +62,11 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 async function examine(address: string, given: Parameters<typeof readBusOptions>[1]): Promise<readonly Finding[]> {
-  const path = pathOfBus(address);
+  const { path, database } = locateBus(address);
+  if (database !== undefined) {
+    keepPermissions("read", "write");
+    return await checkDatabase(database);
+  }
   if (path !== undefined) {
     // Start the shell first, and then drop the permission to start programs. Other users may have written the files
     // that the checks read.

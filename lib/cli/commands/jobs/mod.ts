@@ -80,7 +80,7 @@ export const command: Command = {
   name: "jobs",
   operands: [
     { value: "ACTION", words: ACTIONS, skippable: true },
-    { value: "BUS", backends: ["directory", "hub", "iroh", "nats"], optional: true },
+    { value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"], optional: true },
     { value: "ID...", optional: true },
   ],
   description: `Look up and change the jobs that the IDs name. Without an ACTION, list the work groups of a bus, or
@@ -183,9 +183,8 @@ function checkOptions({ group, state, follow, watch, json }: Values, action: Act
 }
 
 function open(found: FoundBus): Bus {
-  if (found.path === undefined) return found.bus;
-  requireBus(found.path);
-  return new DirectoryBus(found.path);
+  requireBus(found);
+  return found.path === undefined ? found.bus : new DirectoryBus(found.path);
 }
 
 async function list<Row>(

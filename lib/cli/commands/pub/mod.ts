@@ -55,7 +55,7 @@ export const command: Command = {
   name: "pub",
   operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
   description:
-    `Read standard input to its end and publish it as one event. In a directory, the event survives a power cut once ollie
+    `Read standard input to its end and publish it as one event. In a directory or a database, the event survives a power cut once ollie
 has exited with 0.
 
 BUS is a directory or another address (default: $OLLIE_BUS, or . if that is a bus). A missing directory is made if it
@@ -75,7 +75,7 @@ names it. The lines before it are published.
 
 OpenTelemetry sets $TRACEPARENT. If it is set, the event gets it as the header traceparent, unless --header names another one.
 
-With --json, events that ollie has printed with -f json keep their topic, headers and payload. A directory also keeps
+With --json, events that ollie has printed with -f json keep their topic, headers and payload. A directory or a database also keeps
 their time. It does not store an event again that it already has, even if a hub or a 9P server is in front of it.`,
   options,
   examples: [
@@ -110,8 +110,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const address = targetOf("ollie pub", operands, values);
   const topic = operands[1] ?? values.topic ?? "event";
   checkTopic(topic);
-  const found = await findBus(address, given, { isOneShot: !values.json && !values.lines });
-  const sync = parseSync(values, found.path);
+  const found = await findBus(address, given, { isOneShot: !values.json && !values.lines, sync: !values["no-sync"] });
+  const sync = parseSync(values, found);
   if (values.json || (values.at ?? values.cron) !== undefined) (await loadTimeZone()).settleTimeZone();
   const timing = (values.in ?? values.at ?? values.cron) === undefined ? undefined : await loadTiming(topic, values);
   const isPlain = headers === undefined && values.id === undefined && !values.json && timing === undefined;

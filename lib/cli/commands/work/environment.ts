@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { pathOfBus } from "../../../backends/registry.ts";
+import { locateBus } from "../../../backends/registry.ts";
 import { CA_VARIABLE } from "../../../bus/ca_option.ts";
 import type { EventHeaders } from "../../../bus/event/event.ts";
 import { wordOfTopic } from "../../../bus/event/topic.ts";
@@ -32,7 +32,8 @@ export function workerEnvironment(address: string, given: GivenOptions): Variabl
 
 /** Returns an address without secrets, which is also valid in another working directory. */
 function publicAddress(address: string): string {
-  const path = pathOfBus(address);
+  const { path, database } = locateBus(address);
+  if (database !== undefined) return `sqlite:${absolute(database)}`;
   if (path !== undefined) return absolute(path);
   const [, socket] = /^unix[:!](.+)$/s.exec(address) ?? [];
   if (socket !== undefined) return `unix:${absolute(socket)}`;

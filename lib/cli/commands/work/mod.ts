@@ -6,19 +6,19 @@
  *
  * @module
  */
-import { pathOfBus } from "../../../backends/registry.ts";
+import { locateBus } from "../../../backends/registry.ts";
 import type { Job } from "../../../bus/job.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
+import { resolvePath, unlessMissing } from "../../../internal/files/paths.ts";
+import { CommandError, UsageError } from "../../errors.ts";
 import { HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
-import { requireBus } from "../../options/missing_bus.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
+import { requireBus } from "../../options/missing_bus.ts";
 import { parseSync } from "../../options/sync.ts";
-import { readServedBus, runSandboxed } from "../../sandbox/supervisor.ts";
-import { CommandError, UsageError } from "../../errors.ts";
 import { logLine, reportFailure } from "../../output/failure.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";
+import { readServedBus, runSandboxed } from "../../sandbox/supervisor.ts";
 import { stopSignals } from "../../signals.ts";
 import { Attempts, END_MS } from "./attempts.ts";
 import { Children } from "./children.ts";
@@ -52,7 +52,9 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "work",
-  operands: [{ value: "BUS", backends: ["directory", "hub", "iroh", "nats"] }, { value: "-- COMMAND [ARG...]" }],
+  operands: [{ value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"] }, {
+    value: "-- COMMAND [ARG...]",
+  }],
   description:
     `Run COMMAND for each event: the payload is its input. Exit status 0 is success, 75 means "later", and others are failures.
 Each event goes to one worker of each group.`,
@@ -77,9 +79,9 @@ export async function run(args: readonly string[]): Promise<number> {
   const address = busAddress(operands[0]);
   const handler = findHandler(values, end < 0 ? [] : args.slice(end + 1), address);
   checkShared(address);
-  const path = pathOfBus(address);
+  const files = locateBus(address);
   // Otherwise a mistyped path would be a new bus, which has no work left.
-  if (path !== undefined && values.drain) requireBus(path);
+  if (values.drain) requireBus(files);
   if ("command" in handler) checkProgram(handler.command[0]);
   checkSystem();
   // Reading the options of the bus may change NO_PROXY.
@@ -90,8 +92,8 @@ export async function run(args: readonly string[]): Promise<number> {
   const { stopped, cancelled } = signals;
   using children = new Children();
   await using attempts = new Attempts(children, environment);
-  // The workers of a directory share a machine, where the lock of a job keeps its attempts apart.
-  const graceMs = path === undefined ? GRACE_MS : undefined;
+  // The workers of a directory or a database share a machine, where the lock of a job keeps its attempts apart.
+  const graceMs = (files.path ?? files.database) === undefined ? GRACE_MS : undefined;
   const { port1: thread, port2: remote } = new MessageChannel();
   let running = 0;
   const runHandler: RunHandler = (handler, options) => {
@@ -146,9 +148,9 @@ function findHandler(
   command: readonly string[],
   address: string,
 ): Handler | { readonly directory: string } {
-  const path = pathOfBus(address);
+  const files = locateBus(address);
   // This only refuses another bus. The handler has the value.
-  parseSync(values, path);
+  parseSync(values, files);
   if (handlers === undefined) {
     if (command.length === 0) throw new UsageError("name the command after --");
     return { ...readHandler(values, command), drains: values.drain };
@@ -157,7 +159,12 @@ function findHandler(
   if (isGiven || command.length > 0) {
     throw new UsageError("--handlers allows no other option and no command: each file has its own options");
   }
-  return { directory: resolveHandlerDirectory(handlers, path) };
+  return {
+    directory: resolveHandlerDirectory(
+      handlers,
+      files.database === undefined ? files.path : `${resolvePath(files.database)}-run`,
+    ),
+  };
 }
 
 /**

@@ -1,0 +1,77 @@
+/**
+ * Runs the checkpoints of a database in a thread. A checkpoint copies the write-ahead log into the file and waits for
+ * the disk twice, which would stall all clients of a server.
+ *
+ * @see https://sqlite.org/wal.html#ckpt
+ * @module
+ */
+import type { Worker } from "node:worker_threads";
+import { APPLICATION_ID } from "./schema.ts";
+
+/** Size of the log in bytes from which on a writer runs a checkpoint. */
+export const MAX_WAL_BYTES = 16 * 1024 * 1024;
+
+/** Maximum time for which a checkpoint waits for the transactions of other connections, in milliseconds. */
+const BUSY_MS = 100;
+
+/** The settings of a connection that writes. */
+export const WRITER_PRAGMAS = `PRAGMA synchronous = NORMAL; PRAGMA checkpoint_fullfsync = ON;
+  PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${MAX_WAL_BYTES}`;
+
+/**
+ * The thread is a text, since a sandboxed server may load no module. The first commit after a checkpoint syncs the
+ * header of the log, so the thread makes that commit, too. A failure shows in the size of the log.
+ */
+const THREAD = `
+  const { DatabaseSync } = require("node:sqlite");
+  const { parentPort, workerData: { path, pragmas } } = require("node:worker_threads");
+  parentPort.on("message", (mode) => {
+    let connection;
+    try {
+      connection = new DatabaseSync(path);
+      connection.exec(pragmas + "; PRAGMA wal_checkpoint(" + mode + "); PRAGMA application_id = ${APPLICATION_ID}");
+    } catch {}
+    connection?.close();
+    parentPort.postMessage(null);
+  });`;
+
+/** The thread of one connection. It starts at its first use, and does not keep the process running. */
+export class Checkpointer implements Disposable {
+  /** The present checkpoint. It holds the lock, so writers wait for it. */
+  running: Promise<void> | undefined;
+  readonly #path: string;
+  #thread: Worker | undefined;
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  /**
+   * Lets the log begin at its start again, unless another connection still reads it or the disk is full.
+   *
+   * @param mode `TRUNCATE` also gives its room back. Syncs are faster in a file that keeps its blocks
+   */
+  run(mode: "RESTART" | "TRUNCATE"): Promise<void> {
+    return this.running ??= this.#request(mode).finally(() => this.running = undefined);
+  }
+
+  async #request(mode: string): Promise<void> {
+    const [{ Worker }, { default: events }] = await Promise.all([import("node:worker_threads"), import("node:events")]);
+    const workerData = { path: this.#path, pragmas: `PRAGMA busy_timeout = ${BUSY_MS}; ${WRITER_PRAGMAS}` };
+    const thread = this.#thread ??= new Worker(THREAD, { eval: true, env: {}, workerData });
+    thread.ref();
+    thread.postMessage(mode);
+    try {
+      await events.once(thread, "message");
+      thread.unref();
+    } catch (error) {
+      this[Symbol.dispose]();
+      throw error;
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#thread?.terminate();
+    this.#thread = undefined;
+  }
+}

@@ -1,0 +1,257 @@
+/**
+ * An open database, whose transactions wait for the lock, for the disk and for checkpoints without blocking the event
+ * loop. SQLite commits to its log without a sync. {@linkcode Connection.sync} then syncs the log in another thread.
+ *
+ * On a full disk, even a removal needs room in the log, and a checkpoint needs room in the file. So each transaction
+ * first reserves that room.
+ *
+ * @module
+ */
+import { DatabaseSync } from "node:sqlite";
+import { warn } from "../../bus/subscription/subscription.ts";
+import { SingleFlight } from "../../internal/async/single_flight.ts";
+import { sleep } from "../../internal/async/timers.ts";
+import { writeAllSync } from "../../internal/bytes.ts";
+import { hasCode, reasonOf, unlessThrown } from "../../internal/errors.ts";
+import { isSame, openPlain } from "../../internal/files/plain_file.ts";
+import { isCorrupt, isLocked, lacksRoom, Sqlite } from "../../internal/sqlite.ts";
+import type { GroupDatabase } from "../../work/group_host.ts";
+import { Checkpointer, MAX_WAL_BYTES, WRITER_PRAGMAS } from "./checkpointer.ts";
+import { checkSchema, describeError, findFile, prepareFiles, prepareRunDirectory } from "./files.ts";
+import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
+
+/** The bytes that each kind of transaction leaves for the next kind. Prune can only remove events whose jobs have ended. */
+const SPARE_BYTES = { publish: 1024 * 1024, work: 512 * 1024, prune: 0 } as const;
+
+/** Bytes by which the reserve grows at once. */
+const RESERVE_STEP_BYTES = 64 * 1024;
+
+/** Maximum time to wait for the lock, and the time between two attempts of a worker on a full disk, in milliseconds. */
+const LOCK_TIMEOUT_MS = 10_000;
+const ROOM_RETRY_MS = 500;
+
+/** The open files of a connection that may write. SQLite holds no lock on any of them. */
+type SideFiles = Readonly<Record<"wal" | "commit" | "lock" | "reserve", Deno.FsFile>>;
+
+/** A connection to one database. Its methods throw the errors of SQLite and of the system. */
+export class Connection implements GroupDatabase, Disposable {
+  /** The path of the file, without symbolic links. */
+  readonly path: string;
+  readonly sql: Sqlite;
+  readonly table: DatabaseTable;
+  lacksRoom = false;
+  readonly #file: Deno.FileInfo;
+  readonly #wal: Deno.FileInfo;
+  readonly #held: DisposableStack;
+  readonly #checkpointer: Checkpointer;
+  readonly #syncs = new SingleFlight();
+  /** The files, or the reason why this connection may not write. */
+  #writing: SideFiles | Error;
+  /** The size of the log after the last checkpoint. It is over the limit if a reader has prevented that. */
+  #walBytesLeft = 0;
+
+  /** @param create whether to create a missing database */
+  static open(path: string, create: boolean): Promise<Connection> {
+    return retryWhileLocked(() => new Connection(prepareFiles(path, create)));
+  }
+
+  private constructor(path: string) {
+    using held = new DisposableStack();
+    const connect = (readOnly: boolean) =>
+      held.adopt(new Sqlite(new DatabaseSync(path, { readOnly })), (sql) => sql.close());
+    this.path = path;
+    this.#file = Deno.lstatSync(path);
+    // SQLite names no reason if it cannot open a file.
+    this.#wal = held.use(openPlain(`${path}-wal`)).statSync();
+    // This connection cannot change a file that is refused. It closes last, so SQLite does not remove the side files.
+    const reader = connect(true);
+    checkSchema(reader);
+    this.#writing = openSideFiles(path, held);
+    this.sql = this.#writing instanceof Error ? reader : connect(false);
+    if (this.sql !== reader) {
+      // A copy by VACUUM INTO has another mode.
+      this.sql.exec(`PRAGMA journal_mode = WAL; ${WRITER_PRAGMAS}`);
+      checkSchema(reader);
+    }
+    this.sql.exec("PRAGMA cache_size = -16000; PRAGMA temp_store = MEMORY");
+    this.table = new DatabaseTable(this.sql);
+    this.#checkpointer = held.use(new Checkpointer(path));
+    // A program may exit without closing its bus.
+    const close = () => this[Symbol.dispose]();
+    globalThis.addEventListener("unload", close);
+    held.defer(() => globalThis.removeEventListener("unload", close));
+    this.#held = held.move();
+  }
+
+  /** Why this connection may not write, if that is so. */
+  get refusal(): Error | undefined {
+    return this.#writing instanceof Error ? this.#writing : undefined;
+  }
+
+  get #sideFiles(): SideFiles {
+    if (this.#writing instanceof Error) throw this.#writing;
+    return this.#writing;
+  }
+
+  /** Whether the file or its log has been removed or replaced. */
+  get isRemoved(): boolean {
+    return unlessThrown(() => this.checkFiles()) === undefined;
+  }
+
+  /**
+   * Returns the sizes of the file and its log.
+   *
+   * @throws {Error} If one of them has been removed or replaced. A commit would then be lost.
+   */
+  checkFiles(): { readonly fileBytes: number; readonly walBytes: number } {
+    const [file, wal] = [findFile(this.path), findFile(`${this.path}-wal`)];
+    if (file?.size && isSame(file, this.#file) && wal && isSame(wal, this.#wal)) {
+      return { fileBytes: file.size, walBytes: wal.size };
+    }
+    throw new Error("its files were removed or replaced while they were open; start this program again");
+  }
+
+  /**
+   * Runs a transaction. It fails if the database stays locked, or the disk is full.
+   *
+   * @param change may be called several times
+   */
+  async transact<Result>(kind: keyof typeof SPARE_BYTES, change: () => Result): Promise<Result> {
+    const commit = () => retryWhileLocked(() => this.#commit(kind, change));
+    try {
+      const result = await commit();
+      if (kind === "publish") this.lacksRoom = false;
+      return result;
+    } catch (error) {
+      if (!lacksRoom(error)) throw error;
+      this.lacksRoom = true;
+      await this.releaseRoom(kind);
+      return await commit();
+    }
+  }
+
+  /** Runs a transaction of the work groups. It waits for as long as it takes, since a lost result repeats a job. */
+  async write<Result>(change: () => Result): Promise<Result> {
+    for (let attempt = 1;; attempt++) {
+      try {
+        return await this.transact("work", change);
+      } catch (error) {
+        if (!isLocked(error) && !lacksRoom(error)) throw error;
+        if (attempt === 1) warn({ message: `the work groups of sqlite:${this.path} wait: ${describeError(error)}` });
+        await sleep(ROOM_RETRY_MS);
+      }
+    }
+  }
+
+  async #commit<Result>(kind: keyof typeof SPARE_BYTES, change: () => Result): Promise<Result> {
+    await this.#checkpointer.running;
+    const { reserve } = this.#sideFiles;
+    const { fileBytes, walBytes } = this.checkFiles();
+    if (walBytes > MAX_WAL_BYTES && (walBytes < this.#walBytesLeft || walBytes > 1.25 * this.#walBytesLeft)) {
+      await this.#restartLog();
+      return await this.#commit(kind, change);
+    }
+    const commit = () =>
+      this.sql.transaction(() => {
+        const result = change();
+        const growth = Math.max(0, this.sql.pragma("page_count") * PAGE_BYTES - fileBytes);
+        if (kind !== "prune") growReserve(reserve, growth + SPARE_BYTES[kind]);
+        return result;
+      });
+    try {
+      return kind === "work" || this.table.hasEpoch ? commit() : this.sql.withFullSync(commit);
+    } catch (error) {
+      if (isCorrupt(error) && error instanceof Error) this.#writing = error;
+      throw error;
+    }
+  }
+
+  async #restartLog(): Promise<void> {
+    await this.#checkpointer.run("RESTART");
+    const { walBytes } = this.checkFiles();
+    const isLong = (bytes: number) => bytes > 4 * MAX_WAL_BYTES;
+    if (isLong(walBytes) && !isLong(this.#walBytesLeft)) {
+      warn({ message: `${this.path}-wal grows: another program keeps a transaction open; end it, or let it finish` });
+    }
+    this.#walBytesLeft = walBytes > MAX_WAL_BYTES ? walBytes : 0;
+    if (this.#walBytesLeft === 0) shrinkReserve(this.#sideFiles.reserve, MAX_WAL_BYTES);
+  }
+
+  /** Empties the log into the file. Gives back its room, and the part of the reserve that a kind of transaction may use. */
+  async releaseRoom(kind: keyof typeof SPARE_BYTES): Promise<void> {
+    await this.#checkpointer.running;
+    shrinkReserve(this.#sideFiles.reserve, SPARE_BYTES[kind]);
+    await this.#checkpointer.run("TRUNCATE");
+  }
+
+  /** Resolves when the transactions so far would survive a power cut. Calls during one sync share the next one. */
+  sync(): Promise<void> {
+    return this.#syncs.get("", async () => {
+      await this.#sideFiles.wal.syncData().catch((cause) => {
+        // The system may have dropped a part of the log. No later commit could then be recovered.
+        const reason = `the disk has failed to sync (${reasonOf(cause)}), so the last events may or may not be stored`;
+        throw this.#writing = new Error(`${reason}; check the disk, and start this program again`, { cause });
+      });
+    });
+  }
+
+  /** Wakes the subscribers of other processes. A watch of the log would report a commit before they can see it. */
+  notify(): void {
+    // They poll, too.
+    unlessThrown(() => this.#sideFiles.commit.truncateSync());
+  }
+
+  /** Closes the connection. The last one empties the log, so that the file alone holds the bus. */
+  [Symbol.dispose](): void {
+    using _held = this.#held;
+    const files = this.#writing;
+    this.#writing = new Error("the bus was closed");
+    if (files instanceof Error || this.isRemoved) return;
+    files.lock.unlockSync();
+    if (!files.lock.tryLockSync(true)) return;
+    shrinkReserve(files.reserve, SPARE_BYTES.publish);
+    this.sql.attempt("PRAGMA wal_checkpoint(TRUNCATE)");
+  }
+}
+
+/** Repeats a step while another process has the lock, up to the timeout. */
+export async function retryWhileLocked<Result>(step: () => Result | Promise<Result>): Promise<Result> {
+  // Add up the waits. A clock would also count the time for which this process was stopped.
+  for (let waited = 0;;) {
+    try {
+      return await step();
+    } catch (error) {
+      if (!isLocked(error) || waited > LOCK_TIMEOUT_MS) throw error;
+    }
+    const wait = Math.min(1 + waited / 20, 20);
+    await sleep(wait);
+    waited += wait;
+  }
+}
+
+/** Returns the files of a writer, or the reason why this process may only read. */
+function openSideFiles(path: string, held: DisposableStack): SideFiles | Error {
+  const open = (ending: string) => held.use(openPlain(path + ending, { read: true, write: true }));
+  try {
+    const wal = open("-wal");
+    prepareRunDirectory(path);
+    const lock = open("-run/lock");
+    if (!lock.tryLockSync(false)) throw new Deno.errors.Busy();
+    return { wal, lock, commit: open("-run/commit"), reserve: open("-run/reserve") };
+  } catch (error) {
+    const isRefused = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotCapable;
+    if (error instanceof Error && (isRefused || hasCode(error, "EROFS"))) return error;
+    throw error;
+  }
+}
+
+function growReserve(file: Deno.FsFile, bytes: number): void {
+  for (let size = file.seekSync(0, Deno.SeekMode.End); size < bytes; size += RESERVE_STEP_BYTES) {
+    // Some file systems need no room for zeros.
+    writeAllSync(file, crypto.getRandomValues(new Uint8Array(RESERVE_STEP_BYTES)));
+  }
+}
+
+function shrinkReserve(file: Deno.FsFile, bytes: number): void {
+  if (file.statSync().size > bytes) file.truncateSync(bytes);
+}

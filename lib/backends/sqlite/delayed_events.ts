@@ -1,0 +1,188 @@
+/**
+ * The delayed and the recurring events of a database. One transaction publishes such an event and removes or advances
+ * its row. So any process may do that, and a kill neither loses nor repeats the event.
+ *
+ * @module
+ */
+import type { Published, PublishOptions } from "../../bus/bus.ts";
+import { type DelayedEvent, type DelayedEvents, newDelayedId } from "../../bus/delayed.ts";
+import type { EventParts } from "../../bus/event/event.ts";
+import { formatTime, MAX_SKEW_MS, millisecondsOf, systemClock, timeAt } from "../../bus/event/time.ts";
+import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../bus/recurrence.ts";
+import { warn } from "../../bus/subscription/subscription.ts";
+import { Wakeup } from "../../internal/async/timers.ts";
+import { messageOf } from "../../internal/errors.ts";
+import type { Sqlite } from "../../internal/sqlite.ts";
+import { formatMetadata, parseMetadata } from "../../store/event_table.ts";
+import type { Connection } from "./connection.ts";
+import { toBusError } from "./files.ts";
+import type { Batch, NewEvent, Writer } from "./writer.ts";
+
+/** Time between two polls for the events that other processes have added, in milliseconds. */
+const POLL_INTERVAL_MS = 1000;
+
+/** Number of due events that are read at once. */
+const DUE_AT_ONCE = 256;
+
+type DelayedRow =
+  & { readonly id: string; readonly due: string; readonly topic: string; readonly bytes: number }
+  & ({ readonly cron: null } | {
+    readonly cron: string;
+    readonly zone: string;
+    readonly last: number;
+    readonly since: number;
+  });
+
+const SELECT = "SELECT id, due, topic, cron, zone, last, since, length(payload) AS bytes FROM delayed";
+
+/** The delayed events of one bus. */
+export class DatabaseDelayedEvents implements DelayedEvents {
+  readonly #name: string;
+  readonly #connect: () => Promise<Connection>;
+  readonly #writer: Writer;
+  /** Wakes the loop of {@linkcode schedule}. */
+  #added: Wakeup | undefined;
+
+  constructor(name: string, connect: () => Promise<Connection>, writer: Writer) {
+    this.#name = name;
+    this.#connect = connect;
+    this.#writer = writer;
+  }
+
+  /** Adds an event in a transaction. */
+  add({ sql }: Batch, event: NewEvent, due: string): Published {
+    const id = newDelayedId(due);
+    const insert = "INSERT INTO delayed (id, due, topic, metadata, payload) VALUES (?, ?, ?, ?, ?)";
+    sql.run(insert, id, due, event.topic, formatMetadata(event), event.payload);
+    this.#added?.notify();
+    return { id, time: due };
+  }
+
+  /** Adds a recurring event, or replaces the one with the same id. */
+  async addRecurring(event: NewEvent, options: PublishOptions & Recurrence): Promise<Published> {
+    const { topic, payload } = event;
+    const { cron, timeZone } = options;
+    const schedule = await scheduleOf(topic, options);
+    const id = await recurringIdOf(topic, payload, options);
+    const add = ({ sql }: Batch) => {
+      const now = Date.now();
+      const old = sql.get<DelayedRow>(`${SELECT} WHERE id = ?`, id);
+      // A deployment that runs during a downtime must not drop the occurrence that was missed.
+      const isKept = old?.cron === cron && old.zone === timeZone && old.since <= now + MAX_SKEW_MS;
+      const { last, since } = isKept ? old : { last: now, since: now };
+      const due = timeAt(schedule.next(since));
+      const insert = "INSERT OR REPLACE INTO delayed VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)";
+      sql.run(insert, id, due, topic, cron, timeZone, last, since, formatMetadata(event), payload);
+      this.#added?.notify();
+      return { id, time: due };
+    };
+    return await this.#writer.write(add, payload.length, true);
+  }
+
+  list(): Promise<readonly DelayedEvent[]> {
+    return this.#use("list", ({ sql }) =>
+      sql.all<DelayedRow>(`${SELECT} ORDER BY due, id`).map((row) => {
+        const head = { id: row.id, time: row.due, topic: row.topic };
+        return row.cron === null ? head : { ...head, cron: row.cron, timeZone: row.zone };
+      }));
+  }
+
+  read(id: string): Promise<EventParts | undefined> {
+    return this.#use("read", ({ sql }) => isRecurringId(id) ? undefined : readEvent(sql, id));
+  }
+
+  cancel(id: string): Promise<boolean> {
+    return this.#use("cancel one of", async (connection) => {
+      const { sql } = connection;
+      const wasThere = await connection.transact("work", () => {
+        if (sql.get("DELETE FROM delayed WHERE id = ? RETURNING 1", id) === undefined) return false;
+        sql.run("DELETE FROM keys WHERE id = ?", id);
+        return true;
+      });
+      await connection.sync();
+      return wasThere;
+    });
+  }
+
+  /** @param signal ends the call early */
+  publishDue(signal?: AbortSignal): Promise<readonly string[]> {
+    return this.#use("publish", async ({ sql }) => {
+      const ids: (string | undefined)[] = [];
+      const now = formatTime(systemClock());
+      while (!signal?.aborted) {
+        const rows = [
+          ...sql.all<DelayedRow>(`${SELECT} WHERE since > ? LIMIT ${DUE_AT_ONCE}`, Date.now() + MAX_SKEW_MS),
+          ...sql.all<DelayedRow>(`${SELECT} WHERE due <= ? ORDER BY due, id LIMIT ${DUE_AT_ONCE}`, now),
+        ];
+        if (rows.length === 0) break;
+        const changes = await Promise.all(rows.map(prepareOccurrence));
+        ids.push(...await Promise.all(changes.map((change, at) => this.#writer.write(change, rows[at].bytes, true))));
+      }
+      return ids.filter((id) => id !== undefined);
+    });
+  }
+
+  /** Publishes the events when they are due, until the signal is aborted. */
+  async schedule(signal: AbortSignal): Promise<void> {
+    const added = this.#added = new Wakeup();
+    signal.addEventListener("abort", () => added.notify());
+    // The subscriber or the server reports a database that cannot be opened.
+    const connection = await this.#connect().catch(() => undefined);
+    let complaint: string | undefined;
+    while (!signal.aborted && connection !== undefined && connection.refusal === undefined) {
+      let waitMs = POLL_INTERVAL_MS;
+      try {
+        await this.publishDue(signal);
+        const next = connection.sql.get<{ due: string }>("SELECT due FROM delayed ORDER BY due LIMIT 1");
+        if (next !== undefined) waitMs = Math.min(waitMs, millisecondsOf(next.due) + 1 - Date.now());
+        complaint = undefined;
+      } catch (error) {
+        if (messageOf(error) !== complaint) warn({ message: `delayed events wait: ${messageOf(error)}` });
+        complaint = messageOf(error);
+      }
+      await added.wait(Math.max(1, waitMs));
+    }
+  }
+
+  async #use<Result>(verb: string, use: (connection: Connection) => Result | Promise<Result>): Promise<Result> {
+    try {
+      return await use(await this.#connect());
+    } catch (error) {
+      throw toBusError(`${verb} the delayed events of ${this.#name}`, error);
+    }
+  }
+}
+
+/** Returns the change for a row that is due or misdated. That returns the id of the event, if it publishes one. */
+async function prepareOccurrence(row: DelayedRow): Promise<(batch: Batch) => string | undefined> {
+  if (row.cron === null) {
+    return (batch) => {
+      const event = readEvent(batch.sql, row.id);
+      batch.sql.run("DELETE FROM delayed WHERE id = ?", row.id);
+      return event && batch.append(event).id;
+    };
+  }
+  const { id, topic, cron, zone, last, since } = row;
+  const schedule = await scheduleOf(topic, { cron, timeZone: zone });
+  return (batch) => {
+    const now = Date.now();
+    /** Moves the row, unless another process has done so, or has replaced it. Returns whether it did. */
+    const advance = (newLast: number, newSince: number) => {
+      const sql = "UPDATE delayed SET due = ?, last = ?, since = ? WHERE id = ? AND since = ? RETURNING 1";
+      return batch.sql.get(sql, timeAt(schedule.next(newSince)), newLast, newSince, id, since) !== undefined;
+    };
+    // The clock was set back, a while before this process noticed it. `last` stays, in case this clock is the wrong one.
+    if (since > now + MAX_SKEW_MS) return void advance(last, now - MAX_SKEW_MS);
+    // It was the wrong one, and has been corrected.
+    if (since !== last && last <= now + MAX_SKEW_MS) return void advance(last, last);
+    const occurred = Math.max(now, millisecondsOf(row.due));
+    const event = advance(occurred, occurred) ? readEvent(batch.sql, id) : undefined;
+    return event && batch.append(event).id;
+  };
+}
+
+function readEvent(sql: Sqlite, id: string): EventParts | undefined {
+  const select = "SELECT due, topic, metadata, payload FROM delayed WHERE id = ?";
+  const row = sql.get<{ due: string; topic: string; metadata: string | null; payload: Uint8Array }>(select, id);
+  return row && { id, time: row.due, topic: row.topic, payload: row.payload, ...parseMetadata(row.metadata) };
+}

@@ -1,0 +1,188 @@
+/**
+ * Creates and checks the files of a database. The file is the truth, so a wrong one is refused and stays as it is.
+ *
+ * ```
+ * FILE                the database
+ * FILE-wal, FILE-shm  SQLite's write-ahead log, and its index
+ * FILE-run/commit     changes after each commit of events, which wakes the subscribers of other processes
+ * FILE-run/lock       has a shared lock from each connection that may write
+ * FILE-run/reserve    room on the disk
+ * FILE-run/workers/   the locks of the processes with workers
+ * ```
+ *
+ * All files have the owner and the permissions of FILE. They stay when the last process exits, since neither a user who
+ * may only read nor a full disk could create them.
+ *
+ * @module
+ */
+import { DatabaseSync } from "node:sqlite";
+import { BusError } from "../../bus/errors.ts";
+import { newIdentity } from "../../bus/identity.ts";
+import { messageOf, reasonOf } from "../../internal/errors.ts";
+import { isOnNetwork } from "../../internal/files/network_file_system.ts";
+import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
+import { NotPlainError, openPlain } from "../../internal/files/plain_file.ts";
+import {
+  copyPermissions,
+  createDirectory,
+  createFile,
+  createLockFile,
+  discard,
+  GROUP_WRITE,
+  inheritPermissions,
+  isGranted,
+  PRIVATE_FILE,
+  STICKY,
+  syncParent,
+  temporaryPath,
+  tryLinkFile,
+} from "../../internal/files/writer.ts";
+import { CorruptDatabaseError, isCorrupt, isLocked, lacksRoom, type Sqlite } from "../../internal/sqlite.ts";
+import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
+
+/** The start of the file, and the place of the application id. See https://sqlite.org/fileformat.html, section 1.3. */
+const MAGIC = "SQLite format 3\0";
+const APPLICATION_ID_AT = 68;
+
+const FOREIGN = "it is the database of another program; name another file";
+
+/**
+ * Checks a database, and creates its side files.
+ *
+ * @param create whether to create a missing database
+ * @returns its path without symbolic links
+ */
+export function prepareFiles(named: string, create: boolean): string {
+  const given = Deno.build.os === "windows" ? named.replaceAll("\\", "/") : named;
+  if (create) createDatabase(given);
+  const path = Deno.realPathSync(given);
+  const file = Deno.lstatSync(path);
+  if (!file.isFile) throw new NotPlainError(file);
+  checkLocal(path, file);
+  // SQLite would take an empty file for a new database, and delete its log.
+  if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
+  // A bus has no rollback journal. SQLite would obey one that another user has forged.
+  const hasJournal = isGranted("read", `${path}-journal`) && findFile(`${path}-journal`) !== undefined;
+  if (hasJournal) throw new Error(`another program has left a journal; check and remove ${path}-journal`);
+  // Without this file no connection is open, so closing a descriptor of the database releases no lock.
+  if (findFile(`${path}-shm`) === undefined) checkHeader(path);
+  for (const ending of ["-wal", "-shm"]) {
+    createLockFile(path + ending, copyPermissions(file));
+    checkSideFile(path + ending, file, "isFile");
+  }
+  return path;
+}
+
+/** Creates `FILE-run` with its content. */
+export function prepareRunDirectory(path: string): void {
+  const file = Deno.statSync(path);
+  const { uid, gid, mode } = copyPermissions(file);
+  for (const directory of [`${path}-run`, `${path}-run/workers`]) {
+    createDirectory(directory, { uid, gid, mode: 0o700 | mode | (mode & 0o044) >> 2 });
+    checkSideFile(directory, file, "isDirectory");
+  }
+  for (const name of ["commit", "lock", "reserve"]) {
+    createLockFile(`${path}-run/${name}`);
+    checkSideFile(`${path}-run/${name}`, file, "isFile");
+  }
+}
+
+/** Builds a missing database under another name. So no process opens one without tables, even after a power cut. */
+function createDatabase(path: string): void {
+  // Look at the log first, since another process may create both files meanwhile.
+  const hasLog = Boolean(findFile(`${path}-wal`)?.size);
+  if (findFile(path) !== undefined) return;
+  if (hasLog) throw new Error(`the file is missing, but its log is left; restore the file, or remove ${path}-wal`);
+  const parent = unlessMissing(() => Deno.statSync(directoryOf(path)));
+  if (parent === undefined) throw new Error(`its directory is missing; create ${directoryOf(path)}`);
+  checkLocal(directoryOf(path), parent);
+  // Each user who can open a database can lock it. The users of a directory such as /tmp do not trust each other.
+  const permissions = ((parent.mode ?? 0) & STICKY) === 0 ? inheritPermissions(parent, "writers' file") : PRIVATE_FILE;
+  const temporary = temporaryPath(path);
+  try {
+    createFile(temporary, "", permissions).close();
+    using connection = new DatabaseSync(Deno.realPathSync(temporary));
+    connection.exec(`PRAGMA journal_mode = MEMORY; PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;
+      BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SCHEMA_VERSION};
+      ${
+      DATABASE_SCHEMA.join(";")
+    }; INSERT INTO identity VALUES ('${newIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
+    connection.close();
+    // Another process may have been faster.
+    if (!tryLinkFile(temporary, path) && findFile(path) === undefined) {
+      throw new Error("its file system has no hard links; create the bus on another one, and copy the file here");
+    }
+  } finally {
+    discard(temporary);
+  }
+  syncParent(path);
+}
+
+function checkLocal(path: string, info: Deno.FileInfo): void {
+  if (!path.startsWith("\\\\") && !isOnNetwork(path, info)) return;
+  throw new Error(
+    "it is on a network file system, where the locks of SQLite do not hold; " +
+      "run ollie hub on the machine that has the disk, and use its URL",
+  );
+}
+
+/** Checks a database before it gets side files. Those of a user who may only read it would lock out its owner. */
+function checkHeader(path: string): void {
+  using file = openPlain(path, { read: true, write: true });
+  const header = new Uint8Array(APPLICATION_ID_AT + 4);
+  file.readSync(header);
+  if (!new TextDecoder().decode(header).startsWith(MAGIC)) throw new CorruptDatabaseError("file is not a database");
+  if (new DataView(header.buffer).getUint32(APPLICATION_ID_AT) !== APPLICATION_ID) throw new Error(FOREIGN);
+}
+
+/** Refuses a file that another user has planted, to read the events or to change other files. */
+function checkSideFile(path: string, database: Deno.FileInfo, kind: "isFile" | "isDirectory"): void {
+  const info = Deno.lstatSync(path);
+  if (!info[kind]) throw new Error(`a link or another kind of file is in the place of ${path}; remove it`);
+  const writers = database.mode ?? 0;
+  const isOfWriter = info.uid === database.uid || info.uid === 0 || (writers & 0o002) !== 0 ||
+    ((writers & GROUP_WRITE) !== 0 && info.gid === database.gid);
+  if (!isOfWriter) {
+    throw new Error(`the user ${info.uid}, who may not write the database, owns ${path}; change its owner`);
+  }
+}
+
+/** Checks that a database has the tables of this version of Ollie. It may have others, such as a user's own views. */
+export function checkSchema(sql: Sqlite): void {
+  if (sql.pragma("application_id") !== APPLICATION_ID) throw new Error(FOREIGN);
+  const version = sql.pragma("user_version");
+  if (version > SCHEMA_VERSION) {
+    throw new Error(`its schema has version ${version}, and this Ollie knows version ${SCHEMA_VERSION}; upgrade Ollie`);
+  }
+  const found = sql.schema();
+  if (!DATABASE_SCHEMA.every((statement) => found.includes(statement))) {
+    throw new CorruptDatabaseError("its tables were changed");
+  }
+}
+
+/** Returns a file without following a link; `undefined` if it is missing. */
+export function findFile(path: string): Deno.FileInfo | undefined {
+  return unlessMissing(() => Deno.lstatSync(path));
+}
+
+/** Returns the reason of an error of a database, with its remedy. */
+export function describeError(error: unknown): string {
+  if (isCorrupt(error)) return `it is damaged, or not a bus (${messageOf(error)}); restore it from a backup`;
+  if (isLocked(error)) return "another process holds its lock; if that process is stopped, continue or kill it";
+  if (lacksRoom(error)) return `${reasonOf(error)}; if the disk is full, make room with ollie prune`;
+  if (error instanceof Deno.errors.PermissionDenied) {
+    return "permission denied; check the owner and the mode of the file, of its directory, and of the files beside it";
+  }
+  return reasonOf(error);
+}
+
+/**
+ * Returns the error for a caller.
+ *
+ * @param action such as `publish to sqlite:bus.db`
+ */
+export function toBusError(action: string, error: unknown): BusError {
+  return error instanceof BusError
+    ? error
+    : new BusError(`cannot ${action}: ${describeError(error)}`, { cause: error });
+}

@@ -1,0 +1,18 @@
+/**
+ * A SQLite database as a bus: {@linkcode SqliteBus}. {@linkcode prune} removes old events from it once, and
+ * {@linkcode retain} for as long as a program runs.
+ *
+ * ```ts
+ * import { SqliteBus } from "@ollie/ollie/sqlite";
+ *
+ * await using bus = new SqliteBus(`${Deno.makeTempDirSync()}/bus.db`);
+ * await bus.publish("color", "red");
+ * ```
+ *
+ * @module
+ */
+export { SqliteBus, type SqliteBusOptions } from "./sqlite_bus.ts";
+export { prune, retain } from "./prune.ts";
+export type { Pruned, PruneOptions, PruneProgress } from "../../store/retention/pruning.ts";
+export type { RetainOptions, Retention } from "../../store/retention/retention.ts";
+export type { PruneLimits, PrunePolicy, PruneRule } from "../../store/retention/rules.ts";

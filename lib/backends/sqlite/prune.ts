@@ -1,0 +1,203 @@
+/**
+ * Removes old events from a database, and gives their room back to the file system.
+ *
+ * @module
+ */
+import { lacksRoom } from "../../internal/sqlite.ts";
+import type { EventTable, Row } from "../../store/event_table.ts";
+import {
+  type Pruned,
+  type PruneOptions,
+  type PruneRun,
+  Pruning,
+  type RunOptions,
+} from "../../store/retention/pruning.ts";
+import {
+  type RetainOptions,
+  type Retention,
+  RetentionLoop,
+  type RetentionTarget,
+} from "../../store/retention/retention.ts";
+import { listRules, type Rule, SLICE } from "../../store/retention/rules.ts";
+import { compileUnfinished } from "../../store/work/unfinished_events.ts";
+import { Connection } from "./connection.ts";
+import { describeError, findFile, toBusError } from "./files.ts";
+import { removeExpiredKeys } from "./writer.ts";
+
+/** Number of pages that one transaction gives back. It fits into the reserve of a full disk. */
+const VACUUM_PAGES = 32;
+
+/** The free pages that a server keeps for new events: a share of all pages, and a minimum. */
+const KEPT_FREE_SHARE = 0.25;
+const MIN_KEPT_FREE_PAGES = 256;
+
+/** Number of the newest epochs that stay, also without events. Each `ollie pub` begins one. */
+const KEPT_EPOCHS = 10_000;
+
+/**
+ * Removes old events from a database, as `ollie prune` does, and shrinks its file.
+ *
+ * @param path the file
+ * @param options the limits, or rules with limits; without any, all events stay
+ * @returns what has been removed
+ * @throws {BusError} If the database cannot be opened or written. The message counts the events removed before.
+ * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
+ *
+ * @example
+ * ```ts
+ * import { prune, SqliteBus } from "@ollie/ollie/sqlite";
+ * import assert from "node:assert/strict";
+ *
+ * const path = `${Deno.makeTempDirSync()}/bus.db`;
+ * await using bus = new SqliteBus(path);
+ * for (const color of ["red", "green", "blue"]) await bus.publish("color", color);
+ * assert.equal((await prune(path, { keep: 1 })).events, 2);
+ * ```
+ */
+export async function prune(path: string, options: PruneOptions): Promise<Pruned> {
+  const target = new DatabaseTarget(path);
+  try {
+    return (await target.prune(listRules(options), options)).removed;
+  } finally {
+    target.close();
+  }
+}
+
+/**
+ * Keeps a database within limits until it is closed, as `--retention` of `ollie hub` does.
+ *
+ * @param path the file, which may be missing at first
+ * @param options the limits, or rules with limits; without any, all events stay
+ * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
+ *
+ * @example
+ * ```ts
+ * import { retain, SqliteBus } from "@ollie/ollie/sqlite";
+ *
+ * const path = `${Deno.makeTempDirSync()}/bus.db`;
+ * await using bus = new SqliteBus(path);
+ * await using _retention = retain(path, { keep: 1_000_000 });
+ * await bus.publish("color", "red");
+ * ```
+ */
+export function retain(path: string, options: RetainOptions): Retention {
+  return new RetentionLoop(new DatabaseTarget(path), options);
+}
+
+class DatabaseTarget implements RetentionTarget {
+  readonly name: string;
+  readonly #path: string;
+  #connection: Connection | undefined;
+
+  constructor(path: string) {
+    this.name = `sqlite:${path}`;
+    this.#path = path;
+  }
+
+  exists(): boolean {
+    return findFile(this.#path) !== undefined;
+  }
+
+  readVersion(): number | undefined {
+    return this.#connection?.sql.pragma("data_version");
+  }
+
+  async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
+    this.#connection ??= await Connection.open(this.#path, false).catch((error) => {
+      throw toBusError(`prune ${this.name}`, error);
+    });
+    const pruning = new DatabasePruning(this.#connection, options);
+    await pruning.run(rules).catch((error) => pruning.fail(this.name, describeError(error), error));
+    return pruning;
+  }
+
+  close(): void {
+    this.#connection?.[Symbol.dispose]();
+  }
+}
+
+/** One run over one database. */
+class DatabasePruning extends Pruning {
+  readonly #connection: Connection;
+
+  constructor(connection: Connection, options: RunOptions) {
+    super(options);
+    this.#connection = connection;
+  }
+
+  async run(rules: readonly Rule[]): Promise<void> {
+    const { table, sql } = this.#connection;
+    await this.applyRules(table, rules);
+    if (this.options.dryRun) return;
+    while (table.hasOldTopics) await this.#write(() => table.forgetOldTopics());
+    if (!this.options.skipsOrphans) {
+      while (await this.#write(() => removeExpiredKeys(sql, SLICE)));
+      await this.#removeEmptyEpochs();
+    }
+    await this.#vacuum();
+  }
+
+  protected findUnfinished(table: EventTable): Promise<(row: Row) => boolean> {
+    return Promise.resolve(compileUnfinished(table.database, table));
+  }
+
+  protected async removeSlice(slice: readonly Row[], table: EventTable, total: number | undefined): Promise<void> {
+    const remove = () => {
+      const ids = slice.map(({ id }) => id);
+      const removal = table.head().seq + 1;
+      table.takeNumbers(() => removal);
+      const sql = "DELETE FROM keys WHERE id IN (SELECT value FROM json_each(?)) AND +window = 'days'";
+      table.database.run(sql, JSON.stringify(ids));
+      return table.markRemoved(ids, removal);
+    };
+    try {
+      for (const bytes of this.options.dryRun ? slice.map(({ bytes }) => bytes) : await this.#write(remove)) {
+        this.removed.events++;
+        this.removed.bytes += bytes;
+      }
+      this.options.onProgress?.({ doing: "removing", done: this.removed.events, total });
+    } catch (error) {
+      if (!lacksRoom(error) || slice.length === 1) throw error;
+      await this.removeSlice(slice.slice(0, slice.length >> 1), table, total);
+      await this.removeSlice(slice.slice(slice.length >> 1), table, total);
+    }
+  }
+
+  /** Removes the old epochs that have no row. A position in one of them then reports a gap, and replays all events. */
+  async #removeEmptyEpochs(): Promise<void> {
+    const { sql } = this.#connection;
+    const select = `SELECT first, NOT EXISTS (SELECT 1 FROM log WHERE seq >= own.first
+        AND seq < (SELECT min(first) FROM epochs WHERE first > own.first)) AS isEmpty
+      FROM epochs AS own WHERE first < ? ORDER BY first DESC LIMIT ${SLICE}`;
+    let end = sql.get<{ first: number }>(`SELECT first FROM epochs ORDER BY first DESC LIMIT 1 OFFSET ${KEPT_EPOCHS}`);
+    while (end !== undefined) {
+      const epochs = sql.all<{ first: number; isEmpty: number }>(select, end.first);
+      const empty = epochs.filter(({ isEmpty }) => isEmpty);
+      await this.#write(() => empty.forEach(({ first }) => sql.run("DELETE FROM epochs WHERE first = ?", first)));
+      end = epochs[SLICE - 1];
+    }
+  }
+
+  /** Shrinks the file. The frequent runs of a server leave some free pages, unless the disk is full. */
+  async #vacuum(): Promise<void> {
+    const { sql, lacksRoom } = this.#connection;
+    const kept = Math.max(MIN_KEPT_FREE_PAGES, sql.pragma("page_count") * KEPT_FREE_SHARE);
+    const free = sql.pragma("freelist_count");
+    if (free <= (this.options.skipsOrphans && !lacksRoom ? kept : 0)) return;
+    for (let done = 0; done < free; done += VACUUM_PAGES) {
+      // The statement frees one page for each row that is read.
+      await this.#write(() => sql.all(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`));
+    }
+    await this.timeSlice.waiting(this.#connection.releaseRoom("publish"));
+  }
+
+  /** Runs a transaction, after a rest in which the publishers of other processes can take the lock. */
+  async #write<Result>(change: () => Result): Promise<Result> {
+    this.options.signal?.throwIfAborted();
+    await this.timeSlice.turn(1);
+    const before = this.timeSlice.worked;
+    const result = await this.#connection.transact("prune", change);
+    this.removing += this.timeSlice.worked - before;
+    return result;
+  }
+}

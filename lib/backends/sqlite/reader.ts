@@ -1,0 +1,168 @@
+/**
+ * Reads a database for its subscriptions and its catalog. Each page is one short query. So a stalled subscriber holds
+ * no transaction, and does not keep a checkpoint from emptying the log.
+ *
+ * @module
+ */
+import type { CatalogEntry } from "../../bus/catalog.ts";
+import { type BusError, UnreadableEventError } from "../../bus/errors.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import { encodeTopic } from "../../bus/event/topic.ts";
+import type { LogQuery } from "../../bus/subscription/log.ts";
+import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
+import { yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { sleep, Wakeup } from "../../internal/async/timers.ts";
+import { unlessThrown } from "../../internal/errors.ts";
+import { watchDirectory } from "../../internal/files/watch_directory.ts";
+import { isLocked } from "../../internal/sqlite.ts";
+import { TableCatalog } from "../../store/catalog.ts";
+import type { EventTable, Head, Row } from "../../store/event_table.ts";
+import { type LoadEvent, readNewRows, type TableReader } from "../../store/log.ts";
+import type { Offset } from "../../store/position.ts";
+import { SharedEvents } from "../../store/shared_events.ts";
+import { type Connection, retryWhileLocked } from "./connection.ts";
+import { describeError, toBusError } from "./files.ts";
+import { type DatabaseTable, IDS } from "./schema.ts";
+
+/** Time between two polls in milliseconds. They find the commit of a killed publisher, and replace a missing watch. */
+const POLL_INTERVAL_MS = 500;
+
+/** Time before a watch begins, in milliseconds. It would receive nothing while Deno releases a previous one. */
+const WATCH_DELAY_MS = 20;
+
+/** Reads through one connection. */
+export class DatabaseReader implements TableReader {
+  readonly name: string;
+  readonly tableName = "the database";
+  readonly ids = IDS;
+  readonly tails: Tails<Offset> = new Tails((listener, signal) => this.#follow(listener, signal));
+  head: Head = { epoch: "0", seq: 0 };
+  readonly #connection: Connection;
+  readonly #large = new SharedEvents((row) => this.#connection.table.load(row) ?? "gone");
+  #tail: { readonly listener: TailListener<Offset>; readonly wakeup: Wakeup } | undefined;
+
+  constructor(name: string, connection: Connection) {
+    this.name = name;
+    this.#connection = connection;
+  }
+
+  /** Learns of a commit of this process. */
+  wake(): void {
+    this.#tail?.wakeup.notify();
+  }
+
+  readonly load: LoadEvent = (row) => {
+    try {
+      return row.payload ? this.#connection.table.load(row) ?? "gone" : this.#large.load(row);
+    } catch (cause) {
+      if (isLocked(cause)) return "later";
+      const event = { id: row.id, time: IDS.parseTime(row.id), topic: row.topic ?? "" };
+      const message = `cannot read the event ${JSON.stringify(row.id)} in ${this.name}: ${describeError(cause)}`;
+      throw new UnreadableEventError(message, { cause, event });
+    }
+  };
+
+  update(query: Pick<LogQuery, "signal">): Promise<void> {
+    return this.read(query, async (table) => {
+      const end = table.head();
+      while (this.head.seq < end.seq) {
+        const page = this.#tail && readNewRows(table, this.head);
+        this.head = page?.reached ?? end;
+        if (page !== undefined) this.#tail?.listener.append(page);
+        if (this.head.seq < end.seq) await yieldToEventLoop();
+      }
+    });
+  }
+
+  async read<Result>(
+    { signal }: Pick<LogQuery, "signal">,
+    read: (table: EventTable) => Result | Promise<Result>,
+  ): Promise<Result> {
+    try {
+      return await retryWhileLocked(() => {
+        signal.throwIfAborted();
+        return read(this.#connection.table);
+      });
+    } catch (error) {
+      throw toBusError(`read the events in ${this.name}`, error);
+    }
+  }
+
+  async #follow(listener: TailListener<Offset>, signal: AbortSignal): Promise<void> {
+    const wakeup = new Wakeup();
+    this.#tail = { listener, wakeup };
+    signal.addEventListener("abort", () => {
+      this.#tail = undefined;
+      wakeup.notify();
+    });
+    listener.start(this.head);
+    const poll = setInterval(() => wakeup.notify(), POLL_INTERVAL_MS);
+    // Without a watch, the polls remain.
+    watchCommits(this.#connection.path, wakeup, signal).catch(() => {});
+    try {
+      for (let checkedAt = 0; !signal.aborted; await wakeup.wait()) {
+        await this.update({ signal });
+        if (performance.now() - checkedAt < POLL_INTERVAL_MS) continue;
+        await this.read({ signal }, () => this.#connection.checkFiles());
+        checkedAt = performance.now();
+      }
+    } finally {
+      clearInterval(poll);
+    }
+  }
+}
+
+/** Reports the commits of all processes. Deno opens each file that changes, so it must not watch those of SQLite. */
+async function watchCommits(path: string, wakeup: Wakeup, signal: AbortSignal): Promise<void> {
+  await sleep(WATCH_DELAY_MS, signal);
+  if (signal.aborted) return;
+  const { watcher } = watchDirectory(`${path}-run`);
+  signal.addEventListener("abort", () => unlessThrown(() => watcher.close()));
+  wakeup.notify();
+  for await (const _ of watcher) wakeup.notify();
+}
+
+/** The events of a database by day and by name. A name is `TIME_TOPIC_ID`. */
+export class DatabaseCatalog extends TableCatalog {
+  readonly #name: string;
+  readonly #connect: () => Promise<Connection>;
+
+  constructor(name: string, connect: () => Promise<Connection>) {
+    super();
+    this.#name = name;
+    this.#connect = connect;
+  }
+
+  /** Asks the table a question. */
+  async ask<Result>(question: (table: DatabaseTable) => Result): Promise<Result> {
+    try {
+      const { table } = await this.#connect();
+      return await retryWhileLocked(() => question(table));
+    } catch (error) {
+      throw this.wrapError(error);
+    }
+  }
+
+  async find(name: string): Promise<CatalogEntry | undefined> {
+    const row = await this.ask((table) => table.find(name.slice(name.lastIndexOf("_") + 1)));
+    const entry = row && this.toEntry(row);
+    return entry?.name === name ? entry : undefined;
+  }
+
+  read({ id }: EventHead): Promise<BusEvent | undefined> {
+    return this.ask((table) => table.load(table.find(id)));
+  }
+
+  protected open(): Promise<EventTable> {
+    return this.ask((table) => table);
+  }
+
+  protected toEntry({ id, topic = "", bytes }: Row): CatalogEntry {
+    const time = IDS.parseTime(id);
+    return { id, time, topic, bytes, name: `${time}_${encodeTopic(topic)}_${id}` };
+  }
+
+  protected wrapError(error: unknown): BusError {
+    return toBusError(`read the events in ${this.#name}`, error);
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * The format of a database: its version, its tables, and the ids of its events.
+ *
+ * @module
+ */
+import { BusEvent } from "../../bus/event/event.ts";
+import { MAX_SKEW_MS, millisecondsOf, timeAt } from "../../bus/event/time.ts";
+import type { Sqlite } from "../../internal/sqlite.ts";
+import {
+  type Content,
+  EventTable,
+  type IdFormat,
+  LOG_SCHEMA,
+  parseMetadata,
+  type Row,
+} from "../../store/event_table.ts";
+import { SCHEMA } from "../../work/job_store.ts";
+
+/** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
+export const APPLICATION_ID = 0x4f6c6c69;
+
+/** The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables. */
+export const SCHEMA_VERSION = 1;
+
+export const PAGE_BYTES = 4096;
+
+/** The tables. Times that are numbers are milliseconds since 1970. */
+export const DATABASE_SCHEMA: readonly string[] = [
+  ...LOG_SCHEMA,
+  ...SCHEMA,
+  "CREATE TABLE identity (id TEXT NOT NULL) STRICT",
+  // The idempotency keys. `id` and `time` are the result of the first call.
+  `CREATE TABLE keys (name TEXT, window TEXT, id TEXT NOT NULL, time TEXT NOT NULL, added INTEGER NOT NULL,
+    PRIMARY KEY (name, window)) STRICT, WITHOUT ROWID`,
+  "CREATE INDEX keys_by_age ON keys (window, added)",
+  "CREATE INDEX keys_by_event ON keys (id)",
+  // A recurring event has last occurred or was added at `last`. It is `due` at its first time after `since`.
+  `CREATE TABLE delayed (id TEXT NOT NULL UNIQUE, due TEXT NOT NULL, topic TEXT NOT NULL, cron TEXT, zone TEXT,
+    last INTEGER, since INTEGER, metadata TEXT, payload BLOB NOT NULL) STRICT`,
+  "CREATE INDEX by_due ON delayed (due, id)",
+  "CREATE INDEX recurring ON delayed (since) WHERE since NOT NULL",
+  // For other programs: docs/reference/sqlite.md.
+  `CREATE VIEW events AS SELECT seq, key AS id,
+    printf('%.4s-%.2s-%.2sT%.2s:%.2s:%.2s.%.9sZ', key, substr(key, 5), substr(key, 7), substr(key, 9), substr(key, 11),
+      substr(key, 13), substr(key, 15)) AS time,
+    replace(replace(name, '%2F', '/'), '%25', '%') AS topic, json_extract(metadata, '$.headers') AS headers,
+    CAST(payload AS TEXT) AS payload, payload AS payload_blob
+    FROM log JOIN topics ON topics.id = log.topic WHERE removed = 0 ORDER BY seq`,
+];
+
+const ID = /^\d{23}Z(?:-[0-9a-z]{8,11})?$/;
+
+/** An id is the digits of its time and a Z, and is its own key. The table has each key three times, so it is short. */
+export const IDS: IdFormat = {
+  store: "a database",
+  example: "20260508123456123456789Z",
+  isId: (text) => ID.test(text),
+  toKey: (id) => id,
+  toId: (key) => key,
+  parseTime(id) {
+    const day = `${id.slice(0, 4)}-${id.slice(4, 6)}-${id.slice(6, 8)}`;
+    return `${day}T${id.slice(8, 10)}:${id.slice(10, 12)}:${id.slice(12, 14)}.${id.slice(14, 23)}Z`;
+  },
+  keyBefore: (time) => time.replace(/\D/g, ""),
+};
+
+/** Returns the id of an event that this bus has dated. */
+export function formatId(time: string): string {
+  return `${IDS.keyBefore(time)}Z`;
+}
+
+/** Returns the id of a copy from another bus. It keeps its time, which other events may have, too. */
+export function formatCopyId(time: string, seq: number): string {
+  return `${formatId(time)}-${seq.toString(36).padStart(8, "0")}`;
+}
+
+/** Whether {@linkcode formatCopyId} has made an id. */
+export function isCopyId(id: string): boolean {
+  return id.includes("-");
+}
+
+/** The events of a database. Their rows hold the payloads. */
+export class DatabaseTable extends EventTable {
+  constructor(sql: Sqlite) {
+    super(sql, IDS);
+  }
+
+  findFutureKey(): string {
+    return IDS.keyBefore(timeAt(Date.now() + MAX_SKEW_MS));
+  }
+
+  readTimes(id: string): ReturnType<EventTable["readTimes"]> {
+    const time = isCopyId(id) ? this.find(id)?.stamp ?? undefined : millisecondsOf(IDS.parseTime(id));
+    return { written: time, arrived: time };
+  }
+
+  /** Returns the event of a row; `undefined` if it has been removed. */
+  load(row: Row | undefined): BusEvent | undefined {
+    if (row?.topic === undefined) return undefined;
+    const { id, topic } = row;
+    const sql = "SELECT metadata, payload FROM log WHERE seq = ?";
+    const content = row.payload ? row : this.database.get<Content>(sql, row.seq);
+    if (!content?.payload) return undefined;
+    const { headers, via } = parseMetadata(content.metadata);
+    return new BusEvent({ id, time: IDS.parseTime(id), topic, payload: content.payload, headers, via });
+  }
+}

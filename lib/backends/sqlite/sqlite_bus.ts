@@ -1,0 +1,278 @@
+/**
+ * A SQLite database as a bus: events are rows, and no server needs to run. The log, the questions, retention and the
+ * work groups are those of `lib/store`, which a directory uses, too.
+ *
+ * @module
+ */
+import { AbstractBus } from "../../bus/abstract_bus.ts";
+import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { BusSummary, EventCatalog } from "../../bus/catalog.ts";
+import type { DelayedEvents } from "../../bus/delayed.ts";
+import type { BusEvent, EventHead } from "../../bus/event/event.ts";
+import { checkedPayload } from "../../bus/event/payload.ts";
+import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
+import { checkTopic } from "../../bus/event/topic.ts";
+import { isIdentity } from "../../bus/identity.ts";
+import { recurrenceOf } from "../../bus/recurrence.ts";
+import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
+import { warn } from "../../bus/subscription/subscription.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
+import { CorruptDatabaseError } from "../../internal/sqlite.ts";
+import { TableLog } from "../../store/log.ts";
+import { type Offset, parsePosition } from "../../store/position.ts";
+import { TableHost } from "../../store/work/table_host.ts";
+import type { GroupHost } from "../../work/group_host.ts";
+import { StoredGroups } from "../../work/groups.ts";
+import { Workers } from "../../work/workers.ts";
+import { Connection } from "./connection.ts";
+import { DatabaseDelayedEvents } from "./delayed_events.ts";
+import { describeError, toBusError } from "./files.ts";
+import { DatabaseCatalog, DatabaseReader } from "./reader.ts";
+import { type DatabaseTable, IDS } from "./schema.ts";
+import { type Batch, Writer } from "./writer.ts";
+
+/** Options of a {@linkcode SqliteBus}. */
+export interface SqliteBusOptions {
+  /** The default of the option `sync`, of each event and each worker. `@default {true}` */
+  readonly sync?: boolean;
+}
+
+/**
+ * A bus in one SQLite file, which the processes of one machine can share.
+ *
+ * Each method throws a `BusError` if the file is damaged, belongs to another program or to a newer Ollie, or is on a
+ * network file system.
+ *
+ * @example
+ * ```ts
+ * import { SqliteBus } from "@ollie/ollie/sqlite";
+ * import assert from "node:assert/strict";
+ *
+ * await using bus = new SqliteBus(`${Deno.makeTempDirSync()}/bus.db`);
+ * await bus.publish("color", "red");
+ * await using colors = bus.subscribe("color", { from: "start" });
+ * assert.equal((await colors.next()).value?.text(), "red");
+ * ```
+ */
+export class SqliteBus extends AbstractBus {
+  /** The stored events by day and by name. */
+  readonly catalog: EventCatalog;
+  /** The work groups. All processes that use the file share them. */
+  readonly groups: WorkGroups;
+  /** The delayed events. A process publishes them while it subscribes to the bus or serves it. */
+  readonly later: DelayedEvents;
+  readonly #path: string;
+  readonly #name: string;
+  readonly #sync: boolean;
+  readonly #writer: Writer;
+  readonly #catalog: DatabaseCatalog;
+  readonly #delayed: DatabaseDelayedEvents;
+  readonly #workers: Workers;
+  readonly #subscriptions = new Set<LogSubscription<Offset>>();
+  /** The tasks that closing waits for. */
+  readonly #tasks = new Set<Promise<unknown>>();
+  #connection: Promise<Connection> | undefined;
+  #reader: DatabaseReader | undefined;
+  /** Stops publishing the delayed events. */
+  #schedule: AbortController | undefined;
+  #isServed = false;
+
+  /**
+   * Opens no file yet. The first use creates a missing database.
+   *
+   * @param path the file, in a directory that exists
+   * @param options options of the bus
+   */
+  constructor(path: string, { sync = true }: SqliteBusOptions = {}) {
+    super();
+    const name = this.#name = `sqlite:${path}`;
+    const connect = () => this.#connect();
+    this.#path = path;
+    this.#sync = sync;
+    this.#writer = new Writer({ name, connect, onCommit: () => this.#reader?.wake() });
+    this.catalog = this.#catalog = new DatabaseCatalog(name, connect);
+    this.later = this.#delayed = new DatabaseDelayedEvents(name, connect, this.#writer);
+    const host = new DatabaseHost(name, connect, this);
+    this.#workers = new Workers(host);
+    this.groups = new StoredGroups(host);
+  }
+
+  #connect(): Promise<Connection> {
+    return this.#connection ??= Connection.open(this.#path, true).catch((error) => {
+      this.#connection = undefined;
+      throw toBusError(`open ${this.#name}`, error);
+    });
+  }
+
+  /**
+   * Publishes one event. It resolves when the event would survive a power cut. Concurrent calls share a transaction.
+   *
+   * @throws {TopicError} If the topic breaks a rule.
+   * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
+   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or the headers or the time are not valid.
+   * @throws {BusError} If the disk is full, or another process holds the lock for 10 seconds.
+   */
+  override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    try {
+      return this.enqueue(topic, payload, options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** Publishes one event of a series that must stop at its first error. It throws at once if it refuses the event. */
+  enqueue(topic: string, payload: Uint8Array | string, given: PublishOptions = {}): Promise<Published> {
+    checkTopic(topic);
+    const bytes = checkedPayload(topic, payload);
+    const recurrence = recurrenceOf(topic, given);
+    const options = checkedPublishOptions(topic, given);
+    const { headers, via, due, time, sync = this.#sync } = options;
+    // The caller may change its bytes before they are written.
+    const event = { topic, payload: bytes === payload ? new Uint8Array(bytes) : bytes, headers, via };
+    if (recurrence !== undefined) return this.#track(this.#delayed.addRecurring(event, { ...options, ...recurrence }));
+    const store = (batch: Batch) => {
+      if (due !== undefined) return batch.deduplicate(options, () => this.#delayed.add(batch, event, due));
+      return time === undefined ? batch.deduplicate(options, () => batch.append(event)) : batch.appendCopy(event, time);
+    };
+    return this.#writer.write(store, bytes.length, sync);
+  }
+
+  /**
+   * Subscribes. Stored events come by date, unless the subscription is `resumable` or begins after an event. That is
+   * the order of their arrival, apart from copies of older events.
+   *
+   * @throws {BusError} If `from` is not a position in a database.
+   */
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const { from, signal, resumable: isResumable = false } = options;
+    if (typeof from === "object" && "after" in from && !IDS.isId(from.after)) parsePosition(from.after, IDS);
+    const subscription: LogSubscription<Offset> = new LogSubscription({
+      filters,
+      options,
+      open: async (query) => {
+        const connection = await this.#connect();
+        const reader = this.#reader ??= new DatabaseReader(this.#name, connection);
+        const { seq } = await reader.read(query, (table) => table.head());
+        await reader.update(query);
+        return new TableLog(query, { reader, load: reader.load, isResumable, findFirstLive: () => seq + 1 });
+      },
+      onEnd: () => {
+        this.#subscriptions.delete(subscription);
+        this.#updateSchedule();
+      },
+    });
+    this.#subscriptions.add(subscription);
+    if (signal?.aborted) subscription.end();
+    this.#updateSchedule();
+    return subscription;
+  }
+
+  /**
+   * Prepares the bus for a server. Opens the file, makes the one commit that blocks for its sync, and publishes delayed
+   * events until the bus is closed.
+   */
+  async serve(): Promise<void> {
+    const { refusal } = await this.#connect();
+    // On a full disk, the server must still start and prune.
+    if (refusal === undefined) await this.#writer.write(() => {}, 0, false).catch(warn);
+    this.#isServed = true;
+    this.#updateSchedule();
+  }
+
+  #updateSchedule(): void {
+    if (!this.#isServed && this.#subscriptions.size === 0) {
+      this.#schedule?.abort();
+      this.#schedule = undefined;
+    } else if (this.#schedule === undefined) {
+      this.#schedule = new AbortController();
+      this.#track(this.#delayed.schedule(this.#schedule.signal));
+    }
+  }
+
+  #track<Result>(task: Promise<Result>): Promise<Result> {
+    this.#tasks.add(task);
+    return task.finally(() => this.#tasks.delete(task));
+  }
+
+  /** Adds a worker to a work group. */
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+    const { worker = `process ${Deno.pid}`, sync = this.#sync } = options;
+    return this.#workers.work(group, filters, { ...options, worker, sync });
+  }
+
+  /** Counts the stored events by topic, as `ollie topics` does. */
+  summary(): Promise<BusSummary> {
+    return this.#catalog.ask((table) => table.summary());
+  }
+
+  /** Returns the identity, which the file has had since it was created. */
+  override identity(): Promise<string> {
+    return this.#catalog.ask(({ database }) => {
+      const { id } = database.get<{ id: string }>("SELECT id FROM identity") ?? {};
+      if (!isIdentity(id)) throw new CorruptDatabaseError("it has no identity");
+      return id;
+    });
+  }
+
+  /** Cancels all subscriptions and workers, waits for the events that are being written, and closes the file. */
+  protected override async closeBackend(): Promise<void> {
+    await this.#workers.close();
+    this.#isServed = false;
+    for (const subscription of this.#subscriptions) subscription.end();
+    this.#updateSchedule();
+    await Promise.allSettled(this.#tasks);
+    await this.#writer.running;
+    const connection = this.#connection;
+    this.#connection = this.#reader = undefined;
+    (await connection?.catch(() => undefined))?.[Symbol.dispose]();
+  }
+}
+
+/** A database as the host of work groups. Their tables are in the same file as the events. */
+class DatabaseHost extends TableHost implements GroupHost {
+  readonly name: string;
+  readonly publish: GroupHost["publish"];
+  readonly describeError = describeError;
+  protected readonly subscribe: Bus["subscribe"];
+  protected database: Connection | undefined;
+  readonly #connect: () => Promise<Connection>;
+
+  constructor(name: string, connect: () => Promise<Connection>, bus: Bus) {
+    super(IDS);
+    this.name = name;
+    this.#connect = connect;
+    this.publish = bus.publish.bind(bus);
+    this.subscribe = bus.subscribe.bind(bus);
+  }
+
+  async open(): Promise<Connection> {
+    return this.database = await this.#connect();
+  }
+
+  create(): Promise<Connection> {
+    return this.open();
+  }
+
+  update(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  read(_group: string, id: string): BusEvent | undefined {
+    return this.ask((table) => table.load(table.find(id)));
+  }
+
+  protected ask<Result>(question: (table: DatabaseTable) => Result): Result | undefined {
+    return this.database && question(this.database.table);
+  }
+
+  protected findHead(id: string): EventHead | undefined {
+    const topic = this.ask((table) => table.find(id))?.topic;
+    return topic === undefined ? undefined : { id, time: IDS.parseTime(id), topic };
+  }
+
+  protected checkLockDirectory(): string {
+    const run = `${this.database?.path}-run`;
+    if ([run, `${run}/workers`].every((path) => Deno.lstatSync(path).isDirectory)) return run;
+    throw new Error(`a link or another kind of file is in the place of ${run}/workers; remove it`);
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * Writes events with group commit: those that arrive during one sync share the next transaction and the next sync. An
+ * event commits together with its headers and its idempotency key.
+ *
+ * @module
+ */
+import type { Published, PublishOptions } from "../../bus/bus.ts";
+import { momentOf } from "../../bus/event/parse_time.ts";
+import { WINDOW_SECONDS } from "../../bus/event/publish_options.ts";
+import { formatTime, MAX_SKEW_MS, systemClock } from "../../bus/event/time.ts";
+import { encodeTopic } from "../../bus/event/topic.ts";
+import { isRetained } from "../../bus/retained.ts";
+import { queueMacrotask } from "../../internal/async/event_loop.ts";
+import { Queue } from "../../internal/async/queue.ts";
+import type { Sqlite } from "../../internal/sqlite.ts";
+import { formatMetadata, type Metadata, type NewRow } from "../../store/event_table.ts";
+import type { Connection } from "./connection.ts";
+import { toBusError } from "./files.ts";
+import { type DatabaseTable, formatCopyId, formatId, IDS, isCopyId } from "./schema.ts";
+
+/** Maximum number of changes in a transaction, and the bytes after which it takes no more. It blocks the event loop. */
+const MAX_CHANGES = 1000;
+const MAX_BYTES = 1024 * 1024;
+
+/** An event whose parts have been checked. */
+export interface NewEvent extends Metadata {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+}
+
+/** A change that waits for its transaction. */
+interface Change {
+  readonly bytes: number;
+  readonly sync: boolean;
+  /** Returns a function that reports the result, once the transaction is stored. */
+  apply(batch: Batch): () => void;
+  reject(error: unknown): void;
+}
+
+/** Options of a {@linkcode Writer}. */
+export interface WriterOptions {
+  /** The address of the bus. */
+  readonly name: string;
+  connect(): Promise<Connection>;
+  /** Called when a transaction is stored. */
+  onCommit(): void;
+}
+
+/** The writer of one bus. */
+export class Writer {
+  readonly #options: WriterOptions;
+  readonly #waiting = new Queue<Change>();
+  /** The loop that commits, while changes wait. */
+  running: Promise<void> | undefined;
+
+  constructor(options: WriterOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Applies a change in the next transaction. If that fails, so do the changes that wait behind it.
+   *
+   * @param change may be called several times
+   * @param bytes the size of its payload
+   * @param sync whether to wait for the disk
+   */
+  write<Result>(change: (batch: Batch) => Result, bytes: number, sync: boolean): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const apply = (batch: Batch) => {
+        const result = change(batch);
+        return () => resolve(result);
+      };
+      this.#waiting.push({ apply, reject, bytes, sync });
+      this.running ??= this.#commitAll();
+    });
+  }
+
+  async #commitAll(): Promise<void> {
+    while (this.#waiting.size > 0) {
+      // The callers that have just got their results can then join this transaction.
+      await new Promise<void>(queueMacrotask);
+      const changes = this.#takeChanges();
+      try {
+        await this.#commit(changes);
+      } catch (error) {
+        const failure = toBusError(`publish to ${this.#options.name}`, error);
+        for (const { reject } of changes) reject(failure);
+        for (let change; (change = this.#waiting.shift()) !== undefined;) change.reject(failure);
+      }
+    }
+    this.running = undefined;
+  }
+
+  #takeChanges(): Change[] {
+    const changes: Change[] = [];
+    for (let bytes = 0; bytes < MAX_BYTES && changes.length < MAX_CHANGES;) {
+      const change = this.#waiting.shift();
+      if (change === undefined) break;
+      changes.push(change);
+      bytes += change.bytes;
+    }
+    return changes;
+  }
+
+  async #commit(changes: readonly Change[]): Promise<void> {
+    const connection = await this.#options.connect();
+    const reports = await connection.transact("publish", () => {
+      const batch = new Batch(connection.table);
+      const reports = changes.map(({ apply }) => apply(batch));
+      batch.finish();
+      return reports;
+    });
+    if (changes.some(({ sync }) => sync)) await connection.sync();
+    connection.notify();
+    this.#options.onCommit();
+    for (const report of reports) report();
+  }
+}
+
+/** The events of one transaction. */
+export class Batch {
+  readonly sql: Sqlite;
+  readonly #table: DatabaseTable;
+  /** The rows that have yet to be inserted. */
+  readonly #rows: NewRow[] = [];
+  #seq: number;
+  /** The time of the next event, in nanoseconds since 1970. */
+  #moment = systemClock();
+  /** No stored key is higher. */
+  readonly #maxKey: string;
+  #addedKeys = 0;
+
+  constructor(table: DatabaseTable) {
+    this.#table = table;
+    this.sql = table.database;
+    const { seq, maxKey, lastKey } =
+      this.sql.get<{ seq: number | null; maxKey: string | null; lastKey: string | null }>(
+        `SELECT (SELECT last FROM state) AS seq, (SELECT max(key) FROM log) AS maxKey,
+        (SELECT key FROM log ORDER BY seq DESC LIMIT 1) AS lastKey`,
+      ) ?? {};
+    this.#seq = seq ?? 0;
+    this.#maxKey = maxKey ?? "";
+    // The clocks of processes differ by a millisecond. Times still rise with the numbers, unless a clock was wrong.
+    if (lastKey && !isCopyId(lastKey) && lastKey >= IDS.keyBefore(formatTime(this.#moment))) {
+      if (lastKey < table.findFutureKey()) this.#moment = momentOf(IDS.parseTime(lastKey)) + 1n;
+    }
+  }
+
+  /** Adds an event with the present time. */
+  append(event: NewEvent): Published {
+    for (;;) {
+      const time = formatTime(this.#moment++);
+      const id = formatId(time);
+      if (id <= this.#maxKey && this.#table.findSeq(id) !== undefined) continue;
+      this.#addRow(event, id, null);
+      return { id, time };
+    }
+  }
+
+  /** Adds an event with the time of its original, unless one with the same time, topic and payload is stored. */
+  appendCopy(event: NewEvent, time: string): Published {
+    const key = IDS.keyBefore(time);
+    if (this.#rows.some((row) => row.key.startsWith(key))) this.#table.insert(this.#rows.splice(0));
+    const same = this.sql.get<{ key: string }>(
+      `SELECT key FROM log INDEXED BY by_topic_and_key
+       WHERE topic = (SELECT id FROM topics WHERE name = ?) AND key BETWEEN ? AND ? AND payload = ?`,
+      encodeTopic(event.topic),
+      key,
+      `${key}~`,
+      event.payload,
+    );
+    if (same !== undefined) return { id: same.key, time };
+    const id = formatCopyId(time, this.#seq + 1);
+    this.#addRow(event, id, Date.now());
+    return { id, time };
+  }
+
+  /** Calls `publish` only for the first event with a deduplication id, and returns the first result. */
+  deduplicate(options: PublishOptions, publish: () => Published): Published {
+    const { deduplicationId, deduplicationWindow: window = "minutes" } = options;
+    if (deduplicationId === undefined) return publish();
+    const sql = "SELECT id, time FROM keys WHERE name = ? AND window = ? AND added BETWEEN ? AND ?";
+    const first = this.sql.get<Published>(sql, deduplicationId, window, ...findWindow(window));
+    if (first !== undefined) return { id: first.id, time: first.time };
+    const { id, time } = publish();
+    this.sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", deduplicationId, window, id, time, Date.now());
+    this.#addedKeys++;
+    return { id, time };
+  }
+
+  /** Stores the events. */
+  finish(): void {
+    this.#table.insert(this.#rows);
+    // The first transaction of a connection blocks for its sync. It takes a number in any case, to begin the epoch.
+    this.#table.takeNumbers((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);
+    if (this.#addedKeys > 0) removeExpiredKeys(this.sql, 2 * this.#addedKeys);
+  }
+
+  #addRow(event: NewEvent, key: string, stamp: number | null): void {
+    const { topic, payload, headers } = event;
+    const [seq, bytes, metadata] = [++this.#seq, payload.length, formatMetadata(event)];
+    this.#rows.push({ seq, key, topic, bytes, isRetained: isRetained(headers), stamp, metadata, payload });
+  }
+}
+
+/** Returns the times between which a key that still counts was added. A later time is from a wrong clock. */
+function findWindow(window: keyof typeof WINDOW_SECONDS): [earliest: number, latest: number] {
+  return [Date.now() - WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
+}
+
+/** Removes some of the keys that count no more, in a transaction. Returns whether there were any. */
+export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
+  const expired = `SELECT name FROM keys WHERE window = ?1 AND added < ?2
+    UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4`;
+  const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired}) RETURNING 1`;
+  const windows = ["minutes", "days"] as const;
+  return windows.flatMap((window) => sql.all(remove, window, ...findWindow(window), limit)).length > 0;
+}

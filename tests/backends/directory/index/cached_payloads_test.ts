@@ -1,0 +1,42 @@
+/** The index caches small payloads. The files stay the truth, and their permissions hold. */
+import assert from "node:assert/strict";
+import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
+import { storedTexts } from "../../../support/reading.ts";
+import { temporaryDirectory } from "../../../support/temporary.ts";
+
+/** Publishes an event, and returns the path of its file. */
+async function publish(path: string, payload: string): Promise<string> {
+  await using bus = new DirectoryBus(path);
+  return `${path}/events/${(await bus.publish("a", payload)).id}`;
+}
+
+async function replay(path: string): Promise<string[]> {
+  await using bus = new DirectoryBus(path);
+  return await storedTexts(bus);
+}
+
+function isInIndex(path: string, text: string): boolean {
+  return [...Deno.readDirSync(`${path}/index`)].some(({ name, isFile }) =>
+    isFile && Deno.readTextFileSync(`${path}/index/${name}`).includes(text)
+  );
+}
+
+Deno.test("a replay returns the present content of a file that was changed in place", async () => {
+  using directory = temporaryDirectory();
+  const file = await publish(directory.path, "half");
+  assert.deepEqual(await replay(directory.path), ["half"]);
+  Deno.writeTextFileSync(file, " and the rest", { append: true });
+  assert.deepEqual(await replay(directory.path), ["half and the rest"]);
+});
+
+Deno.test("an index that a group shares has no payload that the group may not read, or that was removed", async () => {
+  using directory = temporaryDirectory();
+  const { path } = directory;
+  Deno.chmodSync(path, 0o770);
+  await publish(path, "for the group");
+  Deno.chmodSync(await publish(path, "for the owner"), 0o600);
+  await replay(path);
+  assert.deepEqual([isInIndex(path, "for the group"), isInIndex(path, "for the owner")], [true, false]);
+  await prune(path, { keep: 0 });
+  assert(!isInIndex(path, "for the group"));
+});

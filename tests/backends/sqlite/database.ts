@@ -1,0 +1,38 @@
+/** Databases for tests. */
+import { DatabaseSync } from "node:sqlite";
+import type { Bus, SubscribeOptions } from "../../../mod.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+
+/** Returns the place of a missing database, which is removed at the end of the block. */
+export function temporaryDatabase(): Disposable & Readonly<Record<"directory" | "path" | "address", string>> {
+  const directory = temporaryDirectory();
+  const path = `${directory.path}/bus.db`;
+  return {
+    directory: directory.path,
+    path,
+    address: `sqlite:${path}`,
+    [Symbol.dispose]: () => directory[Symbol.dispose](),
+  };
+}
+
+/** Runs statements as another program would, and returns its connection. */
+export function runSql(path: string, sql: string): DatabaseSync {
+  const connection = new DatabaseSync(path);
+  connection.exec(sql);
+  return connection;
+}
+
+/** Returns the payloads of the stored events in their order, with `GAP` for each gap. */
+export async function readTexts(bus: Bus, options: SubscribeOptions = {}): Promise<string[]> {
+  const texts: string[] = [];
+  const onGap = () => texts.push("GAP");
+  for await (const event of bus.subscribe(">", { from: "start", until: "now", onGap, ...options })) {
+    texts.push(event.text());
+  }
+  return texts;
+}
+
+/** Publishes events of some bytes each, all at once. */
+export async function publishMany(bus: Bus, count: number, bytes: number): Promise<void> {
+  await Promise.all(Array.from({ length: count }, () => bus.publish("many", "x".repeat(bytes))));
+}

@@ -1,0 +1,235 @@
+/** What a database promises beyond the conformance suite. */
+import assert from "node:assert/strict";
+import { prune, retain, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
+import { until } from "../../support/deadline.ts";
+import { take, takeJob, textsOf } from "../../support/reading.ts";
+import { publishMany, readTexts, runSql, temporaryDatabase } from "./database.ts";
+
+const MIB = 1024 * 1024;
+const DAY_MS = 86_400_000;
+const OLD = "2020-05-08T12:34:56.123456789Z";
+
+function test(name: string, run: (bus: SqliteBus, path: string) => Promise<void>): void {
+  Deno.test(name, async () => {
+    using database = temporaryDatabase();
+    await using bus = new SqliteBus(database.path);
+    await run(bus, database.path);
+  });
+}
+
+/** Moves the clock of this process during an action. */
+async function withClock<Result>(aheadMs: number, action: () => Promise<Result>): Promise<Result> {
+  const { now } = Date;
+  Date.now = () => now() + aheadMs;
+  return await action().finally(() => Date.now = now);
+}
+
+test("payloads and headers of any length are read back exactly", async (bus) => {
+  const events = [0, 1, 512, 513, 60_000].flatMap((bytes) =>
+    [undefined, { a: "b" }, { a: "b".repeat(1000) }].map((headers) => ({
+      headers,
+      payload: crypto.getRandomValues(new Uint8Array(bytes)),
+    }))
+  );
+  await Promise.all(events.map(({ payload, headers }) => bus.publish("a/b%c", payload, { headers })));
+  const read = await take(bus.subscribe("a/b%c", { from: "start", until: "now" }), Infinity);
+  assert.deepEqual(read.map(({ payload, headers }) => ({ payload, headers })), events);
+});
+
+test("a subscriber from now receives an event that is published before it is ready", async (bus) => {
+  await bus.publish("a", "old");
+  await using events = bus.subscribe("a");
+  await bus.publish("a", "new");
+  assert.deepEqual(await textsOf(events, 1), ["new"]);
+});
+
+test("events with keys keep their order, and each is stored once, also within a transaction", async (bus, path) => {
+  await using other = new SqliteBus(path);
+  const publishAll = (bus: SqliteBus) =>
+    Promise.all([..."1213"].map((n) => bus.publish("a", n, { deduplicationId: `k\0${n}` })));
+  const [one, two] = await Promise.all([publishAll(bus), publishAll(other)]);
+  assert.deepEqual(one, two);
+  await withClock(121_000, () => publishAll(bus));
+  assert.deepEqual(await readTexts(bus), [..."123123"]);
+});
+
+test("a key for days is forgotten with its event", async (bus, path) => {
+  const publish = () => bus.publish("a", "x", { deduplicationId: "k", deduplicationWindow: "days" });
+  assert.deepEqual(await publish(), await withClock(DAY_MS, publish));
+  await prune(path, { keep: 0 });
+  await publish();
+  assert.deepEqual(await readTexts(bus), ["x"]);
+});
+
+test("copies keep their time and order, are stored once, and age from their arrival", async (bus, path) => {
+  await bus.publish("a", "new");
+  const copies = await Promise.all(["2", "1", "2", "", ""].map((payload) => bus.publish("a", payload, { time: OLD })));
+  assert.deepEqual(copies.map(({ time }) => time), Array(5).fill(OLD));
+  assert.deepEqual(await readTexts(bus), ["2", "1", "", "new"]);
+  assert.deepEqual(await readTexts(bus, { resumable: true }), ["new", "2", "1", ""]);
+  assert.equal((await prune(path, { olderThanMs: DAY_MS })).events, 0);
+  assert.equal((await withClock(2 * DAY_MS, () => prune(path, { olderThanMs: DAY_MS }))).events, 4);
+});
+
+test("the catalog lists, finds and reads events by day", async (bus) => {
+  await bus.publish("a_b/c", "old", { time: OLD });
+  const { time } = await bus.publish("a", "new");
+  assert.deepEqual(await bus.catalog.days(), ["2020-05-08", time.slice(0, 10)]);
+  const [entry, ...others] = (await Array.fromAsync(bus.catalog.eventsOf("2020-05-08"))).flat();
+  assert.deepEqual([await bus.catalog.find(entry.name), await bus.catalog.find(`x${entry.name}`), others], [
+    entry,
+    undefined,
+    [],
+  ]);
+  assert.equal((await bus.catalog.read(entry))?.text(), "old");
+});
+
+test("an event from a clock that was ahead is not the latest for ever", async (bus) => {
+  await withClock(365 * DAY_MS, () => bus.publish("a", "wrong"));
+  await bus.publish("a", "right");
+  for (const from of ["latest", { last: 1 }] as const) assert.deepEqual(await readTexts(bus, { from }), ["right"]);
+});
+
+test("two processes publish a delayed event and a missed occurrence once", async (bus, path) => {
+  await using other = new SqliteBus(path);
+  await bus.publish("a", "", { due: new Date(Date.now() + DAY_MS).toISOString() });
+  const add = () => bus.publish("a", "yearly", { cron: "0 0 1 1 *", timeZone: "UTC" });
+  const { id } = await add();
+  await withClock(1000 * DAY_MS, async () => {
+    await add();
+    await Promise.all([bus, other].map(({ later }) => later.publishDue?.()));
+    assert.deepEqual((await readTexts(bus)).sort(), ["", "yearly"]);
+  });
+  assert.deepEqual((await bus.later.list()).map(({ id }) => id), [id]);
+});
+
+test("a recurring event goes on after a clock that was ahead", async (bus) => {
+  await bus.publish("a", "", { cron: "* * * * * *", timeZone: "UTC" });
+  await withClock(365 * DAY_MS, async () => await bus.later.publishDue?.());
+  assert.equal((await bus.later.publishDue?.())?.length, 1);
+});
+
+test("a recurring event does not repeat after a clock that was behind", async (bus) => {
+  const { time } = await bus.publish("a", "", { cron: "0 0 1 1 *", timeZone: "UTC" });
+  await withClock(-1000 * DAY_MS, async () => await bus.later.publishDue?.());
+  assert.deepEqual(await bus.later.publishDue?.(), []);
+  assert.equal((await bus.later.list())[0].time, time);
+});
+
+test("subscribers read while a publisher waits for the lock of another program", async (bus, path) => {
+  await bus.publish("a", "1");
+  const other = runSql(path, "BEGIN IMMEDIATE");
+  const publishing = bus.publish("a", "2");
+  for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setTimeout(resolve));
+  assert.deepEqual(await readTexts(bus), ["1"]);
+  other.close();
+  await publishing;
+  assert.deepEqual(await readTexts(bus), ["1", "2"]);
+});
+
+test("the log stays bounded beside a stalled subscriber, which loses nothing", async (bus, path) => {
+  await bus.publish("a", "first");
+  await using events = bus.subscribe(">", { from: "start" });
+  await take(events, 1);
+  await publishMany(bus, 500, 100_000);
+  assert(Deno.statSync(`${path}-wal`).size < 20 * MIB);
+  assert.equal((await take(events, 500)).length, 500);
+});
+
+test("the log shrinks again once another program has ended its transaction", async (bus, path) => {
+  await bus.publish("a", "first");
+  const other = runSql(path, "BEGIN; SELECT * FROM events");
+  await publishMany(bus, 30, MIB);
+  other.close();
+  await publishMany(bus, 10, MIB);
+  assert(Deno.statSync(`${path}-wal`).size < 20 * MIB);
+});
+
+test("retention shrinks the files", async (bus, path) => {
+  await publishMany(bus, 2000, 10_000);
+  await using _ = retain(path, { keep: 10 });
+  const files = ["", "-wal", "-run/reserve"];
+  await until("small files", () => files.reduce((sum, ending) => sum + Deno.statSync(path + ending).size, 0) < 2 * MIB);
+  assert.equal((await readTexts(bus)).length, 10);
+});
+
+test("prune keeps the events that a group has not finished", async (bus, path) => {
+  for (const payload of "123") await bus.publish("a", payload);
+  await using jobs = bus.work("g");
+  await (await takeJob(jobs)).ack();
+  const { events, unfinished } = await prune(path, { keep: 0 });
+  assert.deepEqual([events, unfinished, await readTexts(bus)], [1, 2, ["2", "3"]]);
+});
+
+test("prune removes the old epochs of publishers whose events are gone", async (bus, path) => {
+  await bus.publish("a", "1");
+  await using events = bus.subscribe("a", { resumable: true });
+  await events.ready;
+  const after = events.position ?? "";
+  using other = runSql(
+    path,
+    `WITH RECURSIVE n(i) AS (VALUES (2) UNION ALL SELECT i + 1 FROM n WHERE i < 12000)
+    INSERT INTO epochs SELECT i, 'e' || i FROM n; UPDATE state SET last = 12000`,
+  );
+  await bus.publish("a", "2");
+  await prune(path, { keep: 10 });
+  assert.equal(other.prepare("SELECT count(*) AS count FROM epochs").get()?.count, 10_002);
+  assert.deepEqual(await readTexts(bus, { from: { after } }), ["2"]);
+});
+
+test("a cursor that is ahead of a restored backup gets a gap, and skips no new event", async (bus, path) => {
+  const cursor = `${path}.cursor`;
+  await bus.publish("a", "1");
+  await bus.close();
+  Deno.copyFileSync(path, `${path}.backup`);
+  await bus.publish("a", "lost");
+  assert.deepEqual(await readTexts(bus, { cursor }), ["1", "lost"]);
+  await bus.close();
+  Deno.renameSync(`${path}.backup`, path);
+  await bus.publish("a", "2");
+  assert.deepEqual(await readTexts(bus, { cursor }), ["GAP", "1", "2"]);
+});
+
+for (const ending of ["", "-wal"]) {
+  test(`a bus acknowledges nothing once FILE${ending} is removed`, async (bus, path) => {
+    await bus.publish("a", "1");
+    Deno.removeSync(path + ending);
+    await assert.rejects(bus.publish("a", "2"), /its files were removed or replaced/);
+  });
+}
+
+/** Ways to spoil a closed database, by the error that follows. */
+const SPOILED: readonly (readonly [what: string, error: RegExp, spoil: (path: string) => void])[] = [
+  ["a text", /damaged, or not a bus/, (path) => Deno.writeTextFileSync(path, "text ".repeat(1000))],
+  ["a truncated file", /damaged.*backup/, (path) => Deno.truncateSync(path, 20_000)],
+  ["an empty file", /empty; restore/, (path) => Deno.truncateSync(path)],
+  ["a missing table", /tables were changed/, (path) => runSql(path, "DROP TABLE keys").close()],
+  ["a newer schema", /version 2.*upgrade Ollie/, (path) => runSql(path, "PRAGMA user_version = 2").close()],
+  ["another program's database", /another program/, (path) => runSql(path, "PRAGMA application_id = 0").close()],
+  ["a planted journal", /journal/, (path) => Deno.writeTextFileSync(`${path}-journal`, "x")],
+  ["a planted link", /a link/, (path) => {
+    Deno.removeSync(`${path}-wal`);
+    Deno.symlinkSync(`${path}.other`, `${path}-wal`);
+  }],
+];
+
+for (const [what, error, spoil] of SPOILED) {
+  test(`${what} is refused, and stays as it is`, async (bus, path) => {
+    await bus.publish("a", "1");
+    await bus.close();
+    spoil(path);
+    const before = Deno.readFileSync(path);
+    for (
+      const use of [
+        () => bus.publish("a", "2"),
+        () => readTexts(bus),
+        () => bus.work("g").ready,
+        () => prune(path, { keep: 0 }),
+      ]
+    ) {
+      await assert.rejects(use, { name: "BusError", message: error });
+    }
+    await bus.close();
+    assert.deepEqual(Deno.readFileSync(path), before);
+  });
+}

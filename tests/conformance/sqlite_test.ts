@@ -1,0 +1,33 @@
+/** The conformance suite on a database. */
+import { prune, SqliteBus } from "../../lib/backends/sqlite/mod.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { hubOn, ninepOn, storing } from "./backend.ts";
+import { testDelayedEvents } from "./delayed.ts";
+import { testEvents } from "./events.ts";
+import { testGaps } from "./gaps.ts";
+import { testPeriods } from "./periods.ts";
+import { testRetained, testRetainedAfterRemoval } from "./retained.ts";
+import { testOrderedWork, testWork } from "./work.ts";
+
+const database = storing("a database", (stack) =>
+  Promise.resolve(() => {
+    const path = `${stack.use(temporaryDirectory()).path}/bus.db`;
+    return {
+      open: () => new SqliteBus(path),
+      remove: ({ length }, count) => prune(path, { keep: length - count }),
+    };
+  }));
+
+for (const backend of [database, hubOn(database), ninepOn(database)]) {
+  testEvents(backend);
+  testPeriods(backend);
+  testRetained(backend);
+}
+for (const backend of [database, hubOn(database)]) {
+  testWork(backend);
+  testOrderedWork(backend);
+}
+testPeriods(hubOn(ninepOn(database)));
+testGaps(database);
+testRetainedAfterRemoval(database);
+testDelayedEvents(database);

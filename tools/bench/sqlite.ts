@@ -1,0 +1,227 @@
+/** A database as a bus, on a disk: against brokers that sync, a bare loop on SQLite, and honker's streams in SQLite. */
+import { DatabaseSync } from "node:sqlite";
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
+import { createClient } from "@redis/client";
+import { SqliteBus } from "../../lib/backends/sqlite/mod.ts";
+import type { SubscribeOptions } from "../../mod.ts";
+import { OLLIE, Running } from "../../tests/support/ollie.ts";
+import { connectHttp, connectWebSocket, DISK, measureRate } from "./durable.ts";
+import { sleep } from "./interrupt.ts";
+import { execute, inTurn, median, perSecond, type Row, temporaryDirectory, thousands, timed } from "./measure.ts";
+import { HONKER, installPythonPackage, need, PEERS } from "./peers.ts";
+import { cpuOf } from "./process.ts";
+import { fill, LINE, TOPIC } from "./publisher.ts";
+import { startRedis } from "./redis.ts";
+import { Server } from "./server.ts";
+import { nextLine, startSubscriber } from "./subscriber.ts";
+
+const ROUNDS = 3;
+const EVENTS = 200_000;
+const PAYLOAD = new TextEncoder().encode(LINE);
+
+/** Runs the benchmarks of publishing, replay and latency. */
+export async function sqlite(): Promise<Row[]> {
+  need("nats-server-current");
+  const honker = ["env", `PYTHONPATH=${await installPythonPackage(HONKER)}`, "python3", `${PEERS}/honker_streams.py`];
+  using disk = temporaryDirectory(DISK);
+  return [
+    ...await compareServers(disk.path),
+    ...await compareLatency(disk.path, honker),
+    ...await comparePrograms(disk.path, honker),
+  ];
+}
+
+async function compareServers(disk: string): Promise<Row[]> {
+  const fresh = () => Deno.makeTempDirSync({ dir: disk });
+  const [webSocket, always, usual, redis, post, alwaysWithEight] = await inTurn(
+    ROUNDS,
+    () => measureHub(fresh(), connectWebSocket, 100, 100_000),
+    () => measureJetStream(fresh(), "always", 1, 100),
+    () => measureJetStream(fresh(), "2m", 1, 100),
+    () => measureRedis(fresh()),
+    () => measureHub(fresh(), connectHttp, 8, 20_000),
+    () => measureJetStream(fresh(), "always", 8, 8),
+  );
+  const row = { what: "a hub acknowledges over WebSocket, 100 in flight", unit: "/s", value: webSocket } as const;
+  const synced = "JetStream, `sync_interval: always`";
+  return [
+    { ...row, against: [synced, always] },
+    { ...row, against: ["JetStream, a sync in two minutes", usual] },
+    { ...row, against: ["Redis, `appendfsync always`", redis] },
+    { what: "by POST, 8 connections", unit: "/s", value: post, against: [synced, alwaysWithEight] },
+  ];
+}
+
+async function measureHub(directory: string, open: typeof connectHttp, inFlight: number, events: number) {
+  await using hub = await Server.start(
+    [...OLLIE, "hub", "-l", "0", `sqlite:${directory}/bus.db`],
+    "stderr",
+    {},
+    "any core",
+  );
+  using client = await open(hub);
+  return await measureRate(client.publish, inFlight, events);
+}
+
+async function measureJetStream(directory: string, syncInterval: string, connections: number, inFlight: number) {
+  const settings = `listen: "127.0.0.1:-1"\njetstream { store_dir: "${directory}", sync_interval: "${syncInterval}" }`;
+  Deno.writeTextFileSync(`${directory}/conf`, settings);
+  // Debian's release lacks `sync_interval`. `.ci/install` builds this one.
+  await using server = await Server.start(["nats-server-current", "-c", `${directory}/conf`], "stderr", {}, "any core");
+  const opened = await Array.fromAsync({ length: connections }, () => connect({ port: server.port }));
+  await (await jetstreamManager(opened[0])).streams.add({ name: "BENCH", subjects: [TOPIC] });
+  const clients = opened.map((connection) => jetstream(connection));
+  const rate = await measureRate((slot) => clients[slot % connections].publish(TOPIC, PAYLOAD), inFlight, 20_000);
+  for (const connection of opened) await connection.close();
+  return rate;
+}
+
+async function measureRedis(directory: string): Promise<number> {
+  await using server = await startRedis(directory);
+  // The client retries until the server listens.
+  const client = await createClient({ url: `redis://127.0.0.1:${server.port}` }).on("error", () => {}).connect();
+  await client.configSet("appendfsync", "always");
+  return await measureRate(() => client.xAdd(TOPIC, "*", { payload: LINE }), 100, 100_000).finally(() =>
+    client.destroy()
+  );
+}
+
+async function comparePrograms(disk: string, honker: readonly string[]): Promise<Row[]> {
+  const runHonker = (action: string) => async (round: number) =>
+    Number(await execute([...honker, action, `${disk}/honker${round}`, `${EVENTS}`]));
+  const publish = (topics: number) => async (round: number) => {
+    await using bus = new SqliteBus(`${disk}/ollie${topics}-${round}`);
+    let count = 0;
+    return await measureRate(() => bus.publish(`${TOPIC}${count++ % topics}`, PAYLOAD), 100, EVENTS);
+  };
+  const bare = (topics: number) => (round: number) => measureBareLoop(`${disk}/bare${topics}-${round}`, topics);
+  const [one, bareOne, theirs, many, bareMany] = await inTurn(
+    ROUNDS,
+    publish(1),
+    bare(1),
+    runHonker("publish"),
+    publish(1000),
+    bare(1000),
+  );
+
+  const [path, directory] = [`${disk}/stored.db`, `${disk}/stored`];
+  for (const address of [`sqlite:${path}`, directory]) await fill(address, EVENTS);
+  const print = (address: string) => () => perSecond(EVENTS, () => execute([...OLLIE, "sub", "-a", address]));
+  const [replay, theirReplay, sub, directorySub] = await inTurn(
+    ROUNDS,
+    () => perSecond(EVENTS, () => readStored(path, ">", { from: "start" })),
+    runHonker("replay"),
+    print(`sqlite:${path}`),
+    print(directory),
+  );
+  const measureDisk = async (files: string) =>
+    parseInt(await execute(["sh", "-c", `du -csB1 ${files} | tail -n 1`])) / EVENTS;
+  const what = "`publish` in a program, 100 in flight";
+  return [
+    { what, unit: "/s", value: one, against: ["bare loop", bareOne] },
+    { what, unit: "/s", value: one, against: ["honker, without sync", theirs] },
+    { what: "the same on 1,000 topics", unit: "/s", value: many, against: ["bare loop", bareMany] },
+    { what: "replay in a program", unit: "/s", value: replay, against: ["honker", theirReplay] },
+    {
+      what: `\`ollie sub\` replays ${thousands(EVENTS)} events`,
+      unit: "/s",
+      value: sub,
+      against: ["a directory", directorySub],
+    },
+    {
+      what: "disk for an event",
+      unit: "bytes",
+      value: await measureDisk(`${path}*`),
+      against: ["a directory", await measureDisk(directory)],
+    },
+  ];
+}
+
+/** Inserts rows with indexes on topic and time, with a sync for each hundred. */
+async function measureBareLoop(path: string, topics: number): Promise<number> {
+  using database = new DatabaseSync(path);
+  database.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
+    CREATE TABLE events (seq INTEGER PRIMARY KEY, time INTEGER, topic TEXT, payload BLOB);
+    CREATE INDEX by_topic ON events (topic); CREATE INDEX by_time ON events (time)`);
+  const insert = database.prepare("INSERT INTO events VALUES (NULL, ?, ?, ?)");
+  return await perSecond(EVENTS, () => {
+    for (let count = 0; count < EVENTS;) {
+      database.exec("BEGIN");
+      for (let i = 0; i < 100; i++) insert.run(Date.now(), `${TOPIC}${count++ % topics}`, PAYLOAD);
+      database.exec("COMMIT");
+    }
+  });
+}
+
+async function compareLatency(disk: string, honker: readonly string[]): Promise<Row[]> {
+  const [count, idleMs] = [1000, 20_000];
+  await using bus = new SqliteBus(`${disk}/live.db`, { sync: false });
+  await using subscriber = await startSubscriber(`sqlite:${disk}/live.db`);
+  const ours: number[] = [];
+  while (ours.length < count) {
+    await sleep(5);
+    ours.push(await timed(() => Promise.all([bus.publish(TOPIC, LINE), nextLine(subscriber)])));
+  }
+  await using follower = new Running([...honker, "follow", `${disk}/live-honker`, `${count + 1}`]);
+  await nextLine(follower);
+  await execute([...honker, "ping", `${disk}/live-honker`, `${count}`]);
+  const theirs = (await follower.stdout.take(count)).map(Number);
+  const [idle, theirIdle] = await Promise.all([subscriber, follower].map(async ({ pid }) => {
+    const before = cpuOf(pid);
+    await sleep(idleMs);
+    return (cpuOf(pid) - before) / idleMs * 100;
+  }));
+  return [
+    {
+      what: "from `publish` to another process, without sync, median",
+      unit: "ms",
+      value: median(ours),
+      against: ["honker", median(theirs)],
+    },
+    { what: "an idle subscriber", unit: "% of a core", value: idle, against: ["honker", theirIdle] },
+  ];
+}
+
+/** Opens a database, and reads some of its events. */
+async function readStored(path: string, filter: string, options: SubscribeOptions): Promise<void> {
+  await using bus = new SqliteBus(path);
+  for await (const _ of bus.subscribe(filter, { until: "now", ...options }));
+}
+
+/** Compares each question among ten million events with the same among a thousand. It includes opening the file. */
+export async function sqliteQuestions(): Promise<Row[]> {
+  using disk = temporaryDirectory(DISK);
+  const stores = [
+    await fillTopics(`${disk.path}/large.db`, 10_000_000),
+    await fillTopics(`${disk.path}/small.db`, 1000),
+  ];
+  const questions: Record<string, (store: typeof stores[number]) => Promise<unknown>> = {
+    "the latest event of each topic": ({ path }) => readStored(path, ">", { from: "latest" }),
+    "the retained events": ({ path }) => readStored(path, ">", { from: "retained" }),
+    "the last 10 of a filter": ({ path }) => readStored(path, "sensor.*", { from: { last: 10 } }),
+    "since a time": ({ path, recent }) => readStored(path, ">", { from: { since: recent.time } }),
+    "after an event": ({ path, recent }) => readStored(path, ">", { from: { after: recent.id } }),
+    "all events of a rare topic": ({ path }) => readStored(path, "rare", { from: "start" }),
+    "topics and counts": async ({ path }) => {
+      await using bus = new SqliteBus(path);
+      await bus.summary();
+    },
+  };
+  const rows: Row[] = [];
+  for (const [what, ask] of Object.entries(questions)) {
+    const [value, small] = await inTurn(21, ...stores.map((store) => () => timed(() => ask(store))));
+    rows.push({ what, unit: "ms", value, against: ["among 1,000", small] });
+  }
+  return rows;
+}
+
+/** Fills a database with events on 20 topics, and a rare one. `recent` is the hundredth event from the end. */
+async function fillTopics(path: string, count: number) {
+  await using bus = new SqliteBus(path, { sync: false });
+  let recent = await bus.publish("rare", PAYLOAD, { headers: { retain: "true" } });
+  for (let done = 0; done < count; done += 1000) {
+    recent = (await Promise.all(Array.from({ length: 1000 }, (_, n) => bus.publish(`sensor.${n % 20}`, PAYLOAD))))[900];
+  }
+  return { path, recent };
+}
