@@ -21,14 +21,14 @@ const EVENTS = 200_000;
 const PAYLOAD = new TextEncoder().encode(LINE);
 
 /** Runs the benchmarks of publishing, replay and latency. */
-export async function sqlite(): Promise<Row[]> {
+export async function sqlite(scratch: string): Promise<Row[]> {
   need("nats-server-current");
   const honker = ["env", `PYTHONPATH=${await installPythonPackage(HONKER)}`, "python3", `${PEERS}/honker_streams.py`];
   using disk = temporaryDirectory(DISK);
   return [
     ...await compareServers(disk.path),
     ...await compareLatency(disk.path, honker),
-    ...await comparePrograms(disk.path, honker),
+    ...await comparePrograms(disk.path, scratch, honker),
   ];
 }
 
@@ -40,7 +40,7 @@ async function compareServers(disk: string): Promise<Row[]> {
     () => measureJetStream(fresh(), "always", 1, 100),
     () => measureJetStream(fresh(), "2m", 1, 100),
     () => measureRedis(fresh()),
-    () => measureHub(fresh(), connectHttp, 8, 20_000),
+    () => measureHub(fresh(), connectHttp, 8, 10_000),
     () => measureJetStream(fresh(), "always", 8, 8),
   );
   const row = { what: "a hub acknowledges over WebSocket, 100 in flight", unit: "/s", value: webSocket } as const;
@@ -72,7 +72,7 @@ async function measureJetStream(directory: string, syncInterval: string, connect
   const opened = await Array.fromAsync({ length: connections }, () => connect({ port: server.port }));
   await (await jetstreamManager(opened[0])).streams.add({ name: "BENCH", subjects: [TOPIC] });
   const clients = opened.map((connection) => jetstream(connection));
-  const rate = await measureRate((slot) => clients[slot % connections].publish(TOPIC, PAYLOAD), inFlight, 20_000);
+  const rate = await measureRate((slot) => clients[slot % connections].publish(TOPIC, PAYLOAD), inFlight, 10_000);
   for (const connection of opened) await connection.close();
   return rate;
 }
@@ -87,7 +87,7 @@ async function measureRedis(directory: string): Promise<number> {
   );
 }
 
-async function comparePrograms(disk: string, honker: readonly string[]): Promise<Row[]> {
+async function comparePrograms(disk: string, directory: string, honker: readonly string[]): Promise<Row[]> {
   const runHonker = (action: string) => async (round: number) =>
     Number(await execute([...honker, action, `${disk}/honker${round}`, `${EVENTS}`]));
   const publish = (topics: number) => async (round: number) => {
@@ -105,7 +105,7 @@ async function comparePrograms(disk: string, honker: readonly string[]): Promise
     bare(1000),
   );
 
-  const [path, directory] = [`${disk}/stored.db`, `${disk}/stored`];
+  const path = `${disk}/stored.db`;
   for (const address of [`sqlite:${path}`, directory]) await fill(address, EVENTS);
   const print = (address: string) => () => perSecond(EVENTS, () => execute([...OLLIE, "sub", "-a", address]));
   const [replay, theirReplay, sub, directorySub] = await inTurn(

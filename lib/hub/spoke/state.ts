@@ -197,7 +197,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
   }
 }
 
-/** Whether the last event of a topic is the last by date. That is so on a directory, whose ids begin with the time. */
+/** Whether the last event of a topic is the last by date. That is so where ids begin with the digits of the time. */
 function isOrderedByTime(id: string, time: string): boolean {
-  return id.startsWith(time.slice(0, "2026-05-08T12:34:56".length));
+  return id.replace(/\D/g, "").startsWith(time.replace(/\..*|\D/g, ""));
 }
