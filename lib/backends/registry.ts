@@ -41,16 +41,6 @@ export function findBackend(address: string): Backend<BusOptions> {
   );
 }
 
-/**
- * Returns the path of a bus that is a directory, and `undefined` for any other.
- *
- * @param address the bus's address
- * @throws {BusError} If it is not an address of a bus.
- */
-export function pathOfBus(address: string): string | undefined {
-  return findBackend(address) === directory ? directoryPath(address) : undefined;
-}
-
 /** Where a bus is stored on this machine. Any other bus has neither member. */
 export interface BusFiles {
   /** The path of a directory. */
@@ -66,7 +56,9 @@ export interface BusFiles {
  * @throws {BusError} If it is not an address of a bus.
  */
 export function locateBus(address: string): BusFiles {
-  return findBackend(address) === sqlite ? { database: parseDatabasePath(address) } : { path: pathOfBus(address) };
+  const backend = findBackend(address);
+  if (backend === directory) return { path: directoryPath(address) };
+  return backend === sqlite ? { database: parseDatabasePath(address) } : {};
 }
 
 /**

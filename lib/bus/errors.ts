@@ -153,4 +153,4 @@ export function groupInUse(group: string, workers: number): BusError {
 
 /** The reason and the remedy for a call that needs work groups, on a bus without them. */
 export const NO_WORK_GROUPS =
-  "this bus has no work groups; use a directory, NATS with a stream, or a hub on one of them";
+  "this bus has no work groups; use a directory, a database, NATS with a stream, or a hub on one of them";

@@ -48,7 +48,7 @@ import { findDelay, formatFiniteJson, toExpiry, VANISHED } from "./outcomes.ts";
 const GROUP = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 
 /** The tables. `name` is always that of a group, and times are milliseconds since 1970. */
-export const SCHEMA: readonly string[] = [
+export const JOB_SCHEMA: readonly string[] = [
   // `clock` is about the latest time at which the group has changed. `done` counts the done jobs that it has forgotten.
   `CREATE TABLE groups (name TEXT PRIMARY KEY, definition TEXT NOT NULL, position TEXT NOT NULL,
     paused INTEGER NOT NULL, done INTEGER NOT NULL, clock INTEGER NOT NULL) STRICT, WITHOUT ROWID`,

@@ -20,7 +20,7 @@ import {
   type ProcessLock,
   toGroupError,
 } from "../../work/group_host.ts";
-import { SCHEMA } from "../../work/job_store.ts";
+import { JOB_SCHEMA } from "../../work/job_store.ts";
 
 /** Maximum number of groups. They stay when their workers have left, and clients of a server can create them. */
 const MAX_GROUPS = 1000;
@@ -68,7 +68,7 @@ export class MemoryHost implements GroupHost {
         throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
       }
       const sql = new Sqlite(new sqlite.DatabaseSync(":memory:"));
-      sql.exec(SCHEMA.join(";"));
+      sql.exec(JOB_SCHEMA.join(";"));
       const write: GroupDatabase["write"] = (change) => new Promise((resolve) => resolve(sql.transaction(change)));
       this.#database = { sql, lacksRoom: false, write };
     }

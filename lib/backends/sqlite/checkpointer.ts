@@ -8,7 +8,7 @@
 import type { Worker } from "node:worker_threads";
 import { APPLICATION_ID } from "./schema.ts";
 
-/** Size of the log in bytes from which on a writer runs a checkpoint. */
+/** Size of the WAL in bytes from which on a writer runs a checkpoint. */
 export const MAX_WAL_BYTES = 16 * 1024 * 1024;
 
 /** Maximum time for which a checkpoint waits for the transactions of other connections, in milliseconds. */
@@ -20,7 +20,7 @@ export const WRITER_PRAGMAS = `PRAGMA synchronous = NORMAL; PRAGMA checkpoint_fu
 
 /**
  * The thread is a text, since a sandboxed server may load no module. The first commit after a checkpoint syncs the
- * header of the log, so the thread makes that commit, too. A failure shows in the size of the log.
+ * header of the WAL, so the thread makes that commit, too. A failure shows in the size of the WAL.
  */
 const THREAD = `
   const { DatabaseSync } = require("node:sqlite");
@@ -47,7 +47,7 @@ export class Checkpointer implements Disposable {
   }
 
   /**
-   * Lets the log begin at its start again, unless another connection still reads it or the disk is full.
+   * Lets the WAL begin at its start again, unless another connection still reads it or the disk is full.
    *
    * @param mode `TRUNCATE` also gives its room back. Syncs are faster in a file that keeps its blocks
    */
@@ -65,13 +65,14 @@ export class Checkpointer implements Disposable {
       await events.once(thread, "message");
       thread.unref();
     } catch (error) {
-      this[Symbol.dispose]();
+      // The thread has ended.
+      this.#thread = undefined;
       throw error;
     }
   }
 
   [Symbol.dispose](): void {
-    this.#thread?.terminate();
-    this.#thread = undefined;
+    // A caller may still wait for the present checkpoint.
+    Promise.allSettled([this.running]).then(() => this.#thread?.terminate());
   }
 }

@@ -1,8 +1,8 @@
 /**
  * An open database, whose transactions wait for the lock, for the disk and for checkpoints without blocking the event
- * loop. SQLite commits to its log without a sync. {@linkcode Connection.sync} then syncs the log in another thread.
+ * loop. SQLite commits to its write-ahead log (WAL) without a sync. {@linkcode Connection.sync} then syncs the WAL in another thread.
  *
- * On a full disk, even a removal needs room in the log, and a checkpoint needs room in the file. So each transaction
+ * On a full disk, even a removal needs room in the WAL, and a checkpoint needs room in the file. So each transaction
  * first reserves that room.
  *
  * @module
@@ -30,6 +30,9 @@ const RESERVE_STEP_BYTES = 64 * 1024;
 const LOCK_TIMEOUT_MS = 10_000;
 const ROOM_RETRY_MS = 500;
 
+/** Time for which the disk counts as full after a failed transaction, in milliseconds. */
+const FULL_MS = 5000;
+
 /** The open files of a connection that may write. SQLite holds no lock on any of them. */
 type SideFiles = Readonly<Record<"wal" | "commit" | "lock" | "reserve", Deno.FsFile>>;
 
@@ -39,16 +42,17 @@ export class Connection implements GroupDatabase, Disposable {
   readonly path: string;
   readonly sql: Sqlite;
   readonly table: DatabaseTable;
-  lacksRoom = false;
   readonly #file: Deno.FileInfo;
   readonly #wal: Deno.FileInfo;
   readonly #held: DisposableStack;
   readonly #checkpointer: Checkpointer;
   readonly #syncs = new SingleFlight();
   /** The files, or the reason why this connection may not write. */
-  #writing: SideFiles | Error;
-  /** The size of the log after the last checkpoint. It is over the limit if a reader has prevented that. */
+  #writeAccess: SideFiles | Error;
+  /** The size of the WAL after the last checkpoint. It is over the limit if a reader has prevented that. */
   #walBytesLeft = 0;
+  /** When a worker or prune last found the disk full, on the clock of `performance.now()`. */
+  #fullAt = -Infinity;
 
   /** @param create whether to create a missing database */
   static open(path: string, create: boolean): Promise<Connection> {
@@ -66,8 +70,8 @@ export class Connection implements GroupDatabase, Disposable {
     // This connection cannot change a file that is refused. It closes last, so SQLite does not remove the side files.
     const reader = connect(true);
     checkSchema(reader);
-    this.#writing = openSideFiles(path, held);
-    this.sql = this.#writing instanceof Error ? reader : connect(false);
+    this.#writeAccess = openSideFiles(path, held);
+    this.sql = this.#writeAccess instanceof Error ? reader : connect(false);
     if (this.sql !== reader) {
       // A copy by VACUUM INTO has another mode.
       this.sql.exec(`PRAGMA journal_mode = WAL; ${WRITER_PRAGMAS}`);
@@ -85,21 +89,30 @@ export class Connection implements GroupDatabase, Disposable {
 
   /** Why this connection may not write, if that is so. */
   get refusal(): Error | undefined {
-    return this.#writing instanceof Error ? this.#writing : undefined;
+    return this.#writeAccess instanceof Error ? this.#writeAccess : undefined;
+  }
+
+  get lacksRoom(): boolean {
+    return performance.now() - this.#fullAt < FULL_MS;
+  }
+
+  /** Stops all writes if an error shows that the file is damaged, also the checkpoint at the end. */
+  protectIfDamaged(error: unknown): void {
+    if (isCorrupt(error) && error instanceof Error) this.#writeAccess = error;
   }
 
   get #sideFiles(): SideFiles {
-    if (this.#writing instanceof Error) throw this.#writing;
-    return this.#writing;
+    if (this.#writeAccess instanceof Error) throw this.#writeAccess;
+    return this.#writeAccess;
   }
 
-  /** Whether the file or its log has been removed or replaced. */
+  /** Whether the file or its WAL has been removed or replaced. */
   get isRemoved(): boolean {
     return unlessThrown(() => this.checkFiles()) === undefined;
   }
 
   /**
-   * Returns the sizes of the file and its log.
+   * Returns the sizes of the file and its WAL.
    *
    * @throws {Error} If one of them has been removed or replaced. A commit would then be lost.
    */
@@ -119,12 +132,10 @@ export class Connection implements GroupDatabase, Disposable {
   async transact<Result>(kind: keyof typeof SPARE_BYTES, change: () => Result): Promise<Result> {
     const commit = () => retryWhileLocked(() => this.#commit(kind, change));
     try {
-      const result = await commit();
-      if (kind === "publish") this.lacksRoom = false;
-      return result;
+      return await commit();
     } catch (error) {
       if (!lacksRoom(error)) throw error;
-      this.lacksRoom = true;
+      if (kind !== "publish") this.#fullAt = performance.now();
       await this.releaseRoom(kind);
       return await commit();
     }
@@ -148,7 +159,7 @@ export class Connection implements GroupDatabase, Disposable {
     const { reserve } = this.#sideFiles;
     const { fileBytes, walBytes } = this.checkFiles();
     if (walBytes > MAX_WAL_BYTES && (walBytes < this.#walBytesLeft || walBytes > 1.25 * this.#walBytesLeft)) {
-      await this.#restartLog();
+      await this.#restartWal();
       return await this.#commit(kind, change);
     }
     const commit = () =>
@@ -161,12 +172,12 @@ export class Connection implements GroupDatabase, Disposable {
     try {
       return kind === "work" || this.table.hasEpoch ? commit() : this.sql.withFullSync(commit);
     } catch (error) {
-      if (isCorrupt(error) && error instanceof Error) this.#writing = error;
+      this.protectIfDamaged(error);
       throw error;
     }
   }
 
-  async #restartLog(): Promise<void> {
+  async #restartWal(): Promise<void> {
     await this.#checkpointer.run("RESTART");
     const { walBytes } = this.checkFiles();
     const isLong = (bytes: number) => bytes > 4 * MAX_WAL_BYTES;
@@ -177,7 +188,7 @@ export class Connection implements GroupDatabase, Disposable {
     if (this.#walBytesLeft === 0) shrinkReserve(this.#sideFiles.reserve, MAX_WAL_BYTES);
   }
 
-  /** Empties the log into the file. Gives back its room, and the part of the reserve that a kind of transaction may use. */
+  /** Empties the WAL into the file. Gives back its room, and the part of the reserve that a kind of transaction may use. */
   async releaseRoom(kind: keyof typeof SPARE_BYTES): Promise<void> {
     await this.#checkpointer.running;
     shrinkReserve(this.#sideFiles.reserve, SPARE_BYTES[kind]);
@@ -188,24 +199,24 @@ export class Connection implements GroupDatabase, Disposable {
   sync(): Promise<void> {
     return this.#syncs.get("", async () => {
       await this.#sideFiles.wal.syncData().catch((cause) => {
-        // The system may have dropped a part of the log. No later commit could then be recovered.
+        // The system may have dropped a part of the WAL. No later commit could then be recovered.
         const reason = `the disk has failed to sync (${reasonOf(cause)}), so the last events may or may not be stored`;
-        throw this.#writing = new Error(`${reason}; check the disk, and start this program again`, { cause });
+        throw this.#writeAccess = new Error(`${reason}; check the disk, and start this program again`, { cause });
       });
     });
   }
 
-  /** Wakes the subscribers of other processes. A watch of the log would report a commit before they can see it. */
+  /** Wakes the subscribers of other processes. A watch of the WAL would report a commit before they can see it. */
   notify(): void {
     // They poll, too.
     unlessThrown(() => this.#sideFiles.commit.truncateSync());
   }
 
-  /** Closes the connection. The last one empties the log, so that the file alone holds the bus. */
+  /** Closes the connection. The last one empties the WAL, so that the file alone holds the bus. */
   [Symbol.dispose](): void {
     using _held = this.#held;
-    const files = this.#writing;
-    this.#writing = new Error("the bus was closed");
+    const files = this.#writeAccess;
+    this.#writeAccess = new Error("the bus was closed");
     if (files instanceof Error || this.isRemoved) return;
     files.lock.unlockSync();
     if (!files.lock.tryLockSync(true)) return;

@@ -59,7 +59,7 @@ export function prepareFiles(named: string, create: boolean): string {
   const file = Deno.lstatSync(path);
   if (!file.isFile) throw new NotPlainError(file);
   checkLocal(path, file);
-  // SQLite would take an empty file for a new database, and delete its log.
+  // SQLite would take an empty file for a new database, and delete its WAL.
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
   // A bus has no rollback journal. SQLite would obey one that another user has forged.
   const hasJournal = isGranted("read", `${path}-journal`) && findFile(`${path}-journal`) !== undefined;
@@ -89,10 +89,10 @@ export function prepareRunDirectory(path: string): void {
 
 /** Builds a missing database under another name. So no process opens one without tables, even after a power cut. */
 function createDatabase(path: string): void {
-  // Look at the log first, since another process may create both files meanwhile.
-  const hasLog = Boolean(findFile(`${path}-wal`)?.size);
+  // Look at the WAL first, since another process may create both files meanwhile.
+  const hasWal = Boolean(findFile(`${path}-wal`)?.size);
   if (findFile(path) !== undefined) return;
-  if (hasLog) throw new Error(`the file is missing, but its log is left; restore the file, or remove ${path}-wal`);
+  if (hasWal) throw new Error(`the file is missing, but its log is left; restore the file, or remove ${path}-wal`);
   const parent = unlessMissing(() => Deno.statSync(directoryOf(path)));
   if (parent === undefined) throw new Error(`its directory is missing; create ${directoryOf(path)}`);
   checkLocal(directoryOf(path), parent);
@@ -128,11 +128,17 @@ function checkLocal(path: string, info: Deno.FileInfo): void {
 
 /** Checks a database before it gets side files. Those of a user who may only read it would lock out its owner. */
 function checkHeader(path: string): void {
-  using file = openPlain(path, { read: true, write: true });
+  using file = openPlain(path);
   const header = new Uint8Array(APPLICATION_ID_AT + 4);
   file.readSync(header);
   if (!new TextDecoder().decode(header).startsWith(MAGIC)) throw new CorruptDatabaseError("file is not a database");
   if (new DataView(header.buffer).getUint32(APPLICATION_ID_AT) !== APPLICATION_ID) throw new Error(FOREIGN);
+  try {
+    openPlain(path, { write: true }).close();
+  } catch (cause) {
+    const reason = `the files beside it are missing, and only a writer can create them (${reasonOf(cause)})`;
+    throw new Error(`${reason}; let its owner run ollie stat on it, or use a copy`, { cause });
+  }
 }
 
 /** Refuses a file that another user has planted, to read the events or to change other files. */

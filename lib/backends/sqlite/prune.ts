@@ -31,8 +31,8 @@ const VACUUM_PAGES = 32;
 const KEPT_FREE_SHARE = 0.25;
 const MIN_KEPT_FREE_PAGES = 256;
 
-/** Number of the newest epochs that stay, also without events. Each `ollie pub` begins one. */
-const KEPT_EPOCHS = 10_000;
+/** Number of the newest epochs that stay, also without events. Each `ollie pub` begins one, of about 40 bytes. */
+const KEPT_EPOCHS = 100_000;
 
 /**
  * Removes old events from a database, as `ollie prune` does, and shrinks its file.
@@ -130,7 +130,7 @@ class DatabasePruning extends Pruning {
     await this.applyRules(table, rules);
     if (this.options.dryRun) return;
     while (table.hasOldTopics) await this.#write(() => table.forgetOldTopics());
-    if (!this.options.skipsOrphans) {
+    if (!this.options.isQuick) {
       while (await this.#write(() => removeExpiredKeys(sql, SLICE)));
       await this.#removeEmptyEpochs();
     }
@@ -183,7 +183,7 @@ class DatabasePruning extends Pruning {
     const { sql, lacksRoom } = this.#connection;
     const kept = Math.max(MIN_KEPT_FREE_PAGES, sql.pragma("page_count") * KEPT_FREE_SHARE);
     const free = sql.pragma("freelist_count");
-    if (free <= (this.options.skipsOrphans && !lacksRoom ? kept : 0)) return;
+    if (free <= (this.options.isQuick && !lacksRoom ? kept : 0)) return;
     for (let done = 0; done < free; done += VACUUM_PAGES) {
       // The statement frees one page for each row that is read.
       await this.#write(() => sql.all(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`));

@@ -56,6 +56,7 @@ export class DatabaseReader implements TableReader {
       return row.payload ? this.#connection.table.load(row) ?? "gone" : this.#large.load(row);
     } catch (cause) {
       if (isLocked(cause)) return "later";
+      this.#connection.protectIfDamaged(cause);
       const event = { id: row.id, time: IDS.parseTime(row.id), topic: row.topic ?? "" };
       const message = `cannot read the event ${JSON.stringify(row.id)} in ${this.name}: ${describeError(cause)}`;
       throw new UnreadableEventError(message, { cause, event });
@@ -84,6 +85,7 @@ export class DatabaseReader implements TableReader {
         return read(this.#connection.table);
       });
     } catch (error) {
+      this.#connection.protectIfDamaged(error);
       throw toBusError(`read the events in ${this.name}`, error);
     }
   }

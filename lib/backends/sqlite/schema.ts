@@ -14,7 +14,7 @@ import {
   parseMetadata,
   type Row,
 } from "../../store/event_table.ts";
-import { SCHEMA } from "../../work/job_store.ts";
+import { JOB_SCHEMA } from "../../work/job_store.ts";
 
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
 export const APPLICATION_ID = 0x4f6c6c69;
@@ -27,7 +27,7 @@ export const PAGE_BYTES = 4096;
 /** The tables. Times that are numbers are milliseconds since 1970. */
 export const DATABASE_SCHEMA: readonly string[] = [
   ...LOG_SCHEMA,
-  ...SCHEMA,
+  ...JOB_SCHEMA,
   "CREATE TABLE identity (id TEXT NOT NULL) STRICT",
   // The idempotency keys. `id` and `time` are the result of the first call.
   `CREATE TABLE keys (name TEXT, window TEXT, id TEXT NOT NULL, time TEXT NOT NULL, added INTEGER NOT NULL,

@@ -168,7 +168,7 @@ export class SqliteBus extends AbstractBus {
   }
 
   /**
-   * Prepares the bus for a server. Opens the file, makes the one commit that blocks for its sync, and publishes delayed
+   * Prepares the bus for a server. Opens the file, makes the first commit, which blocks for its sync, and publishes delayed
    * events until the bus is closed.
    */
   async serve(): Promise<void> {

@@ -128,7 +128,7 @@ export class Batch {
   #moment = systemClock();
   /** No stored key is higher. */
   readonly #maxKey: string;
-  #addedKeys = 0;
+  #addedIdempotencyKeys = 0;
 
   constructor(table: DatabaseTable) {
     this.#table = table;
@@ -184,7 +184,7 @@ export class Batch {
     if (first !== undefined) return { id: first.id, time: first.time };
     const { id, time } = publish();
     this.sql.run("INSERT OR REPLACE INTO keys VALUES (?, ?, ?, ?, ?)", deduplicationId, window, id, time, Date.now());
-    this.#addedKeys++;
+    this.#addedIdempotencyKeys++;
     return { id, time };
   }
 
@@ -193,7 +193,7 @@ export class Batch {
     this.#table.insert(this.#rows);
     // The first transaction of a connection blocks for its sync. It takes a number in any case, to begin the epoch.
     this.#table.takeNumbers((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);
-    if (this.#addedKeys > 0) removeExpiredKeys(this.sql, 2 * this.#addedKeys);
+    if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.sql, 2 * this.#addedIdempotencyKeys);
   }
 
   #addRow(event: NewEvent, key: string, stamp: number | null): void {

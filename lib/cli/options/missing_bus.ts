@@ -16,7 +16,7 @@ import { logLine } from "../output/failure.ts";
  * @param who the program and subcommand, which wait for one
  */
 export function noteMissingBus(who: string, { path, database }: BusFiles): void {
-  if (database !== undefined && !isDatabase(database)) {
+  if (database !== undefined && !mayExist(database)) {
     logLine(who, `there is no bus at sqlite:${database} yet: creating one`);
   }
   if (path !== undefined && !isBus(path)) logLine(who, `there is no bus at ${path} yet: waiting for one`);
@@ -30,7 +30,7 @@ export function noteMissingBus(who: string, { path, database }: BusFiles): void 
 export function requireBus({ path, database }: BusFiles): void {
   let reason = "there is no bus; check the path, or publish an event to create one";
   try {
-    if (path !== undefined ? isBus(path) : database === undefined || isDatabase(database)) return;
+    if (path !== undefined ? isBus(path) : database === undefined || mayExist(database)) return;
   } catch (error) {
     reason = reasonOf(error, path);
   }
@@ -38,6 +38,6 @@ export function requireBus({ path, database }: BusFiles): void {
 }
 
 /** Whether a database may exist. To open it reports other failures. */
-function isDatabase(path: string): boolean {
+function mayExist(path: string): boolean {
   return unlessThrown(() => unlessMissing(() => Deno.statSync(path)) !== undefined) ?? true;
 }

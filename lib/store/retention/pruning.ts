@@ -57,8 +57,8 @@ export interface Pruned {
 
 /** Options of one run. */
 export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
-  /** Whether to leave the orphans: files and rows that belong to no event. To find them takes long. `@default {false}` */
-  readonly skipsOrphans?: boolean;
+  /** Whether to skip the slow steps: to find files and rows without an event, and to free all pages. `@default {false}` */
+  readonly isQuick?: boolean;
 }
 
 /** The counts of one rule in a run. */
@@ -123,7 +123,7 @@ export abstract class Pruning implements PruneRun {
     return this.timeSlice.worked - this.removing;
   }
 
-  /** Removes the events that are beyond the limits. No other code may use the table's connection meanwhile. */
+  /** Removes the events that are beyond the limits. It holds a snapshot at times, so it needs its own connection. */
   protected async applyRules(table: EventTable, rules: readonly Rule[]): Promise<void> {
     for (const [at, rule] of rules.entries()) {
       if (hasLimit(rule)) await this.#applyRule(table, rule, rules.slice(0, at));

@@ -157,7 +157,7 @@ export class RetentionLoop implements Retention {
   async #prune(removesOrphans: boolean): Promise<void> {
     this.#version = this.#target.readVersion();
     const began = performance.now();
-    const options = { skipsOrphans: !removesOrphans, signal: this.#stop.signal };
+    const options = { isQuick: !removesOrphans, signal: this.#stop.signal };
     const { removed, rules, looked } = await this.#target.prune(this.#rules, options);
     this.#hasUnfinished = removed.unfinished > 0;
     const size = rules.reduce((sum, { total }) => sum + total, 1);

@@ -168,12 +168,12 @@ test("prune removes the old epochs of publishers whose events are gone", async (
   const after = events.position ?? "";
   using other = runSql(
     path,
-    `WITH RECURSIVE n(i) AS (VALUES (2) UNION ALL SELECT i + 1 FROM n WHERE i < 12000)
-    INSERT INTO epochs SELECT i, 'e' || i FROM n; UPDATE state SET last = 12000`,
+    `WITH RECURSIVE n(i) AS (VALUES (2) UNION ALL SELECT i + 1 FROM n WHERE i < 102000)
+    INSERT INTO epochs SELECT i, 'e' || i FROM n; UPDATE state SET last = 102000`,
   );
   await bus.publish("a", "2");
   await prune(path, { keep: 10 });
-  assert.equal(other.prepare("SELECT count(*) AS count FROM epochs").get()?.count, 10_002);
+  assert.equal(other.prepare("SELECT count(*) AS count FROM epochs").get()?.count, 100_002);
   assert.deepEqual(await readTexts(bus, { from: { after } }), ["2"]);
 });
 

@@ -115,7 +115,7 @@ export class Database extends Sqlite {
 
   #configure(): void {
     this.exec("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -16000; PRAGMA journal_size_limit = 16000000");
-    // The cached payload of a removed event must not stay in the file.
+    // Otherwise the cached payload of a removed event would stay in a free page.
     this.exec("PRAGMA secure_delete = ON");
     // Each checkpoint waits for the disk twice.
     this.exec("PRAGMA wal_autocheckpoint = 4000");

@@ -113,7 +113,7 @@ export async function pruneOnce(
       throw new Error("it is not a bus, since it has no events/");
     }
     // Remove the orphans first. They may take the room that the index needs.
-    if (!options.skipsOrphans) {
+    if (!options.isQuick) {
       await pruning.removeOrphans();
       // The delayed events stay, but killed publishers may have left files beside them.
       if (unlessMissing(() => checkPart(bus, "later")) !== undefined) {

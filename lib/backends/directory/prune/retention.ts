@@ -73,7 +73,7 @@ class DirectoryTarget implements RetentionTarget {
   async prune(rules: readonly Rule[], options: RunOptions): Promise<PruneRun> {
     if (rules.some(({ filters }) => !filters.includes(">"))) await this.#follow(options.signal);
     const run = await pruneOnce(this.name, rules, options, this.#kept);
-    this.#hasStaleDeliveries ||= !options.skipsOrphans || run.removed.events > 0;
+    this.#hasStaleDeliveries ||= !options.isQuick || run.removed.events > 0;
     return run;
   }
 

@@ -15,7 +15,7 @@ import { isSame, openPlain } from "../../../internal/files/plain_file.ts";
 import { createLockFile, inheritPermissions, putFile, syncIfReadable } from "../../../internal/files/writer.ts";
 import { isLocked, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
 import type { GroupDatabase } from "../../../work/group_host.ts";
-import { SCHEMA } from "../../../work/job_store.ts";
+import { JOB_SCHEMA } from "../../../work/job_store.ts";
 import { checkConnection, checkDatabaseFiles, padDatabaseName, resolveDatabasePath } from "../database_file.ts";
 import { checkPart } from "../layout.ts";
 
@@ -97,10 +97,12 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
       if (sql.get<{ journal_mode: string }>("PRAGMA journal_mode")?.journal_mode !== "wal") {
         sql.exec("PRAGMA page_size = 1024; PRAGMA journal_mode = MEMORY; PRAGMA journal_mode = WAL");
       }
-      sql.transaction(() => sql.schema() === "" && sql.exec(SCHEMA.join(";")));
+      sql.transaction(() => sql.schema() === "" && sql.exec(JOB_SCHEMA.join(";")));
     }
     // Another user may have added a trigger or a view that never ends.
-    if (sql.schema() !== SCHEMA.toSorted().join()) throw new Error("their database has other tables than Ollie writes");
+    if (sql.schema() !== JOB_SCHEMA.toSorted().join()) {
+      throw new Error("their database has other tables than Ollie writes");
+    }
   }
 
   /** Whether its file has been removed or replaced. */

@@ -20,7 +20,7 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
     using connection = await Connection.open(path, false);
     const { table, refusal } = connection;
     const { walBytes } = connection.checkFiles();
-    if (!table.isSound()) throw new CorruptDatabaseError("its integrity check fails");
+    checkIntegrity(connection);
     const lock = refusal ?? await connection.transact("publish", () => undefined).catch((error: unknown) => error);
     return [
       ok("database", `it is sound, and has ${table.totals().events} events in a schema of version ${SCHEMA_VERSION}`),
@@ -32,6 +32,15 @@ export async function checkDatabase(path: string): Promise<Finding[]> {
     ].filter((finding) => finding !== undefined);
   } catch (error) {
     return [toFinding(problem, "database", error)];
+  }
+}
+
+function checkIntegrity(connection: Connection): void {
+  try {
+    if (!connection.table.isSound()) throw new CorruptDatabaseError("its integrity check fails");
+  } catch (error) {
+    connection.protectIfDamaged(error);
+    throw error;
   }
 }
 

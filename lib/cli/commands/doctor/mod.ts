@@ -31,7 +31,7 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }],
   description:
     `Check a bus (default: $OLLIE_BUS, or .), and print a line for each check: ok, note or problem. Notes and problems say
-what to do. The exit status is 1 if there is a problem. ollie doctor changes nothing but the index of a directory:
+what to do. The exit status is 1 if there is a problem. ollie doctor repairs nothing but the index of a directory:
 it brings that up to date, and builds it anew if it is damaged.
 
 For a directory, it checks the owner and mode of each file, links that other users could plant, clocks, the
