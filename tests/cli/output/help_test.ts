@@ -49,7 +49,7 @@ More: ollie manual | man -l -
 
 Deno.test("the help of a BUS lists an address of each backend, and its default", () => {
   const help = commandHelp({ ...command, operands: [{ value: "BUS", optional: true }] }, BACKENDS, STREAM);
-  assert(help.includes("\nBUS (default: $OLLIE_BUS, or .): PATH, unix:PATH, ws://HOST:PORT,\n"), help);
+  assert(help.includes("\nBUS (default: $OLLIE_BUS, or .): PATH, sqlite:FILE, unix:PATH, ws://HOST:PORT,\n"), help);
   assert(!help.includes("mem:"), "no other process can open such a bus");
 });
 

@@ -88,7 +88,7 @@ const OFFERS: Offers = [
   ["ollie pub -- al", ["alpha"]],
   ["ollie hub m", ["mem:"]],
   ["ollie clients ", ["ws://", "wss://"]],
-  ["ollie tick ", ["a space", "alpha", "beta", "nats://", "tls://"]],
+  ["ollie tick ", ["a space", "alpha", "beta", "nats://", "tls://", "sqlite:"]],
   ["ollie 9p ", ["ls", "rdwr", "rdwrs", "read", "stat", "write"]],
   ["ollie 9p -a unix:socket read e", ["error", "event", "event.json"]],
   ["ollie 9p read -a unix:socket p", ["pub", "pub.json"]],
