@@ -21,21 +21,21 @@
  * | `@ollie/ollie` | {@linkcode openBus}, {@linkcode link}, {@linkcode MemoryBus}, topics and filters | anywhere |
  * | `@ollie/ollie/directory` | `DirectoryBus`, `prune` and `retain`: a directory as a bus | Deno |
  * | `@ollie/ollie/sqlite` | `SqliteBus`, `prune` and `retain`: a SQLite file as a bus | Deno |
- * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: a bus over WebSocket and HTTP | Deno; `Hub` and `HubBus` anywhere |
+ * | `@ollie/ollie/hub` | `serveHub`, `Tokens`, `Hub` and `HubBus`: WebSocket and HTTP | Deno; the last two anywhere |
  * | `@ollie/ollie/ninep` | `serveNinep` and `NinepBus`: a bus as files, over 9P | Deno |
  * | `@ollie/ollie/mqtt` | `serveMqtt`: a bus for MQTT clients | Deno |
  * | `@ollie/ollie/ntfy` | `serveNtfy`: a bus for ntfy clients | Deno |
  * | `@ollie/ollie/iroh` | `serveIroh` and `irohTransport`: a hub for clients that cannot reach its address | Deno |
  * | `@ollie/ollie/nats` | `NatsBus`: a bus on NATS | Deno |
  * | `@ollie/ollie/redis` | `RedisBus`: a bus on Redis or Valkey | Deno |
- * | `@ollie/ollie/spoke` | `Spoke`: a hub as an `EventTarget`; `SpokeRelay`: one connection for the tabs of a page | anywhere |
+ * | `@ollie/ollie/spoke` | `Spoke`: a hub as an `EventTarget`; `SpokeRelay`: one connection for all tabs | anywhere |
  * | `@ollie/ollie/pubsub` | `createPubSub`: typed events by `type:id`, over a `Spoke` or a bus | anywhere |
  * | `@ollie/ollie/filter` | `FilterTree`, `compileFilter`: matching topics | anywhere |
  * | `@ollie/ollie/cli` | `main`: the command line | Deno |
  *
  * Anywhere is Deno 2.9, Node 22, Bun 1, browsers, and later releases. In Deno, a directory needs the permission to read
- * and to write it. TCP and a hub need the network. A socket in the file system needs the permissions to read, to write
- * and to use the network.
+ * and to write it, and a database needs both for its directory. TCP and a hub need the network. A socket in the file
+ * system needs the permissions to read, to write and to use the network.
  *
  * @module
  */

@@ -18,11 +18,11 @@ import { caProblem } from "../internal/network/certificates.ts";
  * | `sqlite:FILE` | a SQLite database | Deno |
  * | `mem:` | a new bus within this process | anywhere |
  * | `unix:PATH`, `tcp:HOST:PORT` | the files of a 9P server, such as `ollie serve9p` | Deno |
- * | `ws://HOST:PORT`, `wss://HOST` | a hub, such as `ollie hub`; its token may stand before the host, as in `ws://:TOKEN@HOST` | anywhere |
+ * | `ws://HOST:PORT`, `wss://HOST` | a hub, such as `ollie hub`; with a token, `ws://:TOKEN@HOST` | anywhere |
  * | `iroh://SECRET@ENDPOINT` | a hub without a public address, such as `ollie hub --iroh` | Deno |
- * | `nats://HOST:PORT/PREFIX`, `tls://…` | NATS, below a prefix; `USER:PASSWORD@` may stand before the host | Deno |
- * | `redis://HOST:PORT/KEY`, `rediss://…` | a stream of Redis or Valkey; `USER:PASSWORD@` may stand before the host | Deno |
- * | `redis+sentinel://HOST:PORT/NAME/KEY`, `redis+unix:///PATH?key=KEY` | the same, through Sentinel or a Unix socket | Deno |
+ * | `nats://HOST:PORT/PREFIX`, `tls://…` | NATS, below a prefix; with a login, `USER:PASSWORD@HOST` | Deno |
+ * | `redis://HOST:PORT/KEY`, `rediss://…` | a stream of Redis or Valkey; with a login, `USER:PASSWORD@HOST` | Deno |
+ * | `redis+sentinel://HOST:PORT/NAME/KEY`, `redis+unix:///PATH?key=KEY` | the same, by Sentinel or socket | Deno |
  *
  * @param address the bus's address
  * @param options options that are not in the address

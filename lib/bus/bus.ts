@@ -65,8 +65,8 @@ export interface Bus extends Publisher {
   readonly keepsPublisher?: boolean;
 
   /**
-   * A warning with its remedy, if the bus is on NATS or Redis and has found no stream. Then only its present subscribers
-   * receive an event. The first word is the address of the bus.
+   * A warning with its remedy, if the bus is on NATS or Redis and has found no stream. Then only its present
+   * subscribers receive an event. The first word is the address of the bus.
    */
   readonly noStream?: string;
 
@@ -158,23 +158,23 @@ export interface PublishOptions {
   /** Facts about the payload, such as its `content-type`: {@linkcode BusEvent.headers}. */
   readonly headers?: EventHeaders;
   /**
-   * When the event was published first, if it is a copy from another bus: ISO 8601, UTC. A directory gives the copy
-   * this time. If it has an event of the same time, topic and payload, it returns that one's id and writes nothing.
-   * Other backends date the copy when they receive it.
+   * When the event was published first, if it is a copy from another bus: ISO 8601, UTC. A directory or a database
+   * gives the copy this time. If it has an event of the same time, topic and payload, it returns that one's id and
+   * writes nothing. Other backends date the copy when they receive it.
    */
   readonly time?: string;
   /**
    * A name for the event that stays the same when it is published again. Only the first event of that name is
-   * published: in a directory or on Redis within two minutes, and in a JetStream stream for as long as the stream
-   * remembers names. Later calls return the id of the first event. A bus that keeps no events ignores the name, and so
-   * does a directory for an event with a `time`. A hub and a 9P server pass it on to their bus, and take at most 1000
-   * characters.
+   * published: in a directory, in a database or on Redis within two minutes, and in a JetStream stream for as long as
+   * the stream remembers names. Later calls return the id of the first event. A bus that keeps no events ignores the
+   * name, and so does a directory for an event with a `time`. A hub and a 9P server pass it on to their bus, and take
+   * at most 1000 characters.
    */
   readonly deduplicationId?: string;
   /**
-   * How long a directory or Redis remembers the `deduplicationId`: two minutes, or four days. With `"days"`, a
-   * directory forgets it sooner if its event is removed. Use the same window each time. Other backends ignore it, also
-   * the clients of a hub or a 9P server.
+   * How long a directory, a database or Redis remembers the `deduplicationId`: two minutes, or four days. With
+   * `"days"`, a directory forgets it sooner if its event is removed. Use the same window each time. Other backends
+   * ignore it, also the clients of a hub or a 9P server.
    *
    * @default {"minutes"}
    */
@@ -182,8 +182,9 @@ export interface PublishOptions {
   /**
    * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode Bus.later} has
    * it, under the id that `publish` returns. If the time has come already, the event is published at once. A `mem:` bus
-   * publishes it while it is open, a directory while a process subscribes to it or serves it, and a stream on NATS
-   * while a process is connected. `ollie tick` publishes it, too. Redis, and NATS without a stream, refuse it.
+   * publishes it while it is open, a directory or a database while a process subscribes to it or serves it, and a
+   * stream on NATS while a process is connected. `ollie tick` publishes it, too. Redis, and NATS without a stream,
+   * refuse it.
    */
   readonly due?: string;
   /**

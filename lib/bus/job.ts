@@ -285,7 +285,7 @@ export class Job extends BusEvent {
 
   /**
    * Keeps the job for longer. NATS gives a job to another worker if it hears nothing for a while. A worker in a
-   * directory keeps its jobs for as long as its process lives.
+   * directory or a database keeps its jobs for as long as its process lives.
    *
    * @throws {BusError} If the job is not this worker's any more.
    */

@@ -85,8 +85,8 @@ export interface WorkOptions extends GroupSettings {
    */
   readonly graceMs?: number;
   /**
-   * Whether the answer to a job waits until it would survive a power cut, in a directory. With `false`, a cut can
-   * repeat the last jobs. `@default {true}`
+   * Whether the answer to a job waits until it would survive a power cut, in a directory or a database. With `false`, a
+   * cut can repeat the last jobs. `@default {true}`
    */
   readonly sync?: boolean;
   /**
@@ -134,7 +134,9 @@ export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDispos
   [Symbol.asyncIterator](): Jobs;
 }
 
-/** The state of a job that has not ended well: it waits for a worker, has one, waits for an attempt, or for an operator. */
+/**
+ * The state of a job that has not ended well: it waits for a worker, has one, waits for an attempt, or for an operator.
+ */
 export type OpenJobState = "waiting" | "running" | "retrying" | "dead";
 
 /** The state of a job. */

@@ -23,8 +23,8 @@ import { unlessThrown } from "../internal/errors.ts";
 import { CorruptDatabaseError, type Sqlite } from "../internal/sqlite.ts";
 
 /**
- * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last number that was
- * given while the topic had an event dated in the future, which then began after the key `future`.
+ * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last number that
+ * was given while the topic had an event dated in the future, which then began after the key `future`.
  */
 export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL) STRICT",

@@ -1,8 +1,9 @@
 /**
  * The rules of jobs, as queries and changes of the tables that all processes of a bus share.
  *
- * The bus is the queue. When no job of a group is waiting, a worker makes jobs of the next page of events, and moves the
- * group's position in the same transaction. So no process leads the others, and any of them may be killed at any time.
+ * The bus is the queue. When no job of a group is waiting, a worker makes jobs of the next page of events, and moves
+ * the group's position in the same transaction. So no process leads the others, and any of them may be killed at any
+ * time.
  *
  * ```
  * event → (blocked →) waiting → running → done ─────────────────→ forgotten

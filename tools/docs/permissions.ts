@@ -1,6 +1,6 @@
 /**
- * The table of docs/reference/permissions.md: `deno task permissions` prints it. That the flags suffice, and that none of them can be left
- * out, is tested (`tests/integration/docs/permissions_test.ts`).
+ * The table of docs/reference/permissions.md: `deno task permissions` prints it. That the flags suffice, and that none
+ * of them can be left out, is tested (`tests/integration/docs/permissions_test.ts`).
  *
  * @module
  */
@@ -103,6 +103,11 @@ export const USES: readonly Use[] = [
       ffi: "",
       env: "NAPI_RS_NATIVE_LIBRARY_PATH,NAPI_RS_FORCE_WASI",
     },
+  },
+  {
+    args: "hub --listen 8080 sqlite:/home/me/bus.db",
+    may: "nothing; its worker: read and write the files of the database, and use `127.0.0.1:8080`",
+    flags: { read: "lib,/home/me", write: "/home/me", net: "127.0.0.1:8080" },
   },
   {
     args: "token add /home/me/tokens alice",

@@ -18,9 +18,9 @@ export const directory: Backend<DirectoryOptions> = {
   summary: "a directory, which needs nothing running",
   addresses: ["PATH", "dir:PATH"],
   pattern: /^dir:|^(?![A-Za-z][A-Za-z0-9+.-]+:)/,
-  description:
-    `An event is a file in PATH/events. The directory is made when the first event is published, and keeps all events until
-they are removed, for example by ollie prune. A PATH that looks like another address is written dir:PATH.
+  description: `An event is a file in PATH/events. The directory is made when the first event is published, and keeps
+all events until they are removed, for example by ollie prune. A PATH that looks like another address is written
+dir:PATH.
 
 Only a directory and a database take --no-sync, and the --retention of a server.`,
   needsDeno: true,

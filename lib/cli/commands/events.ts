@@ -34,10 +34,10 @@ const options = {
 export const command: Command = {
   name: "events",
   operands: [{ value: "BUS", optional: true }],
-  description:
-    `Print the payload of each stored event on a line, and exit. With -f raw, this is ollie sub --all, which has more options.
+  description: `Print the payload of each stored event on a line, and exit. With -f raw, this is ollie sub --all, which
+has more options.
 
-BUS is a directory, or another address whose bus keeps events (default: $OLLIE_BUS, or .).`,
+BUS is a directory, a database, or another address whose bus keeps events (default: $OLLIE_BUS, or .).`,
   options,
   examples: [
     ["ollie events /tmp/a", "print all events"],

@@ -39,10 +39,9 @@ export const command: Command = {
     { value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"], optional: true },
     { value: "ID...", optional: true },
   ],
-  description:
-    `List the events of BUS (default: $OLLIE_BUS, or .) that ollie pub --in, --at and --cron have added. Each line has the time
-when the event is due next, its topic and its id. A recurring event keeps its id, and also has its expression and its time
-zone. If the output is not a terminal, tabs separate them.`,
+  description: `List the events of BUS (default: $OLLIE_BUS, or .) that ollie pub --in, --at and --cron have added. Each
+line has the time when the event is due next, its topic and its id. A recurring event keeps its id, and also has its
+expression and its time zone. If the output is not a terminal, tabs separate them.`,
   options,
   examples: [
     ["ollie later /tmp/a", "list the events that wait"],

@@ -38,11 +38,12 @@ export const command: Command = {
   description: `Copy new events from one bus to another, until SIGINT or SIGTERM. With --cursor, copy the stored
 events, too.
 
-FROM and TO are each a BUS. A directory TO is made if it is missing. ollie waits for a missing directory FROM.
+FROM and TO are each a BUS. ollie creates a missing database, and a missing directory TO. It waits for a missing
+directory FROM.
 
-TO receives each event at least once. If TO is a directory, the event keeps its time. With --cursor, ollie misses no
-event between two runs. After a kill, it repeats a few, which a directory and a stream of NATS or Redis recognize. While
-TO is away, ollie retries.
+TO receives each event at least once. If TO is a directory or a database, the event keeps its time. With --cursor, ollie
+misses no event between two runs. After a kill, it repeats a few, which a directory, a database and a stream of NATS or
+Redis recognize. While TO is away, ollie retries.
 
 Links may form a circle: an event carries the buses that it has been on, and ollie copies it to none of them again.`,
   options,

@@ -15,8 +15,8 @@ export const command: Command = {
   name: "mqtt",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
   description: `Serve a bus over MQTT 3.1.1 and 5, until SIGINT or SIGTERM. The port is 1883, unless --listen names
-another. It also takes MQTT over WebSocket. BUS is a directory, another server's address, or mem:, a bus in
-memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing directory is created.
+another. It also takes MQTT over WebSocket. BUS is a directory, a database, another server's address, or mem:, a bus in
+memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing directory or database is created.
 
 The event color.wall is a message with the topic color/wall. A new subscriber first gets the retained message
 of each topic, as from mosquitto_pub -r or ollie pub --retain. With --tokens, a client's password is its token.`,

@@ -14,13 +14,12 @@ import { prepareServer, runServer, SERVER_OPTIONS } from "../sandbox/server.ts";
 export const command: Command = {
   name: "ntfy",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
-  description:
-    `Serve a bus to ntfy clients, over HTTP, until SIGINT or SIGTERM. Without --listen, the port is 2586. BUS is a
-directory, another server's address, or mem:, a bus in memory that ends with the server (default: $OLLIE_BUS, or mem:).
-A missing directory is created.
+  description: `Serve a bus to ntfy clients, over HTTP, until SIGINT or SIGTERM. Without --listen, the port is 2586. BUS
+is a directory, a database, another server's address, or mem:, a bus in memory that ends with the server (default:
+$OLLIE_BUS, or mem:). A missing directory or database is created.
 
-Clients publish with POST /TOPIC, and subscribe with GET /TOPIC/json, /TOPIC/sse, /TOPIC/raw or /TOPIC/ws. The title, the
-priority and the tags of a message are headers of the event.`,
+Clients publish with POST /TOPIC, and subscribe with GET /TOPIC/json, /TOPIC/sse, /TOPIC/raw or /TOPIC/ws. The title,
+the priority and the tags of a message are headers of the event.`,
   options: SERVER_OPTIONS,
   examples: [
     ["ollie ntfy /tmp/a", "serve the directory /tmp/a to this machine"],

@@ -38,16 +38,16 @@ const options = {
 export const command: Command = {
   name: "prune",
   operands: [{ value: "BUS", backends: ["directory", "sqlite"] }],
-  description:
-    `Remove old events from a directory or a database: those beyond any of the limits. Give one limit at least. Files in
-a directory's tmp/ that are more than an hour old are removed, too: killed writers have left them there.
+  description: `Remove old events from a directory or a database: those beyond any of the limits. Give one limit at
+least. Files in a directory's tmp/ that are more than an hour old are removed, too: killed writers have left them there.
 
 A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
 dated in the future push out no others. The retained event of each topic stays: see ollie pub --retain.
 
 Events that a work group has not finished stay, unless you give --force. \`ollie jobs BUS\` shows them.
 
-On most disks, each event of a directory takes 4 KB or more. So where payloads are small, give --keep as well as --max-bytes.`,
+On most disks, each event of a directory takes 4 KB or more. So where payloads are small, give --keep as well as
+--max-bytes.`,
   options,
   examples: [
     ["ollie prune --older-than 365d /tmp/a", "keep a year"],

@@ -41,15 +41,15 @@ const options = {
 export const command: Command = {
   name: "serve9p",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
-  description: `Serve a bus over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. BUS is a directory, another
-server's address, or mem:, a bus in memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing directory
-is created.
+  description: `Serve a bus over 9P2000, 9P2000.u and 9P2000.L, until SIGINT or SIGTERM. BUS is a directory, a database,
+another server's address, or mem:, a bus in memory that ends with the server (default: $OLLIE_BUS, or mem:). A missing
+directory or database is created.
 
 The files are event and event.json (read them for events, write a filter into them first to read only what matches), pub
-(write lines: TOPIC PAYLOAD), pub.json (lines of JSON: {"topic": TOPIC, "payload": PAYLOAD}), stats, and id, the identity
-of the bus. If the bus keeps its events, topics/ has the last payload of each topic, and log/ has all events by day. A
-worker reads its jobs from work/GROUP. After a refused write, the file error has the reason. 9P has no authentication
-here: every client that can connect can read, publish and take jobs.`,
+(write lines: TOPIC PAYLOAD), pub.json (lines of JSON: {"topic": TOPIC, "payload": PAYLOAD}), stats, and id, the
+identity of the bus. If the bus keeps its events, topics/ has the last payload of each topic, and log/ has all events by
+day. A worker reads its jobs from work/GROUP. After a refused write, the file error has the reason. 9P has no
+authentication here: every client that can connect can read, publish and take jobs.`,
   options,
   examples: [
     ["ollie serve9p --listen unix:/run/ollie /tmp/a", "serve the directory /tmp/a"],

@@ -29,13 +29,12 @@ const options = {
 export const command: Command = {
   name: "stat",
   operands: [{ value: "BUS", optional: true }],
-  description:
-    `Describe a bus: its kind and identity, and how many events it keeps, of how many topics, with how many bytes of payload,
-and from when to when. "pruned" is the time of the last event that has been removed. For a directory, ollie also
-lists the cursors of its subscribers on this machine, and when each last moved.
+  description: `Describe a bus: its kind and identity, and how many events it keeps, of how many topics, with how many
+bytes of payload, and from when to when. "pruned" is the time of the last event that has been removed. For a directory,
+ollie also lists the cursors of its subscribers on this machine, and when each last moved.
 
-BUS is a directory, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends all of its
-events for this.`,
+BUS is a directory, a database, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends
+all of its events for this.`,
   options,
   examples: [
     ["ollie stat /tmp/a", "describe a directory"],

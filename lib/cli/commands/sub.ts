@@ -31,7 +31,7 @@ export const options = {
   cursor: {
     value: "FILE",
     help:
-      "resume where the last run with FILE ended; the options that say where to begin apply only if FILE does not exist",
+      "resume where the last run with FILE ended; options that say where to begin apply only if FILE does not exist",
   },
   speed: {
     value: "SPEED",
@@ -61,16 +61,17 @@ export const command: Command = {
   operands: [{ value: "BUS", optional: true }],
   description: `Print the first event, or with --monitor every event.
 
-BUS is a directory or another address (default: $OLLIE_BUS, or .). ollie waits for a missing directory. From a
-server, it prints only new events, unless you ask for stored ones. A FILTER is a topic in which a segment may be * (any one
-segment) or name:* (any id), and the last may be > (one segment or more). A DURATION is such as 500ms, 5s, 2m or 1h.
+BUS is a directory, a database or another address (default: $OLLIE_BUS, or .). ollie waits for a missing directory, and
+creates a missing database. From a server, it prints only new events, unless you ask for stored ones. A FILTER is a
+topic in which a segment may be * (any one segment) or name:* (any id), and the last may be > (one segment or more). A
+DURATION is such as 500ms, 5s, 2m or 1h.
 
-With --latest, --last or --since, ollie prints these events and exits; with --monitor or --count it continues. A template has {id}, {time}, {topic},
-{payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\ and \\{.
+With --latest, --last or --since, ollie prints these events and exits; with --monitor or --count it continues. A
+template has {id}, {time}, {topic}, {payload}, {headers.NAME}, and the escapes \\n, \\t, \\0, \\\\ and \\{.
 
-ollie reports events that were removed before it could print them, and events that it cannot read, on standard error. It prints all
-others, and then exits with status 1. An event of more than 10 MiB is printed only with -f raw, and only from a
-directory.`,
+ollie reports events that were removed before it could print them, and events that it cannot read, on standard error. It
+prints all others, and then exits with status 1. An event of more than 10 MiB is printed only with -f raw, and only from
+a directory.`,
   options,
   examples: [
     ["ollie sub -m /tmp/a", "print the stored events, then new ones"],

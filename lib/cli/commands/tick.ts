@@ -23,9 +23,8 @@ const options = {
 export const command: Command = {
   name: "tick",
   operands: [{ value: "BUS", backends: ["directory", "sqlite", "nats"], optional: true }],
-  description:
-    `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in, --at and --cron
-add such events.
+  description: `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in,
+--at and --cron add such events.
 
 You need this only if no ollie subscribes to the bus or serves it. Then let cron or a systemd timer run it. Several
 processes may run it at once: each event is published once.`,

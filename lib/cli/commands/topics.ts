@@ -34,12 +34,11 @@ const options = {
 export const command: Command = {
   name: "topics",
   operands: [{ value: "BUS", optional: true }],
-  description:
-    `List the topics of the stored events, by name: each with its number of events, the time of the last one, and the bytes of
-all payloads together. Where the output is not a terminal, tabs separate them.
+  description: `List the topics of the stored events, by name: each with its number of events, the time of the last one,
+and the bytes of all payloads together. Where the output is not a terminal, tabs separate them.
 
-BUS is a directory, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends all of its
-events for this.`,
+BUS is a directory, a database, or another address whose bus keeps events (default: $OLLIE_BUS, or .). A server sends
+all of its events for this.`,
   options,
   examples: [
     ["ollie topics /tmp/a", "list all topics"],

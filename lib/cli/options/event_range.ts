@@ -80,7 +80,7 @@ export function parseRange(options: RangeOptions): EventRange {
     throw new UsageError("--speed needs several events: add --all, or --monitor to continue with live ones");
   }
   return {
-    // A bus that is not a directory might keep no events, so ask it for stored ones only with these options.
+    // Only a directory or a database is sure to keep events, so ask for stored ones only with these options.
     from: from ?? (isStored || speed !== undefined || cursor !== undefined ? "start" : undefined),
     until: isAll && !isPast ? "now" : end,
     count,

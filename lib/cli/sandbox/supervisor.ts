@@ -35,7 +35,7 @@ const END_MS = 10_000;
  *
  * @param address the bus's address
  * @param given options of its backend
- * @param values the options of a server for a directory
+ * @param values the options of a server for a directory or a database
  * @throws {UsageError} If they do not go together.
  * @throws {CommandError} If a file that one of the options names cannot be read.
  */

@@ -42,7 +42,8 @@ export interface Supervisor<Ready> {
   readonly stopped: Promise<void>;
 
   /**
-   * Opens the bus. A directory is made if it is missing, and kept within its limits for as long as the bus is open.
+   * Opens the bus. A directory or a database is made if it is missing, and kept within its limits for as long as the
+   * bus is open.
    *
    * @throws {BusError} If it cannot be opened, or the directory cannot be made.
    */

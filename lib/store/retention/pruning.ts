@@ -57,7 +57,9 @@ export interface Pruned {
 
 /** Options of one run. */
 export interface RunOptions extends Omit<PruneOptions, keyof PrunePolicy> {
-  /** Whether to skip the slow steps: to find files and rows without an event, and to free all pages. `@default {false}` */
+  /**
+   * Whether to skip the slow steps: to find files and rows without an event, and to free all pages. `@default {false}`
+   */
   readonly isQuick?: boolean;
 }
 

@@ -60,7 +60,9 @@ export class GroupPosition {
     return seq <= this.place.seq || this.excludes(id, seq);
   }
 
-  /** Whether an event was there before a group that began without the stored ones. A later copy has an old date, too. */
+  /**
+   * Whether an event was there before a group that began without the stored ones. A later copy has an old date, too.
+   */
   excludes(id: string, seq: number): boolean {
     if (!isBelowFloor(this.place.selection, seq, this.#table.ids.toKey(id))) return false;
     const { written = 0 } = this.#table.readTimes(id);

@@ -1,8 +1,8 @@
 /**
  * Removes old events from a directory, so that it can be used for years.
  *
- * An event is numbered before its file is removed. So a subscriber that has yet to receive it learns of the gap, even if
- * this process is killed before it records the removal. Other indexes learn of it from `DIR/pruned`. Several
+ * An event is numbered before its file is removed. So a subscriber that has yet to receive it learns of the gap, even
+ * if this process is killed before it records the removal. Other indexes learn of it from `DIR/pruned`. Several
  * processes may prune at once.
  *
  * @module

@@ -106,7 +106,9 @@ export class DirectoryHost extends TableHost implements GroupHost {
     return this.#bus.follower().index !== this.#updated;
   }
 
-  /** Asks the index. Returns `undefined` if it is being replaced. The subscriptions of the groups report the new one. */
+  /**
+   * Asks the index. Returns `undefined` if it is being replaced. The subscriptions of the groups report the new one.
+   */
   protected ask<Result>(question: (index: EventIndex) => Result): Result | undefined {
     const follower = this.#bus.follower();
     const { index } = follower;

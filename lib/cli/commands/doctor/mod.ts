@@ -29,10 +29,9 @@ const options = {
 export const command: Command = {
   name: "doctor",
   operands: [{ value: "BUS", optional: true }],
-  description:
-    `Check a bus (default: $OLLIE_BUS, or .), and print a line for each check: ok, note or problem. Notes and problems say
-what to do. The exit status is 1 if there is a problem. ollie doctor repairs nothing but the index of a directory:
-it brings that up to date, and builds it anew if it is damaged.
+  description: `Check a bus (default: $OLLIE_BUS, or .), and print a line for each check: ok, note or problem. Notes and
+problems say what to do. The exit status is 1 if there is a problem. ollie doctor repairs nothing but the index of a
+directory: it brings that up to date, and builds it anew if it is damaged.
 
 For a directory, it checks the owner and mode of each file, links that other users could plant, clocks, the
 files of killed publishers, the file system and its free space, and how many directories you may watch. For a database,

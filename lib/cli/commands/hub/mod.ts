@@ -101,8 +101,9 @@ const options = {
 export const command: Command = {
   name: "hub",
   operands: [{ value: "BUS", optional: true, suggestions: ["mem:"] }],
-  description: `Serve a bus over WebSocket and HTTP, until SIGINT or SIGTERM. BUS is a directory, another server's
-address, or mem:, a bus in memory that ends with the hub (default: $OLLIE_BUS, or mem:). A missing directory is created.
+  description: `Serve a bus over WebSocket and HTTP, until SIGINT or SIGTERM. BUS is a directory, a database, another
+server's address, or mem:, a bus in memory that ends with the hub (default: $OLLIE_BUS, or mem:). A missing directory or
+database is created.
 
 A client sends {"type":"__subscribe","payload":{"topic":FILTER}} and receives the events that match; it publishes by
 sending {"type":TOPIC,"payload":...}. There are POST /pub/TOPIC, GET /sub/FILTER (Server-Sent Events),

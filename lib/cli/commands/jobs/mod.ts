@@ -142,7 +142,9 @@ function isForGroup(action: Action | undefined): action is "pause" | "resume" | 
   return action === "pause" || action === "resume" || action === "delete";
 }
 
-/** Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no directory. */
+/**
+ * Adds the default bus to operands that begin with an id: a word without a slash or a scheme that names no directory.
+ */
 function withBus(action: Action, operands: readonly string[]): readonly string[] {
   const [first = ""] = operands;
   if (mayBeBus(first) || action === "list" || isForGroup(action)) return operands;

@@ -154,7 +154,7 @@ const NAME = "an event bus that needs nothing running";
 const DESCRIPTION: readonly string[] = [
   "Programs on one machine share a directory, and each event is a file in it. A subscriber receives all stored events in " +
   "order, and then new ones. There is no broker to install or to start. Published events stay until they are removed.",
-  "ollie also serves a directory to other programs and machines: as files that can be mounted, over 9P (serve9p), and to " +
+  "ollie also serves a bus to other programs and machines: as files that can be mounted, over 9P (serve9p), and to " +
   "browsers and services, over WebSocket and HTTP (hub). Subscribers on every interface receive the same events.",
 ];
 

@@ -54,12 +54,12 @@ const options = {
 export const command: Command = {
   name: "pub",
   operands: [{ value: "BUS", optional: true }, { value: "TOPIC", optional: true }],
-  description:
-    `Read standard input to its end and publish it as one event. In a directory or a database, the event survives a power cut once ollie
-has exited with 0.
+  description: `Read standard input to its end and publish it as one event. In a directory or a database, the event
+survives a power cut once ollie has exited with 0.
 
-BUS is a directory or another address (default: $OLLIE_BUS, or . if that is a bus). A missing directory is made if it
-is written as a path, such as /tmp/a or ./a. TOPIC is made of segments joined by dots, such as session.abc123.state (default: event).
+BUS is a directory, a database or another address (default: $OLLIE_BUS, or . if that is a bus). A missing directory is
+made if it is written as a path, such as /tmp/a or ./a. TOPIC is made of segments joined by dots, such as
+session.abc123.state (default: event).
 
 With --retain, the event gets the header retain=true. The bus keeps the last such event of each topic, even when it
 removes old events. An empty one clears the topic. \`ollie events --retained\` prints them.
@@ -70,13 +70,15 @@ published while any ollie subscribes to the bus or serves it, or when ollie tick
 With --cron, the event recurs in the same way until you cancel it. EXPRESSION is MINUTE HOUR DAY MONTH WEEKDAY, as in a
 crontab. Repeating the command adds no second event. With --id, it replaces the one with the same TOPIC and KEY.
 
-With --json, each line names its topic, as {"topic": "color", "payload": "red"} does. At a line that is not an event, ollie stops and
-names it. The lines before it are published.
+With --json, each line names its topic, as {"topic": "color", "payload": "red"} does. At a line that is not an event,
+ollie stops and names it. The lines before it are published.
 
-OpenTelemetry sets $TRACEPARENT. If it is set, the event gets it as the header traceparent, unless --header names another one.
+OpenTelemetry sets $TRACEPARENT. If it is set, the event gets it as the header traceparent, unless --header names
+another one.
 
-With --json, events that ollie has printed with -f json keep their topic, headers and payload. A directory or a database also keeps
-their time. It does not store an event again that it already has, even if a hub or a 9P server is in front of it.`,
+With --json, events that ollie has printed with -f json keep their topic, headers and payload. A directory or a database
+also keeps their time. It does not store an event again that it already has, even if a hub or a 9P server is in front of
+it.`,
   options,
   examples: [
     ["echo red | ollie pub /tmp/a color", "publish an event"],

@@ -55,9 +55,8 @@ export const command: Command = {
   operands: [{ value: "BUS", backends: ["directory", "sqlite", "hub", "iroh", "nats"] }, {
     value: "-- COMMAND [ARG...]",
   }],
-  description:
-    `Run COMMAND for each event: the payload is its input. Exit status 0 is success, 75 means "later", and others are failures.
-Each event goes to one worker of each group.`,
+  description: `Run COMMAND for each event: the payload is its input. Exit status 0 is success, 75 means "later", and
+others are failures. Each event goes to one worker of each group.`,
   options,
   examples: [
     ["ollie work -g resize -e 'image.*' -j 4 /tmp/a -- ./resize.sh", "handle images, four at a time"],
