@@ -5,7 +5,7 @@ import { VERSION } from "../lib/internal/version.ts";
 const ROOT = new URL("../", import.meta.url);
 
 /** The folders in lib/ that every module may load. None of them is a backend or an interface. */
-const SHARED = ["auth", "bus", "filter", "internal", "serving", "work"];
+const SHARED = ["auth", "bus", "filter", "internal", "serving", "work", "store"];
 
 /** A module, as `deno info --json` reports it. */
 interface ModuleInfo {

@@ -8,13 +8,15 @@ Deno.FsFile.prototype.tryLockSync = function (exclusive) {
   return true;
 };
 
-// Its SQLite blocks the event loop for 5 s while it waits for a lock.
-const sqlite = process.getBuiltinModule("node:sqlite");
-sqlite.DatabaseSync = class extends sqlite.DatabaseSync {
-  constructor(location, options) {
-    super(location, options);
-    this.exec("PRAGMA busy_timeout = 0");
-  }
+// Its SQLite blocks the event loop for 5 s while it waits for a lock, and returns no rows as arrays.
+const { prototype } = process.getBuiltinModule("node:sqlite").DatabaseSync;
+const { prepare } = prototype;
+prototype.prepare = function (sql) {
+  this.exec("PRAGMA busy_timeout = 0");
+  const statement = prepare.call(this, sql);
+  const all = statement.all.bind(statement);
+  statement.setReturnArrays = () => statement.all = (...values) => all(...values).map(Object.values);
+  return statement;
 };
 
 // That base refuses a Unix socket among the network permissions of a worker.

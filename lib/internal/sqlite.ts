@@ -88,6 +88,13 @@ export class Sqlite {
     return this.#prepared(sql).all(...values) as Row[];
   }
 
+  /** Returns all rows of a query as arrays, which take half of the time of objects. Use its text only here. */
+  allArrays<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Row[] {
+    // Deno has this method of Node 22.16, but not its type.
+    (this.#prepared(sql) as StatementSync & { setReturnArrays(on: boolean): void }).setReturnArrays(true);
+    return this.all(sql, ...values);
+  }
+
   /** Runs a transaction that writes. If anything throws, nothing has changed. */
   transaction<Result>(change: () => Result): Result {
     this.run("BEGIN IMMEDIATE");

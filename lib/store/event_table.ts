@@ -109,11 +109,18 @@ export interface Row extends Omit<NewRow, "topic"> {
   readonly removed: number;
 }
 
-interface StoredRow extends Pick<Row, "seq" | "key" | "bytes" | "removed">, Content {
-  /** The encoded topic. */
-  readonly name: string | null;
-  readonly retained: number;
-}
+/** The result of {@linkcode COLUMNS_WITH_CONTENT}, or of {@linkcode COLUMNS}. */
+type StoredRow = readonly [
+  seq: number,
+  key: string,
+  encodedTopic: string | null,
+  bytes: number,
+  retained: number,
+  removed: number,
+  stamp?: Content["stamp"],
+  metadata?: Content["metadata"],
+  payload?: Content["payload"],
+];
 
 /** The end of a table. */
 export interface Head {
@@ -300,7 +307,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Returns a stored event, with its content if that is small. */
   find(id: string): Row | undefined {
     const sql = `SELECT ${COLUMNS_WITH_CONTENT} FROM log WHERE key = ? AND removed = 0`;
-    const row = this.database.get<StoredRow>(sql, this.ids.toKey(id));
+    const [row] = this.database.allArrays<StoredRow>(sql, this.ids.toKey(id));
     return row && this.#toRow(row);
   }
 
@@ -344,12 +351,12 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     const values = [value, query.upTo, query.removedAfter];
     const columns = query.withContent ? COLUMNS_WITH_CONTENT : COLUMNS;
     const rows = topics === undefined
-      ? this.database.all<StoredRow>(
+      ? this.database.allArrays<StoredRow>(
         `SELECT ${columns} FROM log WHERE ${range} ORDER BY ${order} LIMIT ?`,
         ...values,
         query.limit,
       )
-      : this.database.all<StoredRow>(
+      : this.database.allArrays<StoredRow>(
         `SELECT ${columns} FROM log INDEXED BY ${index}
          WHERE ${range} AND topic IN (SELECT value FROM json_each(?)) ORDER BY ${order} LIMIT ?`,
         ...values,
@@ -378,23 +385,13 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
 
   /** Returns the newest stored event of each topic that may match, or the newest retained one, in pieces. */
   *latest({ filters, upTo, limit }: Omit<Query, "removedAfter">, among: "all" | "retained" = "all"): Generator<Row[]> {
-    const latest = (topics: string) =>
-      `SELECT ${COLUMNS}, own.id FROM (SELECT ? AS last) AS bound, (${topics}) AS own
-       LEFT JOIN log ON seq = ${selectNewest(among, "own.id", "bound.last")}`;
-    const stored = (rows: StoredRow[]) => rows.filter(({ seq }) => seq !== null).map(this.#toRow);
+    const sql = `SELECT ${COLUMNS} FROM log WHERE seq IN
+      (SELECT ${selectNewest(among, "own.id", "bound.last")}
+       FROM (SELECT ? AS last) AS bound, (SELECT value AS id FROM json_each(?)) AS own)`;
     this.verify();
     const topics = this.#findTopics(filters);
-    if (topics !== undefined) {
-      const sql = latest("SELECT DISTINCT value AS id FROM json_each(?)");
-      return yield stored(this.database.all(sql, upTo, JSON.stringify(topics)));
-    }
-    const sql = latest("SELECT id FROM topics WHERE id > ? AND events > 0 ORDER BY id LIMIT ?");
-    for (let after = 0;; this.verify()) {
-      const rows = this.database.all<StoredRow & { id: number }>(sql, upTo, after, limit);
-      yield stored(rows);
-      if (rows.length < limit) return;
-      after = Math.max(...rows.map(({ id }) => id));
-    }
+    const pieces = topics === undefined ? this.countTopics(limit).map((piece) => piece.map(({ id }) => id)) : [topics];
+    for (const ids of pieces) yield this.database.allArrays<StoredRow>(sql, upTo, JSON.stringify(ids)).map(this.#toRow);
   }
 
   /** Counts the stored events by topic. */
@@ -461,10 +458,10 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
   /** Returns the tombstones of the events that were stored at a number, and have been removed since. */
   findRemovedSince(seq: number): Row[] {
     const sql = `SELECT ${COLUMNS} FROM log INDEXED BY tombstones WHERE removed > 0 AND removed > ? AND +seq <= ?`;
-    return this.database.all<StoredRow>(sql, seq, seq).map(this.#toRow);
+    return this.database.allArrays<StoredRow>(sql, seq, seq).map(this.#toRow);
   }
 
-  readonly #toRow = ({ seq, key, name, bytes, retained, removed, stamp, metadata, payload }: StoredRow): Row => {
+  readonly #toRow = ([seq, key, name, bytes, retained, removed, stamp, metadata, payload]: StoredRow): Row => {
     const { ids } = this;
     const id = ids.toId(key);
     if (!ids.isId(id) || ids.toKey(id) !== key) throw new CorruptDatabaseError("a row is not that of an event");

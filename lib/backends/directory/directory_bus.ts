@@ -132,7 +132,7 @@ export class DirectoryBus extends AbstractBus {
     this.#onProgress = options.onProgress;
     this.#reader = this.#newReader(async () => await trySharedIndex(path) ?? indexInMemory(path));
     this.#fallback = this.#newReader(() => Promise.resolve(indexInMemory(path)));
-    this.#files = new EventFiles(path);
+    this.#files = new EventFiles(path, (...read) => this.#reader.follower.index?.cache(...read));
     this.#events = new SharedEvents((row) => this.#files.read(row.id, row));
     this.catalog = new DirectoryCatalog(path, this.#files, this.#ask);
     this.#publisher = new CompletePublisher(path, {

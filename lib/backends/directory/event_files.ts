@@ -11,7 +11,7 @@ import { BusError, OversizedEventError, UnreadableEventError } from "../../bus/e
 import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../bus/event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
 import { isVia, MAX_HOPS } from "../../bus/identity.ts";
-import { isOutOfFiles, reasonOf, unlessThrown } from "../../internal/errors.ts";
+import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import {
   isSharedDirectory,
@@ -40,9 +40,13 @@ const MAX_HEADERS_BYTES = 8 * MAX_HEADER_CHARACTERS;
 
 const NO_BYTES = new Uint8Array();
 
+/** Receives a payload that its row has not cached, and the file as it was before the read. */
+type ReadListener = (name: string, payload: Uint8Array, file: Deno.FileInfo) => void;
+
 /** The event files of one directory. */
 export class EventFiles {
   readonly #bus: string;
+  readonly #onRead: ReadListener | undefined;
   /** The last event. Subscribers that wait for the same event read it one after another. */
   #last: BusEvent | undefined;
   #sharing = false;
@@ -50,21 +54,22 @@ export class EventFiles {
   #lookAt = 0;
 
   /** @param bus the directory of the bus */
-  constructor(bus: string) {
+  constructor(bus: string, onRead?: ReadListener) {
     this.#bus = bus;
+    this.#onRead = onRead;
   }
 
   /**
    * Reads an event.
    *
    * @param name the name of its file
-   * @param cached its row in the index. To check the file takes a fraction of the time that it takes to open it
+   * @param row its row in the index, which may have cached its payload
    * @returns the event, which callers share; `"gone"` if the file is missing; `"none"` for a directory, or for a
    * name that is not an event's
    * @throws {UnreadableEventError} If the file cannot be read, or is larger than a payload may be.
    * @throws {BusError} If this process has too many open files. Another call may succeed.
    */
-  read(name: string, cached?: Content): BusEvent | "gone" | "none" {
+  read(name: string, row?: Content): BusEvent | "gone" | "none" {
     if (this.#last?.id === name) return this.#last;
     const path = `${this.#bus}/events/${name}`;
     const parsed = parseName(name);
@@ -74,9 +79,7 @@ export class EventFiles {
       const isShared = this.#isShared();
       // Read these first, since prune removes them after the event.
       const { via, headers } = this.readBeside(name);
-      const payload = cached?.payload && cached.stamp === stampFile(Deno.lstatSync(path))
-        ? cached.payload
-        : readPlain(path, isShared, MAX_PAYLOAD_BYTES);
+      const payload = (row && this.#readCached(name, row)) ?? readPlain(path, isShared, MAX_PAYLOAD_BYTES);
       return this.#last = new BusEvent({ id: name, time: head.time, topic: head.topic, payload, via, headers });
     } catch (error) {
       if (error instanceof TooLargeError) throw new OversizedEventError(this.#bus, head, error.bytes);
@@ -89,9 +92,15 @@ export class EventFiles {
     }
   }
 
-  /** Reads the payload in a plain file, if that is possible and it is still the file that the caller has checked. */
-  readUnlessReplaced(name: string, checked: Deno.FileInfo): Uint8Array | undefined {
-    return unlessThrown(() => readChecked(`${this.#bus}/events/${name}`, checked, this.#isShared()));
+  /** Reads a payload through the cache. To check a file takes a fraction of the time that it takes to open it. */
+  #readCached(name: string, row: Content): Uint8Array | undefined {
+    const path = `${this.#bus}/events/${name}`;
+    const file = Deno.lstatSync(path);
+    if (!file.isFile || file.size > MAX_PAYLOAD_BYTES) return undefined;
+    if (row.payload && row.stamp === stampFile(file)) return row.payload;
+    const payload = readChecked(path, file, this.#isShared());
+    if (payload !== undefined) this.#onRead?.(name, payload, file);
+    return payload;
   }
 
   /**

@@ -383,7 +383,7 @@ export class Follower {
       for (const name of this.#appeared.splice(0, PAGE)) {
         (!this.#own.has(name) && index.has(name) ? this.#vanished : names).push(name);
       }
-      await addAll(index, names, signal, { known: this.#own, caches: true });
+      await addAll(index, names, signal, this.#own);
       await this.#report();
       if (isTurnOver()) await yieldToEventLoop();
     }

@@ -45,6 +45,8 @@ export function parseDatabasePath(address: string): string {
   const refuse = (remedy: string) =>
     new BusError(`${quoteAddress(address)} is not the address of a database: ${remedy}`);
   if (path === ":memory:") throw refuse("for a bus in memory, write mem:");
+  if (path.startsWith("~/")) throw refuse("the shell leaves ~ as it is there; write $HOME in its place");
+  if (/\?\w+=/.test(path)) throw refuse("it takes no options; write sqlite:FILE alone");
   // Other programs disagree on whether sqlite:///bus.db is in the root.
   if (path === "" || path.startsWith("//")) throw refuse("write sqlite:bus.db, or sqlite:/var/lib/ollie/bus.db");
   return path;

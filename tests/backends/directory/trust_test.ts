@@ -130,9 +130,6 @@ Deno.test("an event file that is a link, a pipe or a socket is reported, and the
   await assert.rejects(within(events.next(), "the link"), UnreadableEventError);
 });
 
-/** A payload that is too long for the index, so that a subscriber opens its file. */
-const UNCACHED = "x".repeat(1000);
-
 Deno.test("a file that replaces an event between the check and the opening is not read", async () => {
   using directory = temporaryDirectory();
   const { path } = directory;
@@ -140,7 +137,6 @@ Deno.test("a file that replaces an event between the check and the opening is no
   const secret = makeSecret(path);
   for (const mode of [0o755, 0o777]) {
     Deno.chmodSync(`${path}/events`, mode);
-    Deno.writeTextFileSync(`${path}/events/${names[0]}`, UNCACHED);
     await using bus = new DirectoryBus(path);
     await using events = bus.subscribe("n", { ...REJECT, from: "start" });
     await events.ready;
@@ -152,6 +148,7 @@ Deno.test("a file that replaces an event between the check and the opening is no
     await assert.rejects(events.next(), /it is a symbolic link, not a file/);
     assert.deepEqual(await textsOf(events, 4), names.slice(1));
     Deno.removeSync(event);
+    Deno.writeTextFileSync(event, names[0]);
   }
 });
 
@@ -159,7 +156,6 @@ Deno.test("a pipe that replaces an event between the check and the opening does 
   using directory = temporaryDirectory();
   const { path } = directory;
   make(path, names);
-  Deno.writeTextFileSync(`${path}/events/${names[0]}`, UNCACHED);
   Deno.chmodSync(`${path}/events`, 0o1777);
   await using bus = new DirectoryBus(path);
   await using events = bus.subscribe("n", { ...REJECT, from: "start" });

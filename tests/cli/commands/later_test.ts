@@ -94,8 +94,11 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
     [["pub", "--tz", "UTC", bus], "--tz needs --cron"],
     [["later", "cancel", bus], "name the events to cancel: cancel BUS ID..."],
     [["later", bus, "1"], 'unexpected argument "1"'],
-    [["later", "unix:/run/ollie"], "it is not a directory, a hub, or NATS with a stream; name one of these"],
-    [["tick", "unix:/run/ollie"], "it is neither a directory nor NATS with a stream; name one of these"],
+    [
+      ["later", "unix:/run/ollie"],
+      "it is not a directory, a database, a hub, or NATS with a stream; name one of these",
+    ],
+    [["tick", "unix:/run/ollie"], "it is not a directory, a database, or NATS with a stream; name one of these"],
   ];
   for (const [args, message] of mistakes) {
     const { code, stderr } = await ollie(args);

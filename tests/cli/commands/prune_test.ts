@@ -68,7 +68,7 @@ Deno.test("ollie prune refuses impossible limits and creates nothing", async () 
   const { path } = directory;
   const mistakes: [code: number, args: string[], message: string][] = [
     [2, ["prune", path], "ollie prune: give a limit: --older-than, --keep or --max-bytes"],
-    [2, ["prune", "--keep", "1"], "ollie prune: name the directory: ollie prune DIR"],
+    [2, ["prune", "--keep", "1"], "ollie prune: name the bus: ollie prune BUS"],
     [2, ["prune", "--keep", "0", path], '--keep takes a whole number from 1, not "0"'],
     [2, ["prune", "--older-than", "soon", path], "--older-than takes a duration"],
     [2, ["prune", "--older-than", "30", path], "--older-than takes a duration with its unit, such as 12h, 7d or 365d"],
@@ -85,11 +85,11 @@ Deno.test("ollie prune refuses impossible limits and creates nothing", async () 
       `ollie prune: cannot prune ${path}: it is not a bus, since it has no events/\n`,
     ],
     [1, ["prune", "--keep", "1", `${path}/x`], `ollie prune: cannot prune ${path}/x: there is no such directory\n`],
-    [2, ["hub", "--retention", "keep=1"], "ollie hub: --retention needs a directory, not mem:"],
+    [2, ["hub", "--retention", "keep=1"], "ollie hub: --retention needs a directory or a database, not mem:"],
     [
       2,
       ["serve9p", "-l", "tcp:0", "--retention", "keep=1", "ws://x"],
-      "--retention needs a directory, not ws://x",
+      "--retention needs a directory or a database, not ws://x",
     ],
     [2, ["hub", "--retention", "", path], "--retention takes limits such as older-than=7d,keep=100000,max-bytes=1G"],
     [2, ["hub", "--retention", "keep=1,keep=2", path], "--retention takes limits such as"],

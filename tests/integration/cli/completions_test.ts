@@ -81,6 +81,7 @@ const OFFERS: Offers = [
   ["ollie pub a\\ ", ["a space"]],
   ["ollie pub af", []],
   ["ollie pub u", ["unix:"]],
+  ["ollie pub sqlite:so", ["sqlite:socket"]],
   ["ollie pub unix:so", ["unix:socket"]],
   ["ollie pub unix:./so", ["unix:./socket"]],
   ["ollie pub -l alpha ", []],

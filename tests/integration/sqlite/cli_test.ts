@@ -45,6 +45,8 @@ Deno.test("a mistaken address gets its remedy, and creates nothing", async () =>
     "hub bus.db": /write sqlite:bus\.db/,
     "pub -d x ./bus.sqlite a": /write sqlite:\.\/bus\.sqlite/,
     "hub sqlite://bus.db": /write sqlite:bus\.db/,
+    "hub sqlite:~/bus.db": /\$HOME/,
+    "hub sqlite:bus.db?mode=ro": /no options/,
     "hub sqlite::memory:": /write mem:/,
     "hub sqlite:no/bus.db": /directory is missing/,
     "events sqlite:bus.db": /there is no bus/,

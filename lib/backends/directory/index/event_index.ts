@@ -4,15 +4,16 @@
  * - An event is numbered by the first process that sees its file. The file is checked in the same transaction, so a
  *   late report of a removed file numbers nothing.
  * - If prune has removed an event that this index has never numbered, a tombstone stands for it.
- * - A row caches a small payload, if each user who can open the index may read the file.
+ * - A row caches a small payload once it has been read, if each user who can open the index may read the file.
  *
  * @module
  */
 import type { EventParts } from "../../../bus/event/event.ts";
 import { MAX_SKEW_MS, timeAt } from "../../../bus/event/time.ts";
 import { isRetained } from "../../../bus/retained.ts";
+import { unlessThrown } from "../../../internal/errors.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
-import { type Content, EventTable, LOG_SCHEMA, MAX_INLINE_BYTES, type NewRow } from "../../../store/event_table.ts";
+import { EventTable, LOG_SCHEMA, MAX_INLINE_BYTES, type NewRow, PAGE } from "../../../store/event_table.ts";
 import { EventFiles, stampFile } from "../event_files.ts";
 import { checkPart } from "../layout.ts";
 import { FILE_NAMES, isEventName, keyBefore, keyOf, nameOfKey, topicOfName } from "../name.ts";
@@ -38,18 +39,11 @@ export interface Freshness {
   readonly complete: number;
 }
 
-/** Options of {@linkcode EventIndex.add}. */
-export interface AddOptions {
-  /** Some of the events, whose files need not be read. */
-  readonly known?: ReadonlyMap<string, EventParts>;
-  /** Whether to cache small payloads. `@default {false}` */
-  readonly caches?: boolean;
-}
-
 /** The index of one directory. Each of its own changes is a transaction. */
 export class EventIndex extends EventTable<Database> {
   readonly bus: string;
   readonly #files: EventFiles;
+  readonly #uncached: [stamp: number, payload: Uint8Array, key: string][] = [];
 
   constructor(bus: string, database: Database) {
     super(database, FILE_NAMES);
@@ -85,10 +79,13 @@ export class EventIndex extends EventTable<Database> {
     return super.isSound() && this.names(this.head().seq).every((names) => names.every((name) => this.has(name)));
   }
 
-  /** Numbers the events that exist and have no number, in the given order. */
-  add(names: readonly string[], { known, caches }: AddOptions = {}): void {
+  /**
+   * Numbers the events that exist and have no number, in the given order.
+   *
+   * @param known some of the events, whose headers need not be read
+   */
+  add(names: readonly string[], known?: ReadonlyMap<string, EventParts>): void {
     if (names.length === 0) return;
-    const mayCache = caches && this.#isOpenToReaders(checkPart(this.bus, "events"), ENTER);
     this.#change((last) => {
       const rows: NewRow[] = [];
       const files = this.unnumbered([...new Set(names)]).map((name) => ({ name, info: this.#file(name) }));
@@ -103,26 +100,26 @@ export class EventIndex extends EventTable<Database> {
           }
           continue;
         }
-        const own = known?.get(name);
-        const { headers } = own ?? { headers: this.#files.headersOf(name) };
-        const cached = mayCache ? this.#readCacheable(name, info, own) : undefined;
-        rows.push({
-          seq: ++last,
-          key: keyOf(name),
-          topic,
-          bytes: info.size,
-          isRetained: isRetained(headers),
-          ...cached,
-        });
+        const { headers } = known?.get(name) ?? { headers: this.#files.headersOf(name) };
+        rows.push({ seq: ++last, key: keyOf(name), topic, bytes: info.size, isRetained: isRetained(headers) });
       }
       this.insert(rows);
       return last;
     });
   }
 
-  #readCacheable(name: string, info: Deno.FileInfo, own: EventParts | undefined): Content | undefined {
-    if (!info.isFile || info.size > MAX_INLINE_BYTES || !this.#isOpenToReaders(info, READ)) return undefined;
-    return { payload: own?.payload ?? this.#files.readUnlessReplaced(name, info), stamp: stampFile(info) };
+  /** Caches a payload that a subscriber has read, for the next replay. It writes a page of them at a time. */
+  cache(name: string, payload: Uint8Array, file: Deno.FileInfo): void {
+    if (payload.length > MAX_INLINE_BYTES || !this.#isOpenToReaders(file, READ)) return;
+    if (this.#uncached.push([stampFile(file), payload.slice(), keyOf(name)]) < PAGE) return;
+    const rows = this.#uncached.splice(0);
+    const sql = "UPDATE log SET stamp = ?, payload = ? WHERE key = ? AND removed = 0";
+    // If the index is locked or the disk is full, the next replay reads the files again.
+    unlessThrown(() => {
+      this.verify();
+      if (!this.#isOpenToReaders(checkPart(this.bus, "events"), ENTER)) return;
+      this.database.transaction(() => rows.forEach((row) => this.database.run(sql, ...row)));
+    });
   }
 
   /** Whether each user who can open the index has a permission for a file. An index in memory caches nothing. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { EventParts } from "../../../bus/event/event.ts";
 import { formatTime, systemClock, timeAt } from "../../../bus/event/time.ts";
 import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
 import { sleep } from "../../../internal/async/timers.ts";
@@ -10,7 +11,7 @@ import { unlessMissing } from "../../../internal/files/paths.ts";
 import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
 import { checkPart, SETTLED_MS } from "../layout.ts";
 import { isEventName, keyBefore, keyOf, nameOfKey } from "../name.ts";
-import type { AddOptions, EventIndex, Freshness } from "./event_index.ts";
+import type { EventIndex, Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";
 
@@ -84,10 +85,10 @@ export async function addAll(
   index: EventIndex,
   names: readonly string[],
   signal?: AbortSignal,
-  options?: AddOptions,
+  known?: ReadonlyMap<string, EventParts>,
 ): Promise<void> {
   try {
-    await whenUnlocked(index, () => index.add(names, options), signal);
+    await whenUnlocked(index, () => index.add(names, known), signal);
   } catch (error) {
     if (!lacksRoom(error) || names.length === 1) throw error;
     await addAll(index, names.slice(0, names.length >> 1), signal);
@@ -173,14 +174,12 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   let done = 0;
   let reached = seq;
   let isWhole = true;
-  // To open each file would make the rebuild of a large index several times as long.
-  const isLarge = found.size > 10 * LARGE_BATCH;
-  for (const keys of found.pieces(isLarge ? LARGE_BATCH : BATCH)) {
+  for (const keys of found.pieces(found.size > 10 * LARGE_BATCH ? LARGE_BATCH : BATCH)) {
     const settled = hasChanged ? keys.filter((key) => key < began || key > ended) : keys;
     isWhole &&= settled.length === keys.length;
     // Other processes may number the same events. Then they need the lock, and this one does not.
     const names = settled.map(nameOfKey);
-    await addAll(index, index.head().seq === reached ? names : index.unnumbered(names), signal, { caches: !isLarge });
+    await addAll(index, index.head().seq === reached ? names : index.unnumbered(names), signal);
     reached = index.head().seq === reached + names.length ? reached + names.length : -1;
     onProgress?.("indexing", done += keys.length, found.size);
     await turn();

@@ -29,10 +29,13 @@ _ollie_directories() {
   compopt -o plusdirs 2>/dev/null
 }
 
-# Offers prefixes such as unix: and, after unix:, names of files.
+# Offers prefixes such as unix: and, after unix: or sqlite:, names of files.
 _ollie_prefixes() {
   compopt -o nospace 2>/dev/null
-  if [[ $current == "$1"unix:* ]]; then _ollie_files "$1"unix:; else _ollie_offer "$@"; fi
+  case $current in
+    "$1"unix:* | "$1"sqlite:*) _ollie_files "${current%%:*}:" ;;
+    *) _ollie_offer "$@" ;;
+  esac
 }
 
 _ollie() {

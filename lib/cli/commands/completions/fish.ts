@@ -49,12 +49,12 @@ function __ollie_value --argument-names place
 ${commands.flatMap(offersOf).map(valueCase).join("")}    end
 end
 
-# Prints its arguments, which are starts of words. If the word starts with unix:, prints names of files instead.
+# Prints its arguments, which are starts of words. After unix: or sqlite:, prints names of files instead.
 function __ollie_prefixes
     set -l word (commandline -ct | string replace -r '^--[^=]*=' '')
-    if string match -q 'unix:*' -- $word
-        set -l path (string replace unix: '' -- $word | string escape)
-        string replace -r '^' unix: -- (complete -C "'' $path")
+    if set -l scheme (string match -r '^(?:unix|sqlite):' -- $word)
+        set -l path (string replace $scheme '' -- $word | string escape)
+        string replace -r '^' $scheme -- (complete -C "'' $path")
     else
         printf '%s\\n' $argv
     end

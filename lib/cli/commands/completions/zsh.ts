@@ -48,7 +48,7 @@ ${commands.flatMap(offersOf).map(([place, offer]) => `    ${quoted(place)}) ${ca
 _ollie_offer() {
   local value=$1 files=$2 offered=1
   shift 2
-  if compset -P unix: && (( $@[(I)unix:] )); then
+  if compset -P '(unix|sqlite):' && (( $@[(I)(unix|sqlite):] )); then
     _files
     return
   fi

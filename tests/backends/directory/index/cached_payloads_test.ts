@@ -4,15 +4,18 @@ import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import { storedTexts } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 
-/** Publishes an event, and returns the path of its file. */
+/** Publishes an event and enough empty ones for a page of the cache. Returns the path of its file. */
 async function publish(path: string, payload: string): Promise<string> {
   await using bus = new DirectoryBus(path);
-  return `${path}/events/${(await bus.publish("a", payload)).id}`;
+  const [{ id }] = await Promise.all(
+    [payload, ...Array(300).fill("")].map((text) => bus.publish("a", text, { sync: false })),
+  );
+  return `${path}/events/${id}`;
 }
 
 async function replay(path: string): Promise<string[]> {
   await using bus = new DirectoryBus(path);
-  return await storedTexts(bus);
+  return (await storedTexts(bus)).filter((text) => text !== "");
 }
 
 function isInIndex(path: string, text: string): boolean {
