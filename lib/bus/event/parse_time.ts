@@ -33,6 +33,9 @@ export function parseAgo(text: string): string | undefined {
 /** A date, with or without a time of day. `Date.parse` alone would also take `1`. */
 const DATE = /^(\d{4}-\d\d-(\d\d))(?:(T\d\d:\d\d)(?::\d\d(?:\.(\d{1,9}))?)?(Z|[+-]\d\d:?\d\d)?)?$/;
 
+/** A zone can move a time into this year, whose five digits fit neither the ids nor the order of times. */
+const YEAR_10000_MS = 253_402_300_800_000;
+
 /**
  * Converts any time to the form of `formatTime`, so that it can be compared with the times of events. It does without
  * `Temporal`, which Node 22 and some browsers lack.
@@ -48,7 +51,7 @@ export function canonicalTime(text: string): string | undefined {
   if (offset === undefined && localTimeZone() === undefined) return undefined;
   // `Date.parse` would read a date without a time of day as UTC.
   const milliseconds = millisecondsOf(timeOfDay === undefined ? `${time}T00:00` : time);
-  if (!(milliseconds >= 0)) return undefined;
+  if (!(milliseconds >= 0 && milliseconds < YEAR_10000_MS)) return undefined;
   return timeAt(milliseconds).replace(/\.\d+/, `.${fraction.padEnd(9, "0")}`);
 }
 

@@ -233,3 +233,8 @@ for (const [what, error, spoil] of SPOILED) {
     assert.deepEqual(Deno.readFileSync(path), before);
   });
 }
+
+test("a time whose zone moves it past the year 9999 is refused", async (bus) => {
+  await assert.rejects(bus.publish("a", "", { time: "9999-12-31T23:59:59-10:00" }), /is not a time/);
+  assert.deepEqual(await readTexts(bus), []);
+});
