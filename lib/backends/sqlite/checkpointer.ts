@@ -20,25 +20,34 @@ export const WRITER_PRAGMAS = `PRAGMA synchronous = NORMAL; PRAGMA checkpoint_fu
 
 /**
  * The thread is a text, since a sandboxed server may load no module. The first commit after a checkpoint syncs the
- * header of the WAL, so the thread makes that commit, too. A failure shows in the size of the WAL.
+ * header of the WAL, so the thread makes that commit, too.
  */
 const THREAD = `
   const { DatabaseSync } = require("node:sqlite");
   const { parentPort, workerData: { path, pragmas } } = require("node:worker_threads");
   parentPort.on("message", (mode) => {
     let connection;
+    let hasFailed = true;
     try {
       connection = new DatabaseSync(path);
-      connection.exec(pragmas + "; PRAGMA wal_checkpoint(" + mode + "); PRAGMA application_id = ${APPLICATION_ID}");
+      connection.exec(pragmas + "; PRAGMA wal_checkpoint(" + mode + ")");
+      hasFailed = false;
+      connection.exec("PRAGMA application_id = ${APPLICATION_ID}");
     } catch {}
     connection?.close();
-    parentPort.postMessage(null);
+    parentPort.postMessage({ hasFailed });
   });`;
+
+/** The result of a checkpoint. */
+interface Checkpoint {
+  /** Whether SQLite has reported an error, as on a full disk. A transaction of another connection causes none. */
+  readonly hasFailed: boolean;
+}
 
 /** The thread of one connection. It starts at its first use, and does not keep the process running. */
 export class Checkpointer implements Disposable {
   /** The present checkpoint. It holds the lock, so writers wait for it. */
-  running: Promise<void> | undefined;
+  running: Promise<Checkpoint> | undefined;
   readonly #path: string;
   #thread: Worker | undefined;
 
@@ -51,19 +60,20 @@ export class Checkpointer implements Disposable {
    *
    * @param mode `TRUNCATE` also gives its room back. Syncs are faster in a file that keeps its blocks
    */
-  run(mode: "RESTART" | "TRUNCATE"): Promise<void> {
+  run(mode: "RESTART" | "TRUNCATE"): Promise<Checkpoint> {
     return this.running ??= this.#request(mode).finally(() => this.running = undefined);
   }
 
-  async #request(mode: string): Promise<void> {
+  async #request(mode: string): Promise<Checkpoint> {
     const [{ Worker }, { default: events }] = await Promise.all([import("node:worker_threads"), import("node:events")]);
     const workerData = { path: this.#path, pragmas: `PRAGMA busy_timeout = ${BUSY_MS}; ${WRITER_PRAGMAS}` };
     const thread = this.#thread ??= new Worker(THREAD, { eval: true, env: {}, workerData });
     thread.ref();
     thread.postMessage(mode);
     try {
-      await events.once(thread, "message");
+      const [checkpoint] = await events.once(thread, "message");
       thread.unref();
+      return checkpoint;
     } catch (error) {
       // The thread has ended.
       this.#thread = undefined;

@@ -30,6 +30,9 @@ const RESERVE_STEP_BYTES = 64 * 1024;
 const LOCK_TIMEOUT_MS = 10_000;
 const ROOM_RETRY_MS = 500;
 
+/** Number of retries of prune on a full disk. Its checkpoint does nothing while a refused publisher runs another one. */
+const PRUNE_RETRIES = 8;
+
 /** Time for which the disk counts as full after a failed transaction, in milliseconds. */
 const FULL_MS = 5000;
 
@@ -130,14 +133,15 @@ export class Connection implements GroupDatabase, Disposable {
    * @param change may be called several times
    */
   async transact<Result>(kind: keyof typeof SPARE_BYTES, change: () => Result): Promise<Result> {
-    const commit = () => retryWhileLocked(() => this.#commit(kind, change));
-    try {
-      return await commit();
-    } catch (error) {
-      if (!lacksRoom(error)) throw error;
-      if (kind !== "publish") this.#fullAt = performance.now();
-      await this.releaseRoom(kind);
-      return await commit();
+    for (let retries = 0;; retries++) {
+      try {
+        return await retryWhileLocked(() => this.#commit(kind, change, retries > 0));
+      } catch (error) {
+        if (!lacksRoom(error) || retries === (kind === "prune" ? PRUNE_RETRIES : 1)) throw error;
+        if (kind !== "publish") this.#fullAt = performance.now();
+        if (retries > 0) await sleep(retries);
+        await this.releaseRoom(kind);
+      }
     }
   }
 
@@ -154,19 +158,21 @@ export class Connection implements GroupDatabase, Disposable {
     }
   }
 
-  async #commit<Result>(kind: keyof typeof SPARE_BYTES, change: () => Result): Promise<Result> {
+  async #commit<Result>(kind: keyof typeof SPARE_BYTES, change: () => Result, isFull: boolean): Promise<Result> {
     await this.#checkpointer.running;
     const { reserve } = this.#sideFiles;
     const { fileBytes, walBytes } = this.checkFiles();
     if (walBytes > MAX_WAL_BYTES && (walBytes < this.#walBytesLeft || walBytes > 1.25 * this.#walBytesLeft)) {
       await this.#restartWal();
-      return await this.#commit(kind, change);
+      return await this.#commit(kind, change, isFull);
     }
     const commit = () =>
       this.sql.transaction(() => {
         const result = change();
         const growth = Math.max(0, this.sql.pragma("page_count") * PAGE_BYTES - fileBytes);
-        if (kind !== "prune") growReserve(reserve, growth + SPARE_BYTES[kind]);
+        growReserve(reserve, growth + SPARE_BYTES[kind]);
+        // Publishers refill the reserve, but not while this transaction holds the lock.
+        if (isFull) shrinkReserve(reserve, growth + SPARE_BYTES[kind]);
         return result;
       });
     try {
@@ -192,6 +198,10 @@ export class Connection implements GroupDatabase, Disposable {
   async releaseRoom(kind: keyof typeof SPARE_BYTES): Promise<void> {
     await this.#checkpointer.running;
     shrinkReserve(this.#sideFiles.reserve, SPARE_BYTES[kind]);
+    const { hasFailed } = await this.#checkpointer.run("TRUNCATE");
+    if (!hasFailed) return;
+    // Another writer has taken the released room. The next transaction refills the reserve from the room of the WAL.
+    shrinkReserve(this.#sideFiles.reserve, 0);
     await this.#checkpointer.run("TRUNCATE");
   }
 

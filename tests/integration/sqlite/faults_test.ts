@@ -1,7 +1,7 @@
 /** A database under power cuts and kills, on a full disk, on a network file system, and among several users. */
 import assert from "node:assert/strict";
 import { prune, SqliteBus } from "../../../lib/backends/sqlite/mod.ts";
-import { readTexts, temporaryDatabase } from "../../backends/sqlite/database.ts";
+import { publishMany, readTexts, temporaryDatabase } from "../../backends/sqlite/database.ts";
 import { until } from "../../support/deadline.ts";
 import { Machine } from "../../support/machine.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startListening, succeed } from "../../support/ollie.ts";
@@ -180,4 +180,30 @@ Deno.test("a log that another user has planted in a public directory is refused"
     (await machine.run("member", "ollie pub -d secret sqlite:$bus/bus.db a")).stderr,
     /may not write the database/,
   );
+});
+
+Deno.test("publishers go on when the log has taken the room that its checkpoint needs", async () => {
+  using disk = smallDisk("size=8m");
+  const path = `${disk.path}/bus.db`;
+  await using bus = new SqliteBus(path);
+  for (let n = 0; n < 50; n++) await publishMany(bus, 1, 10_000);
+  // One connection releases this room for a checkpoint, and another one writes first.
+  Deno.truncateSync(`${path}-run/reserve`, 1024 * 1024);
+  fillRest(disk.path);
+  await bus.publish("a", "");
+});
+
+Deno.test("prune makes room on a full disk while a publisher retries", async () => {
+  using disk = smallDisk("size=8m");
+  const path = `${disk.path}/bus.db`;
+  await using bus = new SqliteBus(path);
+  await publishMany(bus, 200, 10_000);
+  await bus.close();
+  fillRest(disk.path);
+  let isPruning = true;
+  const publish = async () => {
+    while (isPruning) await bus.publish("a", "").catch(() => {});
+  };
+  const [{ events }] = await Promise.all([prune(path, { keep: 1 }).finally(() => isPruning = false), publish()]);
+  assert.equal(events, 199);
 });
