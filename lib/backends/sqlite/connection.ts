@@ -1,6 +1,7 @@
 /**
  * An open database, whose transactions wait for the lock, for the disk and for checkpoints without blocking the event
- * loop. SQLite commits to its write-ahead log (WAL) without a sync. {@linkcode Connection.sync} then syncs the WAL in another thread.
+ * loop. SQLite commits to its write-ahead log (WAL) without a sync. {@linkcode Connection.sync} then syncs the WAL in
+ * another thread.
  *
  * On a full disk, even a removal needs room in the WAL, and a checkpoint needs room in the file. So each transaction
  * first reserves that room.
@@ -20,7 +21,9 @@ import { Checkpointer, MAX_WAL_BYTES, WRITER_PRAGMAS } from "./checkpointer.ts";
 import { checkSchema, describeError, findFile, prepareFiles, prepareRunDirectory } from "./files.ts";
 import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
 
-/** The bytes that each kind of transaction leaves for the next kind. Prune can only remove events whose jobs have ended. */
+/**
+ * The bytes that each kind of transaction leaves for the next kind. Prune can only remove events whose jobs have ended.
+ */
 const SPARE_BYTES = { publish: 1024 * 1024, work: 512 * 1024, prune: 0 } as const;
 
 /** Bytes by which the reserve grows at once. */
@@ -30,7 +33,9 @@ const RESERVE_STEP_BYTES = 64 * 1024;
 const LOCK_TIMEOUT_MS = 10_000;
 const ROOM_RETRY_MS = 500;
 
-/** Number of retries of prune on a full disk. Its checkpoint does nothing while a refused publisher runs another one. */
+/**
+ * Number of retries of prune on a full disk. Its checkpoint does nothing while a refused publisher runs another one.
+ */
 const PRUNE_RETRIES = 8;
 
 /** Time for which the disk counts as full after a failed transaction, in milliseconds. */
@@ -194,7 +199,9 @@ export class Connection implements GroupDatabase, Disposable {
     if (this.#walBytesLeft === 0) shrinkReserve(this.#sideFiles.reserve, MAX_WAL_BYTES);
   }
 
-  /** Empties the WAL into the file. Gives back its room, and the part of the reserve that a kind of transaction may use. */
+  /**
+   * Empties the WAL into the file. Gives back its room, and the part of the reserve that a kind of transaction may use.
+   */
   async releaseRoom(kind: keyof typeof SPARE_BYTES): Promise<void> {
     await this.#checkpointer.running;
     shrinkReserve(this.#sideFiles.reserve, SPARE_BYTES[kind]);
@@ -244,7 +251,7 @@ export async function retryWhileLocked<Result>(step: () => Result | Promise<Resu
     } catch (error) {
       if (!isLocked(error) || waited > LOCK_TIMEOUT_MS) throw error;
     }
-    const wait = Math.min(1 + waited / 20, 20);
+    const wait = Math.min(1 + waited / 200, 20);
     await sleep(wait);
     waited += wait;
   }

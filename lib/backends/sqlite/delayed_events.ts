@@ -171,7 +171,8 @@ async function prepareOccurrence(row: DelayedRow): Promise<(batch: Batch) => str
       const sql = "UPDATE delayed SET due = ?, last = ?, since = ? WHERE id = ? AND since = ? RETURNING 1";
       return batch.sql.get(sql, timeAt(schedule.next(newSince)), newLast, newSince, id, since) !== undefined;
     };
-    // The clock was set back, a while before this process noticed it. `last` stays, in case this clock is the wrong one.
+    // The clock was set back, a while before this process noticed it. `last` stays, in case this clock is the wrong
+    // one.
     if (since > now + MAX_SKEW_MS) return void advance(last, now - MAX_SKEW_MS);
     // It was the wrong one, and has been corrected.
     if (since !== last && last <= now + MAX_SKEW_MS) return void advance(last, last);

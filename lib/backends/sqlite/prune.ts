@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { sleep } from "../../internal/async/timers.ts";
 import { lacksRoom } from "../../internal/sqlite.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import {
@@ -24,12 +25,22 @@ import { Connection } from "./connection.ts";
 import { describeError, findFile, toBusError } from "./files.ts";
 import { removeExpiredKeys } from "./writer.ts";
 
+/** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
+const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
+
 /** Number of pages that one transaction gives back. It fits into the reserve of a full disk. */
 const VACUUM_PAGES = 32;
 
 /** The free pages that a server keeps for new events: a share of all pages, and a minimum. */
 const KEPT_FREE_SHARE = 0.25;
 const MIN_KEPT_FREE_PAGES = 256;
+
+/**
+ * A run works three times as long as it has waited for publishers, so that it removes events faster than they come. It
+ * blocks the event loop meanwhile, so a time slice has a maximum, in milliseconds.
+ */
+const WORK_FACTOR = 3;
+const MAX_SLICE_MS = 50;
 
 /** Number of the newest epochs that stay, also without events. Each `ollie pub` begins one, of about 40 bytes. */
 const KEPT_EPOCHS = 100_000;
@@ -118,7 +129,11 @@ class DatabaseTarget implements RetentionTarget {
 
 /** One run over one database. */
 class DatabasePruning extends Pruning {
+  /** More than a publisher's transaction adds, since the two take turns at the lock. */
+  protected override readonly maxSliceRows = 4096;
   readonly #connection: Connection;
+  /** When the time slice ends, on the clock of `performance.now()`. */
+  #sliceEnd = 0;
 
   constructor(connection: Connection, options: RunOptions) {
     super(options);
@@ -142,6 +157,12 @@ class DatabasePruning extends Pruning {
   }
 
   protected async removeSlice(slice: readonly Row[], table: EventTable, total: number | undefined): Promise<void> {
+    const removeHalves = async () => {
+      await this.removeSlice(slice.slice(0, slice.length >> 1), table, total);
+      await this.removeSlice(slice.slice(slice.length >> 1), table, total);
+    };
+    const isLarge = slice.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_REMOVED_BYTES;
+    if (isLarge && slice.length > 1) return await removeHalves();
     const remove = () => {
       const ids = slice.map(({ id }) => id);
       const removal = table.head().seq + 1;
@@ -158,8 +179,7 @@ class DatabasePruning extends Pruning {
       this.options.onProgress?.({ doing: "removing", done: this.removed.events, total });
     } catch (error) {
       if (!lacksRoom(error) || slice.length === 1) throw error;
-      await this.removeSlice(slice.slice(0, slice.length >> 1), table, total);
-      await this.removeSlice(slice.slice(slice.length >> 1), table, total);
+      await removeHalves();
     }
   }
 
@@ -191,12 +211,28 @@ class DatabasePruning extends Pruning {
     await this.timeSlice.waiting(this.#connection.releaseRoom("publish"));
   }
 
-  /** Runs a transaction, after a rest in which the publishers of other processes can take the lock. */
+  /** Sleeps, so that the publishers of other processes can take the lock, too. */
+  protected override async rest(): Promise<void> {
+    const began = performance.now();
+    if (began < this.#sliceEnd) return;
+    await this.timeSlice.waiting(sleep(1));
+    this.#extendSlice(began);
+  }
+
+  #extendSlice(waitedSince: number): void {
+    const now = performance.now();
+    this.#sliceEnd = Math.max(this.#sliceEnd, now + Math.min(MAX_SLICE_MS, WORK_FACTOR * (now - waitedSince)));
+  }
+
   async #write<Result>(change: () => Result): Promise<Result> {
     this.options.signal?.throwIfAborted();
-    await this.timeSlice.turn(1);
+    await this.rest();
     const before = this.timeSlice.worked;
-    const result = await this.#connection.transact("prune", change);
+    const began = performance.now();
+    const result = await this.#connection.transact("prune", () => {
+      this.#extendSlice(began);
+      return change();
+    });
     this.removing += this.timeSlice.worked - before;
     return result;
   }

@@ -19,7 +19,9 @@ import { JOB_SCHEMA } from "../../work/job_store.ts";
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */
 export const APPLICATION_ID = 0x4f6c6c69;
 
-/** The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables. */
+/**
+ * The `user_version` of the file. Raise it with each change of {@linkcode DATABASE_SCHEMA}, also of the shared tables.
+ */
 export const SCHEMA_VERSION = 1;
 
 export const PAGE_BYTES = 4096;

@@ -168,8 +168,8 @@ export class SqliteBus extends AbstractBus {
   }
 
   /**
-   * Prepares the bus for a server. Opens the file, makes the first commit, which blocks for its sync, and publishes delayed
-   * events until the bus is closed.
+   * Prepares the bus for a server. Opens the file, makes the first commit, which blocks for its sync, and publishes
+   * delayed events until the bus is closed.
    */
   async serve(): Promise<void> {
     const { refusal } = await this.#connect();

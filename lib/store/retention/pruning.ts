@@ -100,6 +100,8 @@ export abstract class Pruning implements PruneRun {
   protected readonly timeSlice = new TimeSlice();
   /** Time spent on orphans and on removing, in milliseconds. */
   protected removing = 0;
+  /** Maximum number of events that are removed at once. */
+  protected readonly maxSliceRows: number = SLICE;
   #steps = 0;
 
   constructor(options: RunOptions) {
@@ -225,11 +227,11 @@ export abstract class Pruning implements PruneRun {
     using opened = new DisposableStack();
     let isUnfinished: ((row: Row) => boolean) | undefined;
     for (const row of this.#selectBeyond(table, own, rule, excess, now)) {
-      if (row === undefined || slice.length === SLICE) {
-        await flush();
+      if (slice.length === this.maxSliceRows) await flush();
+      if (row === undefined) {
         await this.step();
+        continue;
       }
-      if (row === undefined) continue;
       if (row.isRetained) {
         // An event that clears a topic may go once the earlier ones are gone.
         if (row.bytes === 0) await flush();
@@ -252,6 +254,11 @@ export abstract class Pruning implements PruneRun {
     const { signal, onProgress } = this.options;
     signal?.throwIfAborted();
     onProgress?.({ doing: "looking", done: ++this.#steps, total: undefined });
+    return this.rest();
+  }
+
+  /** Lets other work run, if the time slice is over. */
+  protected rest(): Promise<void> | undefined {
     return this.timeSlice.turn();
   }
 }
