@@ -4,8 +4,10 @@ import { until } from "./deadline.ts";
 import { temporaryDirectory } from "./temporary.ts";
 
 /** `EXT4_IOC_SHUTDOWN` with `EXT4_GOING_FLAGS_NOLOGFLUSH`: nothing more reaches the device. */
-const SHUT_DOWN =
-  "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], 0), 0x8004587D, struct.pack('I', 2))";
+const SHUT_DOWN = `
+import fcntl, os, signal, struct, sys
+for pid in sys.argv[2:]: os.kill(int(pid), signal.SIGSTOP)
+fcntl.ioctl(os.open(sys.argv[1], 0), 0x8004587D, struct.pack('I', 2))`;
 
 /** A mounted disk. It is removed at the end of the block. */
 export class CuttableDisk implements Disposable {
@@ -27,11 +29,18 @@ export class CuttableDisk implements Disposable {
     await file.sync();
   }
 
-  /** Cuts the power. Each later use of a file fails. */
-  async cut(): Promise<void> {
+  /**
+   * Cuts the power. Each later use of a file fails.
+   *
+   * @param pids the processes that stop at that moment, or their groups as negative numbers. A sync that the cut
+   * interrupts can report success, which no process would see after a real cut
+   */
+  async cut(...pids: number[]): Promise<void> {
     // The call must never reach the disk of the machine.
     assert.notEqual(Deno.statSync(this.path).dev, Deno.statSync(this.#directory.path).dev);
-    assert((await new Deno.Command("python3", { args: ["-c", SHUT_DOWN, this.path] }).output()).success);
+    assert(
+      (await new Deno.Command("python3", { args: ["-c", SHUT_DOWN, this.path, ...pids.map(String)] }).output()).success,
+    );
   }
 
   /** Mounts it again with what has reached the device, once no process uses it. */

@@ -128,7 +128,7 @@ async function cutUnderLoad(disk: CuttableDisk, round: string, ledger: Ledger, s
   const wanted = 10 + Math.random() * 50;
   await Promise.race([load, until("the webhooks", () => ledger.sent.length > wanted)]);
   isCut = true;
-  await disk.cut();
+  await disk.cut(hub.pid, ...[subscriber, worker, ...scripts].map(({ pid }) => -pid));
   hub.signal("SIGKILL");
   for (const { pid } of [subscriber, worker, ...scripts]) killGroup(pid);
   await load;

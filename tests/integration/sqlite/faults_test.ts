@@ -24,8 +24,8 @@ const SUB = ["-f", "{headers.name}{headers.x-github-delivery}", "--cursor"];
 const WORK = ["-g", "g", "-e", "job", "--retries", "100", "--backoff", "1ms"];
 const COMMAND = ["--", "sh", "-c", "echo $OLLIE_HEADER_NAME"];
 
-/** Loads a bus from several processes, causes a fault, and kills them. */
-async function failUnderLoad(path: string, round: number, ledger: Ledger, fault: () => unknown): Promise<void> {
+/** Loads a bus from several processes, cuts the power of its disk if one is given, and kills them. */
+async function failUnderLoad(path: string, round: number, ledger: Ledger, disk?: CuttableDisk): Promise<void> {
   const bus = `sqlite:${path}`;
   const { running, address } = await startListening("hub", ["-l", "0", bus]);
   await using hub = running;
@@ -46,14 +46,17 @@ async function failUnderLoad(path: string, round: number, ledger: Ledger, fault:
     assert(response.ok, await response.text());
     ledger.acknowledged.add(name);
   };
-  for (const name of ledger.sent.splice(0).slice(-16)) await send(name);
+  const last = ledger.sent.splice(0).slice(-16);
+  const stored = (await succeed("events", "-f", "{headers.x-github-delivery}", bus)).split("\n");
+  assert.deepEqual(last.filter((name) => ledger.acknowledged.has(name) && !stored.includes(name)), []);
+  for (const name of last) await send(name);
   ledger.ran.push(await worker.stdout.next() ?? "");
   const sending = Promise.allSettled(Array.from({ length: 4 }, async (_, sender) => {
     for (let n = 0; n < 200; n++) await send(`${round}-${sender}-${n}`);
   }));
   const count = 50 + Math.random() * 300;
   await until("the load", () => ledger.sent.length > count);
-  await fault();
+  await disk?.cut(hub.pid, subscriber.pid, worker.pid, -script.pid);
   for (const running of [hub, subscriber, worker]) running.signal("SIGKILL");
   await shell(`kill -9 -- -${script.pid}`);
   await sending;
@@ -86,7 +89,7 @@ Deno.test(`no acknowledged event is lost, stripped or repeated in ${ROUNDS} powe
   using disk = new CuttableDisk();
   const [path, ledger] = [`${disk.path}/bus.db`, new Ledger()];
   for (let round = 0; round < ROUNDS; round++) {
-    await failUnderLoad(path, round, ledger, () => disk.cut());
+    await failUnderLoad(path, round, ledger, disk);
     await disk.restart();
   }
   await checkLedger(path, ledger);
@@ -95,7 +98,7 @@ Deno.test(`no acknowledged event is lost, stripped or repeated in ${ROUNDS} powe
 Deno.test("no acknowledged event is lost, stripped or repeated when all processes are killed", async () => {
   using database = temporaryDatabase();
   const ledger = new Ledger();
-  for (let round = 0; round < ROUNDS / 2; round++) await failUnderLoad(database.path, round, ledger, () => {});
+  for (let round = 0; round < ROUNDS / 2; round++) await failUnderLoad(database.path, round, ledger);
   await checkLedger(database.path, ledger);
 });
 
