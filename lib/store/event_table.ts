@@ -347,18 +347,19 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     this.verify();
     const topics = query.topics ?? this.#findTopics(query.filters);
     // The plus keeps SQLite from searching by number where the order is by date.
-    const range = `${condition} AND ${order.startsWith("seq") ? "" : "+"}seq <= ? AND (removed = 0 OR removed > ?)`;
+    const range = `${condition} AND ${order.startsWith("seq") ? "" : "+"}seq <= ? AND (removed = 0 OR removed > ? + 0)`;
     const values = [value, query.upTo, query.removedAfter];
+    // Without `+ 0`, SQLite would plan by the value of a parameter, and so compile the statement for each call.
     const columns = query.withContent ? COLUMNS_WITH_CONTENT : COLUMNS;
     const rows = topics === undefined
       ? this.database.allArrays<StoredRow>(
-        `SELECT ${columns} FROM log WHERE ${range} ORDER BY ${order} LIMIT ?`,
+        `SELECT ${columns} FROM log WHERE ${range} ORDER BY ${order} LIMIT ? + 0`,
         ...values,
         query.limit,
       )
       : this.database.allArrays<StoredRow>(
         `SELECT ${columns} FROM log INDEXED BY ${index}
-         WHERE ${range} AND topic IN (SELECT value FROM json_each(?)) ORDER BY ${order} LIMIT ?`,
+         WHERE ${range} AND topic IN (SELECT value FROM json_each(?)) ORDER BY ${order} LIMIT ? + 0`,
         ...values,
         JSON.stringify([0, ...topics]),
         query.limit,

@@ -163,10 +163,9 @@ async function compareLatency(disk: string, honker: readonly string[]): Promise<
     await sleep(5);
     ours.push(await timed(() => Promise.all([bus.publish(TOPIC, LINE), nextLine(subscriber)])));
   }
-  await using follower = new Running([...honker, "follow", `${disk}/live-honker`, `${count + 1}`]);
+  const theirs = (await execute([...honker, "ping", `${disk}/live-honker`, `${count}`])).trim().split("\n").map(Number);
+  await using follower = new Running([...honker, "follow", `${disk}/idle-honker`, "1"]);
   await nextLine(follower);
-  await execute([...honker, "ping", `${disk}/live-honker`, `${count}`]);
-  const theirs = (await follower.stdout.take(count)).map(Number);
   const [idle, theirIdle] = await Promise.all([subscriber, follower].map(async ({ pid }) => {
     const before = cpuOf(pid);
     await sleep(idleMs);

@@ -211,7 +211,7 @@ function findWindow(window: keyof typeof WINDOW_SECONDS): [earliest: number, lat
 /** Removes some of the keys that count no more, in a transaction. Returns whether there were any. */
 export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
   const expired = `SELECT name FROM keys WHERE window = ?1 AND added < ?2
-    UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4`;
+    UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4 + 0`;
   const remove = `DELETE FROM keys WHERE +window = ?1 AND name IN (${expired}) RETURNING 1`;
   const windows = ["minutes", "days"] as const;
   return windows.flatMap((window) => sql.all(remove, window, ...findWindow(window), limit)).length > 0;

@@ -1,5 +1,6 @@
 """A stream of honker: honker_streams.py publish|replay|follow|ping FILE COUNT. Prints events a second, or times."""
 import asyncio
+import subprocess
 import sys
 import time
 
@@ -31,8 +32,14 @@ elif action == "replay":
     print(count / (time.perf_counter() - began))
 elif action == "follow":
     print("ready", flush=True)
-    asyncio.run(read(lambda sent: print((time.monotonic() - sent) * 1000, flush=True)))
+    asyncio.run(read(lambda payload: print(payload, flush=True)))
 elif action == "ping":
+    # As for Ollie, the time ends when the publisher has read the line that a subscriber prints.
+    follower = subprocess.Popen([sys.executable, __file__, "follow", path, str(count)], stdout=subprocess.PIPE)
+    follower.stdout.readline()
     for _ in range(count):
         time.sleep(0.005)
-        stream.publish(time.monotonic())
+        began = time.perf_counter()
+        stream.publish("x" * 100)
+        follower.stdout.readline()
+        print((time.perf_counter() - began) * 1000)
