@@ -40,7 +40,7 @@ async function compareServers(disk: string): Promise<Row[]> {
     () => measureJetStream(fresh(), "always", 1, 100),
     () => measureJetStream(fresh(), "2m", 1, 100),
     () => measureRedis(fresh()),
-    () => measureHub(fresh(), connectHttp, 8, 10_000),
+    () => measureHub(fresh(), connectHttp, 8, 30_000),
     () => measureJetStream(fresh(), "always", 8, 8),
   );
   const row = { what: "a hub acknowledges over WebSocket, 100 in flight", unit: "/s", value: webSocket } as const;
@@ -72,7 +72,7 @@ async function measureJetStream(directory: string, syncInterval: string, connect
   const opened = await Array.fromAsync({ length: connections }, () => connect({ port: server.port }));
   await (await jetstreamManager(opened[0])).streams.add({ name: "BENCH", subjects: [TOPIC] });
   const clients = opened.map((connection) => jetstream(connection));
-  const rate = await measureRate((slot) => clients[slot % connections].publish(TOPIC, PAYLOAD), inFlight, 10_000);
+  const rate = await measureRate((slot) => clients[slot % connections].publish(TOPIC, PAYLOAD), inFlight, 30_000);
   for (const connection of opened) await connection.close();
   return rate;
 }
