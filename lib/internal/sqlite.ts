@@ -44,9 +44,15 @@ export class Sqlite {
   readonly #connection: DatabaseSync;
   readonly #statements = new Map<string, StatementSync>();
 
-  /** The caller imports `node:sqlite`, since browsers load this module, too. */
-  constructor(connection: DatabaseSync) {
-    this.#connection = connection;
+  /**
+   * @param location the path of the file, or `:memory:`
+   * @throws {Error} If this runtime has no SQLite.
+   */
+  constructor(location: string, { readOnly = false } = {}) {
+    // A bundler would move an import to the top of a page's script, which a browser then refuses.
+    const sqlite = globalThis.process?.getBuiltinModule?.("node:sqlite");
+    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
+    this.#connection = new sqlite.DatabaseSync(location, { readOnly });
   }
 
   /** The file that was opened. SQLite follows links, but reads and writes nothing before the first query. */

@@ -1,5 +1,4 @@
 /** Opens the database of a directory's work groups, as another program would. */
-import { DatabaseSync } from "node:sqlite";
 import { Sqlite } from "../../lib/internal/sqlite.ts";
 
 /** Returns the path of the database. */
@@ -10,7 +9,7 @@ export function databasePath(bus: string): string {
 
 /** Runs statements, and keeps the connection until the end of the block. */
 export function runSql(bus: string, statements: string): Disposable {
-  const sql = new Sqlite(new DatabaseSync(databasePath(bus)));
+  const sql = new Sqlite(databasePath(bus));
   sql.exec(statements);
   return { [Symbol.dispose]: () => sql.close() };
 }

@@ -63,11 +63,7 @@ export class MemoryHost implements GroupHost {
 
   #created(): GroupDatabase {
     if (this.#database === undefined) {
-      const sqlite = globalThis.process?.getBuiltinModule?.("node:sqlite");
-      if (sqlite === undefined) {
-        throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
-      }
-      const sql = new Sqlite(new sqlite.DatabaseSync(":memory:"));
+      const sql = new Sqlite(":memory:");
       sql.exec(JOB_SCHEMA.join(";"));
       const write: GroupDatabase["write"] = (change) => new Promise((resolve) => resolve(sql.transaction(change)));
       this.#database = { sql, lacksRoom: false, write };

@@ -8,7 +8,6 @@
  *
  * @module
  */
-import { DatabaseSync } from "node:sqlite";
 import { warn } from "../../bus/subscription/subscription.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { sleep } from "../../internal/async/timers.ts";
@@ -69,8 +68,7 @@ export class Connection implements GroupDatabase, Disposable {
 
   private constructor(path: string) {
     using held = new DisposableStack();
-    const connect = (readOnly: boolean) =>
-      held.adopt(new Sqlite(new DatabaseSync(path, { readOnly })), (sql) => sql.close());
+    const connect = (readOnly: boolean) => held.adopt(new Sqlite(path, { readOnly }), (sql) => sql.close());
     this.path = path;
     this.#file = Deno.lstatSync(path);
     // SQLite names no reason if it cannot open a file.

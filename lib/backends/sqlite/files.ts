@@ -15,7 +15,6 @@
  *
  * @module
  */
-import { DatabaseSync } from "node:sqlite";
 import { BusError } from "../../bus/errors.ts";
 import { newIdentity } from "../../bus/identity.ts";
 import { messageOf, reasonOf } from "../../internal/errors.ts";
@@ -37,7 +36,7 @@ import {
   temporaryPath,
   tryLinkFile,
 } from "../../internal/files/writer.ts";
-import { CorruptDatabaseError, isCorrupt, isLocked, lacksRoom, type Sqlite } from "../../internal/sqlite.ts";
+import { CorruptDatabaseError, isCorrupt, isLocked, lacksRoom, Sqlite } from "../../internal/sqlite.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
 /** The start of the file, and the place of the application id. See https://sqlite.org/fileformat.html, section 1.3. */
@@ -101,13 +100,14 @@ function createDatabase(path: string): void {
   const temporary = temporaryPath(path);
   try {
     createFile(temporary, "", permissions).close();
-    using connection = new DatabaseSync(Deno.realPathSync(temporary));
+    using opened = new DisposableStack();
+    const connection = opened.adopt(new Sqlite(Deno.realPathSync(temporary)), (sql) => sql.close());
     connection.exec(`PRAGMA journal_mode = MEMORY; PRAGMA page_size = ${PAGE_BYTES}; PRAGMA auto_vacuum = INCREMENTAL;
       BEGIN; PRAGMA application_id = ${APPLICATION_ID}; PRAGMA user_version = ${SCHEMA_VERSION};
       ${
       DATABASE_SCHEMA.join(";")
     }; INSERT INTO identity VALUES ('${newIdentity()}'); COMMIT; PRAGMA journal_mode = WAL`);
-    connection.close();
+    opened.dispose();
     // Another process may have been faster.
     if (!tryLinkFile(temporary, path) && findFile(path) === undefined) {
       throw new Error("its file system has no hard links; create the bus on another one, and copy the file here");

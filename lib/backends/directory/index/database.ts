@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { DatabaseSync } from "node:sqlite";
 import { isDiskFull } from "../../../internal/errors.ts";
 import { openLockFile } from "../../../internal/files/locked_file.ts";
 import { unlessMissing } from "../../../internal/files/paths.ts";
@@ -58,7 +57,7 @@ export class Database extends Sqlite {
   #isClosed = false;
 
   private constructor(directory: string | undefined, path: string) {
-    super(new DatabaseSync(path));
+    super(path);
     this.directory = directory;
     this.#path = path;
   }
@@ -208,7 +207,7 @@ async function createDatabase(directory: string, path: string, schema: readonly 
   const temporary = path.replace(/db$/, "nu");
   unlessMissing(() => Deno.removeSync(temporary));
   createFile(temporary, "", inheritPermissions(Deno.statSync(directory), "writers' file")).close();
-  const database = checkConnection(new Sqlite(new DatabaseSync(temporary)), temporary);
+  const database = checkConnection(new Sqlite(temporary), temporary);
   try {
     // Small pages, since each event changes several of them. The switch to WAL cannot use a journal file.
     database.exec(`PRAGMA page_size = 2048; PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;

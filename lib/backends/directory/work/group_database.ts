@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { DatabaseSync } from "node:sqlite";
 import { warn } from "../../../bus/subscription/subscription.ts";
 import { sleep } from "../../../internal/async/timers.ts";
 import { writeAllSync } from "../../../internal/bytes.ts";
@@ -49,7 +48,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     this.#file = file;
     this.#reserve = new Reserve(bus);
     try {
-      this.sql = checkConnection(new Sqlite(new DatabaseSync(path)), path);
+      this.sql = checkConnection(new Sqlite(path), path);
     } catch (error) {
       throw explained(error, bus, path, file);
     }
@@ -171,7 +170,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     let last: Sqlite | undefined;
     try {
       // The last connection removes these files, unless it can only read.
-      if (!this.isRemoved) (last = new Sqlite(new DatabaseSync(this.#path, { readOnly: true }))).schema();
+      if (!this.isRemoved) (last = new Sqlite(this.#path, { readOnly: true })).schema();
     } catch {
       // The next process creates them again.
     }
