@@ -65,7 +65,7 @@ export interface BackendOption {
   readonly flag: string;
   /**
    * Placeholder of its value; none for a flag without one. If it is `FILE`, the value of the option is the text in the
-   * file.
+   * file. If it is `N`, the value is a number.
    */
   readonly value?: string;
   /** Its effect, in one sentence. */

@@ -35,7 +35,8 @@ const MAX_PREFIX_BYTES = 200;
 /**
  * Parses the address of a NATS bus.
  *
- * @param address `nats://[USER:PASSWORD@]HOST[:PORT][,HOST…]/PREFIX`, or `tls://`; a token may replace the login
+ * @param address `nats://[USER:PASSWORD@]HOST[:PORT][,HOST…]/PREFIX`, or `tls://`; a token may replace the login.
+ * Each host may repeat the scheme and the login, as in the lists of other NATS clients
  * @throws {BusError} If the text is not such an address. The message does not contain the login.
  *
  * @example
@@ -50,7 +51,7 @@ const MAX_PREFIX_BYTES = 200;
  * ```
  */
 export function parseNatsAddress(address: string): NatsAddress {
-  const [, scheme, login, hosts, prefix = ""] = ADDRESS.exec(address) ?? [];
+  const [, scheme, login, hosts, prefix = ""] = ADDRESS.exec(mergeUrls(address)) ?? [];
   if (scheme === undefined) throw notAnAddress(address, "it does not begin with nats:// or tls:// and a host");
   // No reason below may show a part of a query, which could be a secret.
   if (/[?#]/.test(hosts + prefix) || /[?&]\w+=.*@/s.test(address)) {
@@ -75,6 +76,21 @@ export function parseNatsAddress(address: string): NatsAddress {
     login: login === undefined ? undefined : loginOf(login),
     shown: `${scheme.toLowerCase()}://${servers.join(",")}/${prefix}`,
   };
+}
+
+/** Rewrites a list of URLs as one URL with a list of hosts. */
+function mergeUrls(address: string): string {
+  const urls = address.split(/,(?=(?:nats|tls):\/\/)/i).map((url) => ADDRESS.exec(url) ?? []);
+  const [[, scheme, login], ...others] = urls;
+  if (scheme === undefined || others.length === 0) return address;
+  const prefixes = new Set(urls.flatMap(([, , , , prefix]) => prefix ? [prefix] : []));
+  const isUniform = others.every(([, otherScheme, otherLogin = login]) =>
+    otherScheme === scheme && otherLogin === login
+  );
+  if (!isUniform || prefixes.size > 1) throw notAnAddress(address, "its URLs differ in their scheme, login or prefix");
+  const hosts = urls.map(([, , , hosts]) => hosts).join(",");
+  const [prefix = ""] = prefixes;
+  return `${scheme}://${login === undefined ? "" : `${login}@`}${hosts}/${prefix}`;
 }
 
 /** Returns `HOST:PORT`; `undefined` if the text is not a host with or without a port. */

@@ -32,6 +32,11 @@ Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-
       fromFlag: "from-stream",
     },
     createStream: { flag: "create-stream", help: "create the stream if it is missing (default name: PREFIX)" },
+    replicas: {
+      flag: "replicas",
+      value: "N",
+      help: "create the stream on N nodes, and refuse one on fewer (default: 3 for a new one in a cluster)",
+    },
     credentials: {
       flag: "nats-creds",
       value: "FILE",

@@ -25,6 +25,7 @@ export {
   StorageType,
 } from "npm:@nats-io/jetstream@~3.4.0";
 export type {
+  ApiError,
   ConsumerConfig,
   ConsumerInfo,
   JetStreamManager,

@@ -13,9 +13,9 @@ import type { DelayedEvents } from "../../bus/delayed.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
-import { refuseRecurrence } from "../../bus/recurrence.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
+import { refuseRecurrence } from "../../bus/recurrence.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog } from "../../bus/subscription/queued.ts";
@@ -34,7 +34,7 @@ import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
 import { NatsLog } from "./stream/log.ts";
 import { type NoStream, searchStream } from "./stream/search.ts";
-import { Stream } from "./stream/stream.ts";
+import { requestStreamInfo, Stream } from "./stream/stream.ts";
 import { followStream } from "./stream/tail.ts";
 import { subjectOf } from "./subject.ts";
 import { JobRecords } from "./work/job_records.ts";
@@ -341,15 +341,17 @@ export class NatsBus extends AbstractBus {
   /** Opens the stream that the options name, or else the one that stores the prefix, or else creates one. */
   async #openStream(connection: ServerConnection): Promise<Stream | NoStream> {
     const { prefix, shown } = this.#address;
-    const { createStream: create = false } = this.#options;
+    const { createStream: create = false, replicas } = this.#options;
     let name = this.#streamName ?? await searchStream(connection, prefix);
     if (typeof name !== "string") {
-      if (!create) return name;
+      if (!create && replicas === undefined) return name;
+      if (!create) throw new BusError(`cannot use ${shown} with ${replicas} replicas: ${name.explanation}`);
       if (name.kind === "taken") throw new BusError(`cannot create a stream for ${shown}: ${name.explanation}`);
       // The name of a stream is that of a directory, and a word of subjects.
       name = prefix.replace(/[.\\]/g, "_");
     }
-    const stream = await Stream.open(connection, prefix, { name, create });
+    const stream = await Stream.open(connection, prefix, { name, create, replicas });
+    connection.monitor((nats) => requestStreamInfo(nats, stream.name));
     this.#streamName = name;
     return stream;
   }

@@ -24,6 +24,11 @@ export interface NatsOptions {
    */
   readonly createStream?: boolean;
   /**
+   * Number of nodes that store a new stream, from 1 to 5. With this option, the bus refuses a stream that has fewer.
+   * `@default 3 in a cluster, and otherwise 1`
+   */
+  readonly replicas?: number;
+  /**
    * Maximum bytes of queued events: those that NATS has yet to acknowledge, and without a stream those of each
    * subscriber. All subscribers together may have 16 times as many. `@default {16_777_216}`
    */

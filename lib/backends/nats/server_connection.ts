@@ -1,14 +1,16 @@
 /**
  * The connection of a bus to NATS. All parts of the bus share it. If it is lost, it reconnects for as long as that
- * takes, and notifies its listeners.
+ * takes, and notifies its listeners. In a cluster, it also leaves a node that is paused or cut off from its peers.
  *
  * @module
  */
 import { BusError } from "../../bus/errors.ts";
+import { sleep, waitAtMost } from "../../internal/async/timers.ts";
 import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
 import type { NatsAddress } from "./address.ts";
+import { isUnavailable } from "./cluster.ts";
 import { natsReason } from "./error_reason.ts";
-import { type ConnectionOptions, credsAuthenticator, errors, type NatsConnection } from "./library.ts";
+import { type ConnectionOptions, credsAuthenticator, errors, type NatsConnection, type Server } from "./library.ts";
 import type { NatsOptions } from "./options.ts";
 import { connect, DenoTransport } from "./transport.ts";
 
@@ -18,11 +20,16 @@ const CONNECT_MS = ANSWER_TIMEOUT_MS / 2;
 const RETRY_MS = 250;
 /** Time between two pings, in milliseconds. The connection is lost after two pings without an answer. */
 const PING_MS = 10_000;
+/** Time between two health checks of a cluster's node, and the timeout of one, in milliseconds. */
+const PROBE_MS = 2000;
 
 /**
  * The server's error for a subscription beyond the limit of the server or the account. It does not name the subject.
  */
 const TOO_MANY = /maximum subscriptions exceeded/i;
+
+/** An idempotent request to JetStream, which can be sent on the connection to any node. */
+type JetStreamRequest<Answer = unknown> = (nats: NatsConnection) => Promise<Answer>;
 
 /** Callbacks of a {@linkcode ServerConnection}. */
 export interface ConnectionListener {
@@ -50,11 +57,25 @@ export class ServerConnection {
   readonly #listeners = new Set<ConnectionListener>();
   #isUp = true;
   #upSince = Date.now();
-  #isClosed = false;
+  readonly #closed = new AbortController();
+  readonly #seeds: readonly string[];
+  readonly #connectTo: (node: string) => Promise<NatsConnection>;
+  /** The nodes that the cluster announced when one last joined. A node that is cut off withdraws its peers. */
+  #announced: readonly string[];
+  #failover: Promise<void> | undefined;
+  /** The node for the next attempt to reconnect. Otherwise, the client takes them in turn. */
+  #nextNode: string | undefined;
 
-  private constructor(nats: NatsConnection, address: string) {
+  private constructor(
+    nats: NatsConnection,
+    address: NatsAddress,
+    connectTo: (node: string) => Promise<NatsConnection>,
+  ) {
     this.nats = nats;
-    this.address = address;
+    this.address = address.shown;
+    this.#seeds = address.servers;
+    this.#connectTo = connectTo;
+    this.#announced = nats.info?.connect_urls ?? [];
     this.#watch();
     nats.closed().then((error) => this.#lost(error));
   }
@@ -88,8 +109,18 @@ export class ServerConnection {
       ...address.login ?? {},
       ...credentials === undefined ? {} : { authenticator: credsAuthenticator(new TextEncoder().encode(credentials)) },
     };
+    const createTransport = () => new DenoTransport(ca);
+    const connectTo = (node: string) =>
+      connect(
+        { ...options, servers: [node], timeout: PROBE_MS, reconnect: false, ignoreClusterUpdates: true },
+        createTransport,
+      );
+    let connection: ServerConnection | undefined;
+    const reconnectToServer = (pool: readonly Server[]) =>
+      connection === undefined ? null : connection.#takeNextNode(pool);
     try {
-      return new ServerConnection(await connect(options, () => new DenoTransport(ca)), address.shown);
+      const nats = await connect({ ...options, reconnectToServer }, createTransport);
+      return connection = new ServerConnection(nats, address, connectTo);
     } catch (error) {
       const reason = error instanceof errors.TimeoutError ? NO_ANSWER : natsReason(error);
       throw new BusError(`cannot connect to ${address.shown}: ${reason}`, { cause: error });
@@ -116,18 +147,72 @@ export class ServerConnection {
     return this.nats.info?.jetstream === true;
   }
 
+  /** Whether the server is a node of a cluster. */
+  get isClustered(): boolean {
+    return this.nats.info?.cluster !== undefined;
+  }
+
   /**
-   * Sends the first request of a bus to JetStream. NATS 2.9 sometimes drops one if several clients begin at once, so
-   * there it gets a second attempt.
+   * Sends a request that opens a stream. In a cluster, it waits for an election and tries other nodes. NATS 2.9
+   * sometimes drops a request if several clients begin at once, so it is retried there, too.
    */
-  async askJetStream<Answer>(request: () => Promise<Answer>): Promise<Answer> {
-    try {
-      return await request();
-    } catch (error) {
-      const mayDrop = this.hasJetStream && this.nats.info?.version.startsWith("2.9.");
-      if (mayDrop && error instanceof errors.TimeoutError) return await request();
-      throw error;
+  async askJetStream<Answer>(request: JetStreamRequest<Answer>): Promise<Answer> {
+    const mayRecover = this.hasJetStream && (this.isClustered || this.nats.info?.version.startsWith("2.9."));
+    const deadline = performance.now() + ANSWER_TIMEOUT_MS;
+    for (;;) {
+      try {
+        return await request(this.nats);
+      } catch (error) {
+        if (!mayRecover || !isUnavailable(error) || performance.now() > deadline) throw error;
+      }
+      if (this.isClustered) await this.#failOver(request);
+      await sleep(RETRY_MS);
     }
+  }
+
+  /** Checks the node of a cluster with a request until the connection closes, and fails over when it gets no answer. */
+  async monitor(request: JetStreamRequest): Promise<void> {
+    if (!this.isClustered) return;
+    const { signal } = this.#closed;
+    for (let failures = 0;;) {
+      await sleep(failures === 0 ? PROBE_MS : RETRY_MS, signal);
+      if (signal.aborted) return;
+      failures = await isAnswered(request(this.nats)) ? 0 : failures + 1;
+      if (failures > 1) await this.#failOver(request);
+    }
+  }
+
+  /** Moves to a node that answers a request. During an election none does, and a blind move could hit the sick node. */
+  #failOver(request: JetStreamRequest): Promise<void> {
+    const nodes = [...new Set([...this.#seeds, ...this.#announced])];
+    return this.#failover ??= this.#findHealthyNode(nodes, request).then(async (node) => {
+      if (node === undefined || this.nats.isClosed()) return;
+      this.nats.setServers(nodes);
+      this.#nextNode = node;
+      await this.nats.reconnect();
+    }).finally(() => this.#failover = undefined);
+  }
+
+  #takeNextNode(pool: readonly Server[]): Server | null {
+    const next = pool.find(({ listen }) => listen === this.#nextNode);
+    this.#nextNode = undefined;
+    return next ?? null;
+  }
+
+  /** Returns the first node to answer a request; `undefined` if that is the current one, or if none answers. */
+  #findHealthyNode(nodes: readonly string[], request: JetStreamRequest): Promise<string | undefined> {
+    const { promise, resolve } = Promise.withResolvers<string | undefined>();
+    const probeCurrent = async () => {
+      if (await isAnswered(request(this.nats))) resolve(undefined);
+    };
+    const probe = async (node: string) => {
+      const nats = await this.#connectTo(node);
+      const isCurrent = nats.info?.server_id === this.nats.info?.server_id;
+      if (await isAnswered(request(nats))) resolve(isCurrent ? undefined : node);
+      await nats.close();
+    };
+    Promise.allSettled([probeCurrent(), ...nodes.map(probe)]).then(() => resolve(undefined));
+    return promise;
   }
 
   /** The name of the cluster, or of a server without one. */
@@ -148,7 +233,7 @@ export class ServerConnection {
 
   /** Closes the connection, without notifying the listeners. */
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#closed.abort();
     this.#listeners.clear();
     await this.nats.close();
   }
@@ -158,6 +243,8 @@ export class ServerConnection {
       const { type } = status;
       if (type === "error" && TOO_MANY.test(status.error.message)) {
         for (const listener of this.#listeners) listener.full?.();
+      } else if (type === "update" && status.added?.length) {
+        this.#announced = this.nats.info?.connect_urls ?? this.#announced;
       } else if (type === "disconnect") {
         this.#isUp = false;
         for (const listener of this.#listeners) listener.down?.();
@@ -171,10 +258,18 @@ export class ServerConnection {
 
   /** The client does not reconnect after it was refused twice, for example because its credentials have expired. */
   #lost(error: Error | void): void {
-    if (this.#isClosed) return;
+    if (this.#closed.signal.aborted) return;
+    this.#closed.abort();
     this.#isUp = false;
     const why = error === undefined ? "" : `: ${natsReason(error)}`;
     const lost = new BusError(`the connection to ${this.address} has closed${why}`, { cause: error });
     for (const listener of this.#listeners) listener.lost(lost);
   }
+}
+
+/** Whether a cluster answers in time. A refusal is an answer, too. */
+async function isAnswered(request: Promise<unknown>): Promise<boolean> {
+  let isAvailable = false;
+  await waitAtMost(PROBE_MS, request.then(() => isAvailable = true, (error) => isAvailable = !isUnavailable(error)));
+  return isAvailable;
 }

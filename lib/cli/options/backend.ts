@@ -17,6 +17,7 @@ import { type Command, isBus, type OptionTable } from "./command.ts";
 import { optionalVariable } from "./environment.ts";
 import { readOptionFile } from "./file.ts";
 import { OneShotBus } from "./one_shot_bus.ts";
+import { parseCount } from "./quantity.ts";
 
 /** The BUS of a command line: a directory, which the subcommand opens itself, or a bus that is open. */
 export type FoundBus =
@@ -162,6 +163,7 @@ async function readOption(option: BackendOption, given: GivenOptions, flag: stri
   const named = flag === undefined ? undefined : given[flag];
   const found = named ?? (variable === undefined ? undefined : optionalVariable(variable));
   if (found === "") return undefined;
+  if (value === "N" && typeof found === "string") return parseCount(found, `--${flag}`);
   if (value !== "FILE" || typeof found !== "string") return found;
   const source = named === undefined ? `$${variable}` : `--${flag}`;
   const text = await readOptionFile(source, found);

@@ -11,6 +11,8 @@ Deno.test("an address is parsed into servers, prefix and login", () => {
       ["nats://a:1,b,[::1]:3/x", ["a:1", "b:4222", "[::1]:3"], "x", undefined],
       ["nats://me:s%40cret@h/x", ["h:4222"], "x", { user: "me", pass: "s@cret" }],
       ["nats://me:a@b/c:d@h/x", ["h:4222"], "x", { user: "me", pass: "a@b/c:d" }],
+      ["nats://a:4222,nats://b:4222/app", ["a:4222", "b:4222"], "app", undefined],
+      ["nats://me:p@a/x,nats://me:p@b,c/x", ["a:4222", "b:4222", "c:4222"], "x", { user: "me", pass: "p" }],
       ["nats://me:@h/x", ["h:4222"], "x", { user: "me", pass: "" }],
       ["nats://100%@h/x", ["h:4222"], "x", { token: "100%" }],
     ] as const
@@ -32,6 +34,9 @@ Deno.test("a wrong address is refused, without its password in the message", asy
       ["nats://h:0/x", /not a list of hosts/],
       ["nats://h:70000/x", /not a list of hosts/],
       ["nats://a,,b/x", /not a list of hosts/],
+      ["nats://a,tls://b/x", /URLs differ/],
+      ["nats://a/x,nats://b/y", /URLs differ/],
+      ["nats://a,nats://you:p@b/x", /URLs differ/],
       ["nats://a b/x", /not a list of hosts/],
       ["nats://h/a/b", /"a\/b" is not a prefix/],
       ["nats://h/a..b", /is not a prefix/],

@@ -84,6 +84,21 @@ export class NatsServer extends ServerProcess {
     return [first, second];
   }
 
+  /** Starts three servers with JetStream that are a cluster. They may have yet to elect a leader. */
+  static async startJetStreamCluster(): Promise<readonly NatsServer[] & AsyncDisposable> {
+    const ports = await Array.fromAsync({ length: 3 }, () => freePort());
+    const routes = JSON.stringify(ports.map((port) => `nats://127.0.0.1:${port}`));
+    const nodes = await Promise.all(ports.map((port, index) => {
+      const cluster = `cluster { name: test, listen: '127.0.0.1:${port}', routes: ${routes} }`;
+      return NatsServer.start({ jetStream: true, config: `server_name: node${index}\n${cluster}` });
+    }));
+    return Object.assign(nodes, {
+      async [Symbol.asyncDispose]() {
+        await Promise.all(nodes.map((node) => node[Symbol.asyncDispose]()));
+      },
+    });
+  }
+
   /** Returns the connections of all clients, the oldest first. */
   async connections(): Promise<ClientConnection[]> {
     const response = await fetch(`http://127.0.0.1:${this.#monitorPort}/connz`);

@@ -127,7 +127,7 @@ export class NatsLog implements Log<Offset> {
       const pages = gap === undefined ? [] : [{ entries: [{ offset: after, content: gap }], reached: after }];
       return { after, snapshot: { before: position, pages } };
     };
-    const state = await this.#readState();
+    const state = await this.#readState(position);
     const removed = state.first - 1;
     const isOurs = streamId === stream.id;
     if (!isOurs || sequence > state.last || await hasOtherEvent(stream, position)) {
@@ -204,8 +204,8 @@ export class NatsLog implements Log<Offset> {
     return new StreamReplay(this.#stream, this.#stream.subjectsOf(filters), from, { headersOnly: true, signal });
   }
 
-  #readState(): Promise<StreamState> {
-    return this.#stream.insist(() => this.#stream.info(), () => !this.#query.signal.aborted);
+  #readState(delivered?: Offset): Promise<StreamState> {
+    return this.#stream.insist(() => this.#stream.info(delivered), () => !this.#query.signal.aborted);
   }
 }
 

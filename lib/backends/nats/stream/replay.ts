@@ -61,6 +61,8 @@ export class StreamReplay implements Disposable {
   #last: number;
   /** Whether the stream had further events after that one. If none comes, the stream has removed them. */
   #hasMore: boolean;
+  /** The leader's last sequence when a replay without an end first ran out of events. */
+  #head: number | undefined;
   #consumer: PullConsumer | undefined;
   /** Number of new consumers since the last event. */
   #recounts = 0;
@@ -173,11 +175,29 @@ export class StreamReplay implements Disposable {
     const arrivals = jumps.length === 0 ? events : insertGap(this.#stream, events, jumps, await this.#stream.info());
     const gap = arrivals.find((arrival) => arrival instanceof GapError);
     const removed = gap === undefined ? 0 : parseEventId(gap.until.id).sequence;
-    this.#last = Math.max(after, removed, Math.min(sequence, until));
+    const last = Math.max(after, removed, Math.min(sequence, until));
+    const isLagging = pending === 0 && await this.#hasLeaderMore(last || consumer.start, until);
+    if (isLagging && last === after) {
+      this.#stream.removeConsumer(consumer.name);
+      throw new Error("the replica lags behind its leader");
+    }
+    this.#last = last;
     this.#hasMore = pending > 0;
     if (messages.length > 0) this.#recounts = 0;
-    const isLast = sequence >= until || (pending === 0 && !this.#recountIfShort(consumer));
+    const isLast = sequence >= until || (pending === 0 && !isLagging && !this.#recountIfShort(consumer));
     return { arrivals, last: this.#last, isLast };
+  }
+
+  /** Whether the leader has matching events in a range of sequences. The consumer's replica may not have them yet. */
+  async #hasLeaderMore(after: number, until: number): Promise<boolean> {
+    const stream = this.#stream;
+    if (!stream.isReplicated || after >= until) return false;
+    const end = until === Infinity ? this.#head ??= (await stream.info()).last : until;
+    const next = await Promise.all(this.#subjects.map((subject) => {
+      const request = { seq: after + 1, next_by_subj: subject };
+      return stream.manager.streams.getMessage(stream.name, request);
+    }));
+    return next.some((message) => message !== null && message.seq <= end);
   }
 
   /**

@@ -6,10 +6,17 @@
  */
 import { BusError } from "../../../bus/errors.ts";
 import { isForbidden, isWithoutJetStream, natsReason } from "../error_reason.ts";
-import { errors, jetstreamManager, RetentionPolicy, type StreamConfig } from "../library.ts";
+import {
+  type ApiError,
+  errors,
+  JetStreamApiError,
+  type NatsConnection,
+  RetentionPolicy,
+  type StreamConfig,
+} from "../library.ts";
 import type { ServerConnection } from "../server_connection.ts";
 import { covers } from "../subject.ts";
-import { isMissing } from "./stream.ts";
+import { isMissing, requestStreamInfo } from "./stream.ts";
 
 /** Maximum time for an answer of JetStream, in milliseconds. */
 const ANSWER_MS = 5000;
@@ -37,21 +44,21 @@ export interface NoStream {
  * without acknowledgements.
  */
 export async function searchStream(connection: ServerConnection, prefix: string): Promise<string | NoStream> {
-  const { nats, hasJetStream, address } = connection;
+  const { hasJetStream, address } = connection;
   const subject = `${prefix}.>`;
   const missing: NoStream = {
     kind: "missing",
     explanation: `no stream stores ${subject}; create one with --create-stream`,
   };
   try {
-    const names = await connection.askJetStream(() => streamsWith(connection, subject));
+    const names = await connection.askJetStream((nats) => listStreams(nats, subject));
     if (names.length === 0) return missing;
     if (names.length > 1) {
       const [first, second] = names.map((name) => JSON.stringify(name));
       return taken(`the streams ${first} and ${second} each store only a part of ${subject}`, "of one of them");
     }
-    const { streams } = await jetstreamManager(nats, { checkAPI: false });
-    return usableName((await streams.info(names[0])).config, subject);
+    const { config } = await connection.askJetStream((nats) => requestStreamInfo(nats, names[0]));
+    return usableName(config, subject);
   } catch (error) {
     if (isMissing(error)) return missing;
     if (isForbidden(error)) {
@@ -79,11 +86,11 @@ export async function searchStream(connection: ServerConnection, prefix: string)
  * Returns the names of the streams that store some of these subjects. The client's own request would leave a
  * subscription behind, which counts against the limit of a bus without a stream.
  */
-async function streamsWith({ nats, hasJetStream }: ServerConnection, subject: string): Promise<readonly string[]> {
-  const timeout = hasJetStream ? ANSWER_MS : REMOTE_ANSWER_MS;
+async function listStreams(nats: NatsConnection, subject: string): Promise<readonly string[]> {
+  const timeout = nats.info?.jetstream ? ANSWER_MS : REMOTE_ANSWER_MS;
   const answer = await nats.request("$JS.API.STREAM.NAMES", JSON.stringify({ subject }), { noMux: true, timeout });
-  const { streams, error } = answer.json<{ streams?: string[] | null; error?: { description: string } }>();
-  if (error !== undefined) throw new Error(error.description);
+  const { streams, error } = answer.json<{ streams?: string[] | null; error?: ApiError }>();
+  if (error !== undefined) throw new JetStreamApiError(error);
   return streams ?? [];
 }
 

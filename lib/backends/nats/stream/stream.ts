@@ -6,8 +6,9 @@
 import { BusError } from "../../../bus/errors.ts";
 import { Semaphore } from "../../../internal/async/semaphore.ts";
 import { sleep } from "../../../internal/async/timers.ts";
+import { checkLeader, TOO_FEW_NODES } from "../cluster.ts";
 import { isForbidden, jetStreamReason } from "../error_reason.ts";
-import { normalTime, streamIdOf } from "../event_id.ts";
+import { type EventIdParts, normalTime, streamIdOf } from "../event_id.ts";
 import {
   AckPolicy,
   type ConsumerConfig,
@@ -16,6 +17,7 @@ import {
   JetStreamApiError,
   type JetStreamManager,
   jetstreamManager,
+  type NatsConnection,
   RetentionPolicy,
   StorageType,
   type StreamConfig,
@@ -30,6 +32,8 @@ export interface StreamChoice {
   readonly name: string;
   /** Whether to create the stream if it is missing. */
   readonly create: boolean;
+  /** Number of nodes that store a new stream, and the minimum for an existing one. */
+  readonly replicas?: number;
   /** Further options of a new stream. */
   readonly config?: Partial<StreamConfig>;
 }
@@ -63,6 +67,12 @@ const NANOSECONDS_A_SECOND = 1e9;
 const CONSUMER_SECONDS = 30;
 /** Time until a failed request is retried, in milliseconds. */
 const RETRY_MS = 250;
+/** Replicas of a new stream in a cluster: the fewest that outlast the loss of a node. */
+const DEFAULT_REPLICAS = 3;
+/** Maximum time for a leader to apply the events that a follower has already delivered, in milliseconds. */
+const APPLY_MS = 3000;
+/** JetStream's error code for replicas outside a cluster. A leaf node has the name of a cluster, too. */
+const NOT_CLUSTERED = 10_074;
 /** JetStream's error code for a missing stream. */
 const STREAM_NOT_FOUND = 10_059;
 /** JetStream's error code for a missing consumer. */
@@ -83,6 +93,7 @@ export class Stream {
   #duplicateWindowMs = 0;
   /** Whether the stream holds only events of this bus. */
   #isOwn = false;
+  #isReplicated = false;
   readonly #reads = new Semaphore(MAX_READS);
 
   private constructor(connection: ServerConnection, manager: JetStreamManager, choice: StreamChoice, prefix: string) {
@@ -99,12 +110,12 @@ export class Stream {
    * @throws {BusError} If the stream is missing, or does not store the subjects of this bus.
    */
   static async open(connection: ServerConnection, prefix: string, choice: StreamChoice): Promise<Stream> {
-    const { name } = choice;
+    const { name, replicas } = choice;
     const where = `the stream ${JSON.stringify(name)} at ${connection.address}`;
     try {
       const manager = await jetstreamManager(connection.nats, { checkAPI: false });
       const stream = new Stream(connection, manager, choice, prefix);
-      const info = await connection.askJetStream(() => stream.#find());
+      const info = await stream.#find();
       stream.#learn(info);
       const subjects = info.config.subjects ?? [];
       if (!subjects.some((subject) => covers(subject, `${prefix}.>`))) {
@@ -114,11 +125,24 @@ export class Stream {
           }, not ${prefix}.>; name another one`,
         );
       }
+      if (replicas !== undefined && info.config.num_replicas < replicas) {
+        throw new BusError(
+          `cannot use ${where} with ${replicas} replicas: it has ${info.config.num_replicas}; ` +
+            `run nats stream edit ${name} --replicas ${replicas}`,
+        );
+      }
       return stream;
     } catch (error) {
       if (error instanceof BusError) throw error;
       if (isMissing(error)) {
         throw new BusError(`${where} does not exist; create it with --create-stream`, { cause: error });
+      }
+      if (error instanceof JetStreamApiError && [TOO_FEW_NODES, NOT_CLUSTERED].includes(error.code)) {
+        throw new BusError(
+          `cannot create ${where} with ${replicas ?? DEFAULT_REPLICAS} replicas: ${error.message}; ` +
+            "start more nodes, or name fewer with --replicas",
+          { cause: error },
+        );
       }
       throw new BusError(`cannot use ${where}: ${jetStreamReason(error)}`, { cause: error });
     }
@@ -137,10 +161,22 @@ export class Stream {
   /**
    * Returns the events that the stream holds. Updates {@linkcode id}, which changes if the stream was replaced.
    *
-   * @throws {Error} If the request fails.
+   * @param delivered an event that a subscriber has received. A follower may have delivered it before the leader has
+   * applied it, so this waits for the leader before it reports a state without the event
+   * @throws {Error} If the request fails, or the stream has no leader.
    */
-  async info(): Promise<StreamState> {
-    return this.#learn(await this.manager.streams.info(this.name));
+  async info(delivered?: EventIdParts): Promise<StreamState> {
+    for (let waited = 0;; waited += RETRY_MS) {
+      const state = this.#learn(await requestStreamInfo(this.connection.nats, this.name));
+      const isBehind = this.#isReplicated && delivered?.streamId === this.#id && state.last < delivered.sequence;
+      if (!isBehind || waited >= APPLY_MS) return state;
+      await sleep(RETRY_MS);
+    }
+  }
+
+  /** Whether several nodes store it. A consumer may then run on one that lags behind the leader. */
+  get isReplicated(): boolean {
+    return this.#isReplicated;
   }
 
   /**
@@ -246,27 +282,37 @@ export class Stream {
   }
 
   async #find(): Promise<StreamInfo> {
-    const { create, config } = this.#choice;
-    const { streams } = this.manager;
+    const { create, replicas } = this.#choice;
+    const requestInfo = () => this.connection.askJetStream((nats) => requestStreamInfo(nats, this.name));
     try {
-      return await streams.info(this.name);
+      return await requestInfo();
     } catch (error) {
       if (!create || !isMissing(error)) throw error;
     }
     try {
+      return await this.#create(replicas ?? (this.connection.isClustered ? DEFAULT_REPLICAS : 1));
+    } catch (error) {
+      const isStandalone = error instanceof JetStreamApiError && error.code === NOT_CLUSTERED;
+      if (isStandalone && replicas === undefined) return await this.#create(1);
+      // Another process may have created the stream at the same moment.
+      return await requestInfo().catch(() => {
+        throw error;
+      });
+    }
+  }
+
+  #create(replicas: number): Promise<StreamInfo> {
+    return this.connection.askJetStream(async (nats) => {
+      const { streams } = await jetstreamManager(nats, { checkAPI: false });
       return await streams.add({
         name: this.name,
         subjects: [`${this.prefix}.>`],
         storage: StorageType.File,
         retention: RetentionPolicy.Limits,
-        ...config,
+        num_replicas: replicas,
+        ...this.#choice.config,
       });
-    } catch (error) {
-      // Another process may have created the stream at the same moment.
-      return await streams.info(this.name).catch(() => {
-        throw error;
-      });
-    }
+    });
   }
 
   #learn({ created, config, state }: StreamInfo): StreamState {
@@ -276,6 +322,7 @@ export class Stream {
     const { subjects = [], sources = [], mirror } = config;
     this.#isOwn = sources.length === 0 && mirror === undefined &&
       subjects.every((subject) => covers(`${this.prefix}.>`, subject));
+    this.#isReplicated = config.num_replicas > 1;
     const { first_seq, first_ts, last_seq, last_ts, messages } = state;
     return {
       // A stream that was never used has 0 here.
@@ -285,6 +332,18 @@ export class Stream {
       lastTime: normalTime(`${last_ts}`),
     };
   }
+}
+
+/**
+ * Requests the state of a stream from its leader.
+ *
+ * @throws {Error} If the request fails, or the stream has no leader.
+ */
+export async function requestStreamInfo(nats: NatsConnection, name: string): Promise<StreamInfo> {
+  const { streams } = await jetstreamManager(nats, { checkAPI: false });
+  const info = await streams.info(name);
+  checkLeader(info);
+  return info;
 }
 
 function deliveryFrom(start: ConsumerStart): Partial<ConsumerConfig> {

@@ -10,7 +10,7 @@ import type { BusEvent } from "../../../bus/event/event.ts";
 import type { TailListener } from "../../../bus/subscription/tail.ts";
 import { natsReason } from "../error_reason.ts";
 import { formatEventId, type Offset, offsetAt } from "../event_id.ts";
-import type { Msg, Subscription } from "../library.ts";
+import { errors, type Msg, type Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { hasOtherEvent, insertGap, type Jump, replacedGap, toPage } from "./gap.ts";
@@ -59,7 +59,7 @@ export async function followStream(
 
 /** Returns where the next consumer begins, and the gaps that have opened since the last one ended at an offset. */
 async function findStart(stream: Stream, offset: Offset | undefined) {
-  const state = await stream.info();
+  const state = await stream.info(offset);
   if (offset === undefined) return { after: offsetAt(stream.id, state.last), gaps: [] };
   const { sequence, streamId, time } = offset;
   if (streamId !== stream.id || state.last < sequence) {
@@ -132,6 +132,10 @@ class PushConsumer implements ConnectionListener, Disposable {
       deliver_subject: `_INBOX.${this.#name}`,
       flow_control: true,
       idle_heartbeat: HEARTBEAT_MS * 1e6,
+    }).catch((error) => {
+      // A cluster may have assigned this name to a dead node. A consumer with a new name gets a new node.
+      if (error instanceof errors.TimeoutError) this.#end();
+      throw error;
     });
     if (this.#failure !== undefined) return;
     this.#hasPending = num_pending > 0;
@@ -170,6 +174,8 @@ class PushConsumer implements ConnectionListener, Disposable {
         continue;
       }
       if (read.delivered !== ++this.#delivered) throw new ConsumerLostError();
+      // On a replica that lags, a consumer may begin earlier than requested.
+      if (read.sequence <= searched) continue;
       this.#noteJump(received, read.sequence);
       received.events.push(read.event);
       received.searched = read.sequence;

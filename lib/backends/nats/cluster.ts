@@ -1,0 +1,44 @@
+/**
+ * Tells the answers of a healthy JetStream cluster from those of a node that is cut off from its peers.
+ *
+ * @see https://docs.nats.io/running-a-nats-service/configuration/clustering/jetstream_clustering
+ * @module
+ */
+import { errors, JetStreamApiError, type StreamInfo } from "./library.ts";
+
+/**
+ * Time for which a follower's last answer confirms its leader, in nanoseconds. Heartbeats come each second, and an
+ * election begins after four at the earliest. A deposed leader itself takes up to twenty seconds to notice.
+ */
+const LEADER_LEASE_NS = 3e9;
+
+/** JetStream's error code for a stream that needs more nodes than are available. */
+export const TOO_FEW_NODES = 10_005;
+/** JetStream's error codes for a cluster without a leader, and for a stream whose nodes are all offline. */
+const CLUSTER_UNAVAILABLE = 10_008;
+const STREAM_OFFLINE = 10_118;
+
+/** A node has answered for a stream without being its leader, so the answer may be stale. */
+class NoLeaderError extends Error {
+  override message = "the stream has no leader; check that most of its nodes run and reach each other";
+}
+
+/** @throws {Error} If the state of a stream is not from a leader that a quorum has recently confirmed. */
+export function checkLeader({ cluster }: StreamInfo): void {
+  if (cluster?.replicas === undefined) return;
+  const { leader, replicas: followers } = cluster;
+  // `active` is 0 for a follower that has never answered.
+  const confirmed = followers.filter(({ active, current }) => active === 0 ? current : active < LEADER_LEASE_NS);
+  const hasQuorum = confirmed.length + 1 > (followers.length + 1) / 2;
+  if (!leader || !hasQuorum) throw new NoLeaderError();
+}
+
+/** Whether a request may succeed at another node, or after an election. */
+export function isUnavailable(error: unknown): boolean {
+  if (error instanceof JetStreamApiError) {
+    return [TOO_FEW_NODES, CLUSTER_UNAVAILABLE, STREAM_OFFLINE].includes(error.code);
+  }
+  // The client reports a lost connection without a cause.
+  if (error instanceof errors.RequestError) return error.cause === undefined;
+  return error instanceof NoLeaderError || error instanceof errors.TimeoutError;
+}

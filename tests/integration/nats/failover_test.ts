@@ -1,0 +1,57 @@
+/** A bus on a JetStream cluster whose nodes die, pause, or lose their leader. */
+import assert from "node:assert/strict";
+import { NatsBus } from "../../../lib/backends/nats/mod.ts";
+import { until } from "../../support/deadline.ts";
+import { REJECT, textsOf } from "../../support/reading.ts";
+import { NatsServer } from "./nats_server.ts";
+
+Deno.test("a new stream has three replicas in a cluster, unless the options name a number", async () => {
+  await using nodes = await NatsServer.startJetStreamCluster();
+  for (const [prefix, replicas, expected] of [["a", undefined, 3], ["b", 1, 1]] as const) {
+    await using bus = new NatsBus(nodes[0].url(prefix), { createStream: true, replicas });
+    await bus.publish("color", "red");
+    await nodes[0].administer(async ({ streams }) => {
+      assert.equal((await streams.info(prefix)).config.num_replicas, expected);
+    });
+  }
+  await assert.rejects(NatsBus.open(nodes[0].url("b"), { replicas: 3 }), /with 3 replicas: it has 1; run nats stream/);
+});
+
+Deno.test("a single server refuses three replicas with a remedy", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url(), { createStream: true, replicas: 3 });
+  await assert.rejects(bus.publish("color", "red"), /with 3 replicas: .*name fewer with --replicas/);
+});
+
+Deno.test("a bus leaves its only seed when that node is paused", async () => {
+  await using nodes = await NatsServer.startJetStreamCluster();
+  await using bus = new NatsBus(nodes[0].url(), { createStream: true });
+  await using events = bus.subscribe("color", REJECT);
+  await events.ready;
+  await bus.publish("color", "red");
+  await nodes[0].stop();
+  await bus.publish("color", "green");
+  assert.deepEqual(await textsOf(events, 2), ["red", "green"]);
+});
+
+Deno.test("a subscriber that resumes at a stale replica without a leader gets no gap and no repeat", async () => {
+  await using nodes = await NatsServer.startJetStreamCluster();
+  const [stale, ...others] = nodes;
+  await using bus = new NatsBus(others[0].url(), { createStream: true });
+  await bus.publish("color", "red");
+  await stale.stop();
+  // More than the sockets of the paused node can buffer.
+  for (let i = 0; i < 16; i++) await bus.publish("filler", new Uint8Array(1_000_000));
+  const { id } = await bus.publish("color", "green");
+  await bus.publish("color", "blue");
+  await Promise.all(others.map((node) => node.kill()));
+  stale.goOn();
+  await until(
+    "the replica answers by itself",
+    () => stale.administer(({ streams }) => streams.info("ollie")).then(() => true, () => false),
+  );
+  assert(id !== undefined);
+  await using events = bus.subscribe("color", { ...REJECT, from: { after: id } });
+  await Promise.all(others.map((node) => node.restart()));
+  assert.deepEqual(await textsOf(events, 1), ["blue"]);
+});
