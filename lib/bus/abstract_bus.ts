@@ -74,6 +74,11 @@ export abstract class AbstractBus implements Bus {
     cursor?: SubscribeOptions["cursor"],
   ): Subscription;
 
+  /** Resolves at once. A bus that depends on a server or on files overrides it. */
+  ping(): Promise<void> {
+    return Promise.resolve();
+  }
+
   async publishJson(topic: string, value: unknown, options?: PublishOptions): Promise<Published> {
     const json = JSON.stringify(value);
     if (json === undefined) {

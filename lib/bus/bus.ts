@@ -26,7 +26,8 @@ export interface Publisher extends AsyncDisposable {
    * @returns the id and the time that the bus gave the event
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`. For other values there is `publishJson`.
-   * @throws {BusError} If the bus did not take the event. Then no subscriber receives any of it.
+   * @throws {BusError} If the bus did not take the event. Then no subscriber receives any of it, unless the error
+   * says that it may be stored.
    */
   publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
 
@@ -137,6 +138,14 @@ export interface Bus extends Publisher {
    * @throws {BusError} If the backend cannot report one.
    */
   identity(): Promise<string>;
+
+  /**
+   * Checks that the bus can be used now, without publishing. A hub or a 9P server answers for its own bus, too. The
+   * call may wait for as long as a server is away, so the caller needs a timeout.
+   *
+   * @throws {BusError} If the server, the stream or the files of the bus are unavailable.
+   */
+  ping(): Promise<void>;
 
   /** Cancels every subscription of this object and releases what it holds. Published events stay. */
   close(): Promise<void>;

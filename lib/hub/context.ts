@@ -9,6 +9,7 @@ import type { Quota, WriteBudget } from "../internal/memory.ts";
 import type { DropLog } from "../internal/network/drop_log.ts";
 import type { FilterQuota } from "../serving/filter_quota.ts";
 import type { LatencyHistogram } from "../serving/latency_histogram.ts";
+import type { BusMonitor } from "./bus_monitor.ts";
 import type { FrameCache } from "./delivery/frames.ts";
 import type { Scheduler } from "./delivery/scheduler.ts";
 import type { UnreadFrames } from "./delivery/send_queue.ts";
@@ -19,6 +20,8 @@ import type { HubCounters } from "./stats.ts";
 export interface HubContext {
   /** Where events come from and go to. */
   readonly bus: Bus;
+  /** Pings the bus, and publishes to it with a timeout. */
+  readonly monitor: BusMonitor;
   /** The options of the hub. */
   readonly options: HubOptions;
   /** Logs why the hub has closed a connection. */

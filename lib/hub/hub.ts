@@ -29,12 +29,12 @@ import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
 import type { Position } from "../bus/position/position.ts";
 import { LongWork } from "../internal/async/event_loop.ts";
 import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
-import { messageOf } from "../internal/errors.ts";
 import { Quota, WriteBudget } from "../internal/memory.ts";
 import { createDropLog } from "../internal/network/drop_log.ts";
 import type { ConnectionStatus, PresenceChange } from "../serving/connection_status.ts";
 import { FilterQuota, MAX_FILTERS } from "../serving/filter_quota.ts";
 import { LatencyHistogram } from "../serving/latency_histogram.ts";
+import { BusMonitor } from "./bus_monitor.ts";
 import type { HubContext } from "./context.ts";
 import { FanOut } from "./delivery/fan_out.ts";
 import { BatchCache, bytesOf, controlFrame, type Frame, FrameCache } from "./delivery/frames.ts";
@@ -90,8 +90,6 @@ export class Hub {
   /** Clients that have disconnected before the bus has taken all their events. */
   readonly #leaving = new Set<ClientRequests>();
   #isReady = false;
-  /** Whether the bus has failed and the hub has yet to subscribe again. */
-  #isAway = false;
   #closed = false;
   /** Resolves when the hub closes. */
   readonly #closing = Promise.withResolvers<void>();
@@ -114,6 +112,7 @@ export class Hub {
     const unread = new UnreadFrames(Math.max(MAX_UNREAD_BYTES, UNREAD_QUEUES * maxQueueBytes));
     this.#shared = {
       bus,
+      monitor: new BusMonitor(bus, options),
       options,
       logDrop: createDropLog(options.log),
       limits: { maxQueueBytes, maxMessageBytes, maxSubscriptions },
@@ -179,7 +178,7 @@ export class Hub {
     guarded(this.#options, () => this.#options.onConnect?.(session));
     this.announce("joined", client.status);
     if (this.#closed) session.close(1001, "the hub is ending");
-    if (this.#isAway) session.close(1013, "the hub cannot reach its bus: connect again later");
+    if (this.#shared.monitor.isUnsubscribed) session.close(1013, "the hub cannot reach its bus: connect again later");
     return session;
   }
 
@@ -261,7 +260,7 @@ export class Hub {
    * @param options as on any bus
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
-   * @throws {BusError} If the payload is longer than 10 MiB, or the bus did not take the event.
+   * @throws {BusError} If the payload is longer than 10 MiB, or the bus did not take the event in time.
    */
   publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     return this.#fanOut.publish(topic, payload, options);
@@ -286,6 +285,11 @@ export class Hub {
     for (const session of this.#fanOut.namedSubscribers(PRESENCE_TOPIC)) {
       session.tellFrame(frame ??= controlFrame(PRESENCE_TOPIC, { change, connection: shown }));
     }
+  }
+
+  /** Why the hub cannot use its bus now, as `GET /readyz` reports it; `undefined` if it can. It names no address. */
+  get outage(): string | undefined {
+    return this.#shared.monitor.outage;
   }
 
   /** The counters of the hub. */
@@ -321,6 +325,7 @@ export class Hub {
     this.#closeAll(1001, "the hub is ending");
     // Further clients may have left meanwhile.
     await Promise.all(Array.from(this.#leaving, (client) => client.published()));
+    this.#shared.monitor.close();
     await Promise.allSettled(this.#shared.leavingWorkers);
     await this.#shared.work.close();
     this.#shared.scheduler.close();
@@ -343,7 +348,8 @@ export class Hub {
           onUnreadable: (error) => this.#reportUnreadable(error),
         });
         this.#isReady = true;
-        this.#isAway = false;
+        this.#shared.monitor.recordSuccess("subscription");
+        this.#shared.monitor.start();
         begun();
         failures = 0;
         await this.#fanOut.run(subscription);
@@ -359,9 +365,8 @@ export class Hub {
 
   /** Events may be missing. Closes all connections, so that clients reconnect and resume from before the failure. */
   #reportFailure(error: unknown): void {
-    this.#isAway = true;
+    this.#shared.monitor.recordFailure("subscription", error);
     this.#fanOut.letPublish();
-    this.#options.log?.(`the bus failed, and is tried again: ${messageOf(error)}`);
     this.#closeAll(1013, "the hub may have missed events of its bus: connect again, and resume");
   }
 

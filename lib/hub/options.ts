@@ -65,6 +65,13 @@ export interface HubOptions {
    * @default {60_000}
    */
   readonly stallTimeoutMs?: number;
+  /**
+   * How long the bus may take to acknowledge an event, in milliseconds; the hub checks once a second. The publisher then
+   * gets an error, but the bus may still store the event.
+   *
+   * @default {30_000}
+   */
+  readonly publishTimeoutMs?: number;
   /** Is called when a connection has been added. */
   readonly onConnect?: (connection: HubConnection) => void;
   /** Is called when a connection has closed, whichever side closed it. */

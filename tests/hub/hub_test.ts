@@ -286,7 +286,7 @@ Deno.test("when the bus fails, the hub closes all connections and accepts new on
   await until("the end of the connection", () => before.ended !== undefined);
   assert.deepEqual(before.ended, [1013, "the hub may have missed events of its bus: connect again, and resume"]);
   assert.equal(logged.length, 2);
-  assert.match(logged[0], /^the bus failed, and is tried again: /);
+  assert.match(logged[0], /^not ready: the bus has closed$/);
   assert.match(logged[1], /^closed connection 1: the hub may have missed events of its bus/);
   const after = await (async () => {
     for (;;) {

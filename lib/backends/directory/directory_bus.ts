@@ -25,6 +25,7 @@ import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { BusSummary, EventCatalog } from "../../bus/catalog.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
+import { BusError } from "../../bus/errors.ts";
 import { BusEvent, type EventParts } from "../../bus/event/event.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import type { Clock } from "../../bus/event/time.ts";
@@ -32,6 +33,7 @@ import { checkTopic } from "../../bus/event/topic.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
+import { reasonOf } from "../../internal/errors.ts";
 import { followOwnLink } from "../../internal/files/own_link.ts";
 import { unlessMissing } from "../../internal/files/paths.ts";
 import type { EventTable } from "../../store/event_table.ts";
@@ -44,6 +46,7 @@ import { type Ask, DirectoryCatalog } from "./catalog.ts";
 import { DueSchedule } from "./delayed/due_publisher.ts";
 import { EventFiles } from "./event_files.ts";
 import { directoryIdentity } from "./identity.ts";
+import { checkPart } from "./layout.ts";
 import type { EventIndex } from "./index/event_index.ts";
 import { indexInMemory, openPrivateIndex, openSharedIndex, trySharedIndex } from "./index/open.ts";
 import { recordCursor } from "./known_cursors.ts";
@@ -116,6 +119,7 @@ export class DirectoryBus extends AbstractBus {
   /** The readers with private indexes, by the queries of their subscriptions. */
   readonly #privateReaders = new Map<LogQuery, DirectoryReader>();
   #identity: string | undefined;
+  #hasExisted = false;
   #dueSchedule: DueSchedule | undefined;
   #stopped: Promise<unknown> = Promise.resolve();
 
@@ -298,6 +302,20 @@ export class DirectoryBus extends AbstractBus {
   // deno-lint-ignore require-await -- so that an error becomes a rejection
   override async identity(): Promise<string> {
     return this.#identity ??= directoryIdentity(this.#path);
+  }
+
+  /** Checks that `events/` is there. It may be missing until a ping has found it, since the first event creates it. */
+  // deno-lint-ignore require-await -- so that an error becomes a rejection
+  override async ping(): Promise<void> {
+    try {
+      checkPart(this.#path, "events");
+      this.#hasExisted = true;
+    } catch (error) {
+      const isMissing = error instanceof Deno.errors.NotFound;
+      if (isMissing && !this.#hasExisted) return;
+      const reason = isMissing ? "its directory is gone; restore it, or publish an event" : reasonOf(error, this.#path);
+      throw new BusError(`cannot use ${this.#path}: ${reason}`, { cause: error });
+    }
   }
 
   /** Cancels all subscriptions. Published events stay. */

@@ -23,8 +23,10 @@ import type { PulledSubscription } from "../../bus/subscription/subscription.ts"
 import { Tails } from "../../bus/subscription/tail.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
+import { awaitAnswer } from "../../internal/network/answer_timeout.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
+import { natsReason } from "./error_reason.ts";
 import { type Offset, parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
@@ -251,6 +253,18 @@ export class NatsBus extends AbstractBus {
     const name = `nats ${where} ${this.#address.prefix}`;
     if (this.#identity?.name !== name) this.#identity = { name, made: identityOf(name) };
     return await this.#identity.made;
+  }
+
+  /** Asks for the state of the stream; without one, pings the server. */
+  override async ping(): Promise<void> {
+    const { connection, stream } = this.#connected ?? await this.#connect();
+    const failure = `cannot use ${this.#address.shown}`;
+    if (!connection.isUp) throw new BusError(`${failure}: the connection is lost; check the servers of NATS`);
+    try {
+      await (stream === undefined ? awaitAnswer(connection.nats.flush()) : stream.info());
+    } catch (error) {
+      throw new BusError(`${failure}: ${natsReason(error)}`, { cause: error });
+    }
   }
 
   /** Ends all subscriptions. Published events have some seconds to arrive. */

@@ -20,6 +20,7 @@ import { waitAtMost } from "../../internal/async/timers.ts";
 import { formOf, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
 import { ChannelReader } from "./channels/reader.ts";
+import { FORBIDDEN, isRefusal } from "./errors.ts";
 import type { RedisOptions } from "./options.ts";
 import { RedisServer } from "./redis_server.ts";
 import { textOf } from "./reply.ts";
@@ -178,6 +179,15 @@ export class RedisBus extends AbstractBus {
         connection.send(["GET", identity]),
       ]);
       return textOf(found);
+    });
+  }
+
+  /** Pings the server, on the connection that publishes. */
+  override async ping(): Promise<void> {
+    await this.#connect();
+    await this.#server.request((connection) => connection.send(["PING"])).catch((error) => {
+      // A login may lack the right to ping. The server has answered all the same.
+      if (!isRefusal(error, FORBIDDEN)) throw error;
     });
   }
 

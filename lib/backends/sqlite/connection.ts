@@ -49,6 +49,8 @@ export class Connection implements GroupDatabase, Disposable {
   readonly path: string;
   readonly sql: Sqlite;
   readonly table: DatabaseTable;
+  /** Whether this process may only read the files. */
+  readonly isReadOnly: boolean;
   readonly #file: Deno.FileInfo;
   readonly #wal: Deno.FileInfo;
   readonly #held: DisposableStack;
@@ -77,7 +79,8 @@ export class Connection implements GroupDatabase, Disposable {
     const reader = connect(true);
     checkSchema(reader);
     this.#writeAccess = openSideFiles(path, held);
-    this.sql = this.#writeAccess instanceof Error ? reader : connect(false);
+    this.isReadOnly = this.#writeAccess instanceof Error;
+    this.sql = this.isReadOnly ? reader : connect(false);
     if (this.sql !== reader) {
       // A copy by VACUUM INTO has another mode.
       this.sql.exec(`PRAGMA journal_mode = WAL; ${WRITER_PRAGMAS}`);

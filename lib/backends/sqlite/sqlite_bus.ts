@@ -214,6 +214,18 @@ export class SqliteBus extends AbstractBus {
     });
   }
 
+  /** Checks that the open files are in their place and readable, and that no damage has stopped the writes. */
+  override async ping(): Promise<void> {
+    const connection = await this.#connect();
+    try {
+      connection.checkFiles();
+      if (!connection.isReadOnly && connection.refusal !== undefined) throw connection.refusal;
+    } catch (error) {
+      throw toBusError(`use ${this.#name}`, error);
+    }
+    await this.identity();
+  }
+
   /** Cancels all subscriptions and workers, waits for the events that are being written, and closes the file. */
   protected override async closeBackend(): Promise<void> {
     await this.#workers.close();

@@ -55,6 +55,10 @@ export class OneShotBus extends AbstractBus {
     return this.#limit("identify", this.#bus.identity());
   }
 
+  override ping(): Promise<void> {
+    return this.#limit("ping", this.#bus.ping());
+  }
+
   protected async closeBackend(): Promise<void> {
     await this.#unlessSilent(this.#bus.close());
   }

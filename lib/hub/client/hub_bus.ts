@@ -180,6 +180,11 @@ export class HubBus extends AbstractBus {
     return jobs;
   }
 
+  /** Asks whether the hub is ready, on the connection that publishes. Waits for a hub that is away. */
+  override async ping(): Promise<void> {
+    await this.#connectedPublisher().ping();
+  }
+
   /** Closes every subscription and cancels every worker. Published events are still sent, for some seconds at most. */
   protected override async closeBackend(): Promise<void> {
     this.#closed = true;

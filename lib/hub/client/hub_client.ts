@@ -165,12 +165,29 @@ export class HubClient {
    * @throws {BusError} If the hub cannot report it, or the client is closed.
    */
   identity(): Promise<string> {
+    return this.#identity === undefined || this.isClosed ? this.#requestIdentity() : Promise.resolve(this.#identity);
+  }
+
+  #requestIdentity(): Promise<string> {
     if (this.#closing !== undefined) throw this.#closedError();
     if (this.isBare) throw this.#noIdentityError();
-    if (this.#identity !== undefined) return Promise.resolve(this.#identity);
     if (this.#identifying === undefined) this.tell("__identify", null, IDENTIFY_REF);
     this.#identifying ??= Promise.withResolvers();
     return this.#identifying.promise;
+  }
+
+  /**
+   * Asks for the identity again, which a hub reports only while it is ready. Waits as long as the hub is away.
+   *
+   * @throws {BusError} If the hub is not ready, or the client is closed.
+   */
+  async ping(): Promise<void> {
+    try {
+      await this.#requestIdentity();
+    } catch (error) {
+      // An open connection is the only sign of life of a bare server.
+      if (!this.isBare) throw error;
+    }
   }
 
   #settleIdentity(result: string | BusError): void {

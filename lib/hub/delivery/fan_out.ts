@@ -261,7 +261,7 @@ export class FanOut {
     this.#aheadBytes += bytes;
     this.#untakenBytes += bytes;
     try {
-      const published = await this.#shared.bus.publish(topic, content, options);
+      const published = await this.#shared.monitor.publish(topic, content, options);
       this.#shared.counters.published++;
       return published;
     } catch (error) {

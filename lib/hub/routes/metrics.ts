@@ -16,6 +16,8 @@ import type { HubStats } from "../stats.ts";
 
 /** The counters of a server besides those of its hub. */
 export interface ServerStats {
+  /** Whether the hub can use its bus. */
+  readonly isReady: boolean;
   /** Open event streams, and requests that wait for an event. */
   readonly streams: number;
   /** Open sockets. They include those that the hub has closed and whose peers have not. */
@@ -82,6 +84,7 @@ export function metricsText(hub: HubStats, server: ServerStats, others: readonly
     ["errors_total", "counter", "Errors reported to clients.", single(hub.errors)],
     ["queued_bytes", "gauge", "Bytes queued for all WebSockets.", single(hub.queuedBytes)],
     ["queued_bytes_max", "gauge", "Bytes queued for the WebSocket that has most.", single(hub.maxQueuedBytes)],
+    ["ready", "gauge", "1 while the hub can use its bus, as /readyz reports.", single(Number(server.isReady))],
     ["build_info", "gauge", "The version of this hub.", [{ labels: `{version="${VERSION}"}`, value: 1 }]],
   ];
   const own = metrics.map(([name, type, help, values]) => ({ name: `ollie_${name}`, type, help, values }));

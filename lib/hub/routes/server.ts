@@ -122,6 +122,7 @@ export class HubServer {
       DELETE: async (context) => cancelDelayed(context.req.raw, await this.#contextOf(context)),
     });
     route(app, "/healthz", { GET: () => uncached("ok\n") });
+    route(app, "/readyz", { GET: () => this.#reportReadiness() });
     route(app, "/metrics", { GET: ({ req }) => this.#metrics(req.raw) });
     route(app, "/connections", { GET: (context) => this.#listConnections(context) });
     route(app, "/access", { GET: ({ req }) => this.#describeAccess(req.raw) });
@@ -131,7 +132,8 @@ export class HubServer {
     });
     addFiles(app, this.#options.dashboard ?? true);
     app.all("*", ({ req }) => {
-      const paths = "/, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /later, /work/GROUP, /connections, /healthz and /metrics";
+      const paths =
+        "/, /pub/TOPIC, /sub/FILTER, /last/TOPIC, /later, /work/GROUP, /connections, /healthz, /readyz and /metrics";
       throw new HttpError(404, `there is no ${req.path} here: there are ${paths}`);
     });
   }
@@ -184,11 +186,22 @@ export class HubServer {
     if (this.#sockets.size > 0) await new Promise<void>((resolve) => this.#allClosed = resolve);
   }
 
+  #reportReadiness(): Response {
+    const { outage } = this.hub;
+    if (outage !== undefined) throw new HttpError(503, outage);
+    return uncached("ok\n");
+  }
+
   async #metrics(request: Request): Promise<Response> {
     const access = await this.#access.of(request);
     checkMayReadMetrics(access);
     const groups = await this.#groups.list((group) => access?.mayWork(group) ?? true);
-    const stats = { streams: this.#responses.size, sockets: this.#sockets.size, clients: this.#responses.stats };
+    const stats = {
+      isReady: this.hub.outage === undefined,
+      streams: this.#responses.size,
+      sockets: this.#sockets.size,
+      clients: this.#responses.stats,
+    };
     return uncached(metricsText(this.hub.stats, stats, groups), "text/plain; version=0.0.4; charset=utf-8");
   }
 
@@ -208,7 +221,7 @@ export class HubServer {
     return uncached(list, "application/json");
   }
 
-  /** Reports what the client may read, for the dashboard. Reports the version and the clock, for `ollie doctor`. */
+  /** Reports the client's permissions and the state of the hub, for the dashboard and `ollie doctor`. */
   async #describeAccess(request: Request): Promise<Response> {
     const access = await this.#access.of(request);
     const mayReadPresence = access?.mayReadPresence ?? true;
@@ -216,6 +229,7 @@ export class HubServer {
       name: access?.name,
       subscribe: access?.readable ?? [">"],
       clients: mayReadPresence ? this.hub.stats.connections + this.#responses.clientCount : undefined,
+      outage: this.hub.outage,
       version: VERSION,
       time: timeAt(Date.now()),
     };

@@ -327,6 +327,8 @@ export class ClientRequests implements FilterOwner {
   }
 
   async #identify(ref: unknown): Promise<void> {
+    const { outage } = this.#shared.monitor;
+    if (outage !== undefined) return this.session.tellError(outage, undefined, ref);
     try {
       this.session.tell("__identity", { identity: await this.#shared.bus.identity(), ref });
     } catch (error) {

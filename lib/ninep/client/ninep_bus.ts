@@ -170,6 +170,11 @@ export class NinepBus extends AbstractBus {
     });
   }
 
+  /** Reads the file `id` again, for which the server pings its own bus. Waits for a server that is away. */
+  override async ping(): Promise<void> {
+    await this.#retried(({ client }) => this.#readIdentity(client));
+  }
+
   /** Cancels all subscriptions, and closes the connection. */
   protected override async closeBackend(): Promise<void> {
     this.#closed.abort(new BusError(`the bus at ${this.#address} was closed`));

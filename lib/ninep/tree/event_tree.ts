@@ -8,7 +8,7 @@
  * | `pub` | w | publishes each line: `topic payload` |
  * | `pub.json` | rw | the same, as JSON: `{"topic","payload"}`; read it for each event's `{"id","time"}` |
  * | `stats` | r | counters: `name value`, on a line each |
- * | `id` | r | the bus's identity, on a line |
+ * | `id` | r | the bus's identity, on a line, if the bus answers a ping |
  * | `topics/` | r | the last payload of each topic |
  * | `log/` | r | the stored events, by day |
  * | `work/` | rw | a file for each work group: one job at a time |
@@ -147,7 +147,10 @@ export class EventTree {
         return new LinePublisher(publisher, parseJsonLine, how, this.counters, begun);
       }],
       "stats": readOnly(() => new FixedContent(this.#statsText(options.stats?.()))),
-      "id": readOnly(async () => new FixedContent(`${await bus.identity()}\n`)),
+      "id": readOnly(async () => {
+        await bus.ping();
+        return new FixedContent(`${await bus.identity()}\n`);
+      }),
       "topics": (stat) => topicsDirectory(this.#latest, catalog, stat),
       "log": (stat) => logDirectory(catalog, stat),
       "work": (stat) => workDirectory(bus, stat),

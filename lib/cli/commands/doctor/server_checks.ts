@@ -19,6 +19,8 @@ interface HubAccess {
   readonly name: string | undefined;
   readonly version: string;
   readonly time: string;
+  /** Why the hub is not ready. */
+  readonly outage: string | undefined;
 }
 
 /**
@@ -61,8 +63,10 @@ export async function checkHub(address: string, opened: Promise<Bus>, ca?: strin
   return [
     reached,
     ok("token", access.name === undefined ? "the hub asks for no token" : `the hub knows you as ${access.name}`),
-    // Some proxies pass HTTP, but no WebSocket.
-    await checkIdentity(parsed.url, opened, "let the proxy before the hub pass WebSockets"),
+    access.outage !== undefined
+      ? explained("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")
+      // Some proxies pass HTTP, but no WebSocket.
+      : await checkIdentity(parsed.url, opened, "let the proxy before the hub pass WebSockets"),
     checkHubClock(access, askedAt),
     access.version === VERSION ? ok("version", `the hub has version ${VERSION}, as this program`) : note(
       "version",
@@ -89,14 +93,15 @@ function parseAccess(text: string): HubAccess | undefined {
   if (typeof access !== "object" || access === null || !("subscribe" in access)) return undefined;
   const members: Readonly<Record<string, unknown>> = { ...access };
   const textOf = (name: string) => typeof members[name] === "string" ? members[name] : undefined;
-  const [name, version, time] = ["name", "version", "time"].map(textOf);
-  return version === undefined || time === undefined ? undefined : { name, version, time };
+  const [name, version, time, outage] = ["name", "version", "time", "outage"].map(textOf);
+  return version === undefined || time === undefined ? undefined : { name, version, time, outage };
 }
 
-/** Asks a bus for its identity, as each client does first. */
+/** Pings a bus, and asks for its identity. */
 async function checkIdentity(address: string, opened: Promise<Bus>, remedy: string): Promise<Finding> {
   try {
     await using bus = await opened;
+    await awaitAnswer(bus.ping());
     return ok("bus", `${address} serves the bus ${await awaitAnswer(bus.identity())}`);
   } catch (error) {
     if (isTimeout(error)) return problem("bus", `${address} does not answer`, remedy);

@@ -107,7 +107,7 @@ database is created.
 
 A client sends {"type":"__subscribe","payload":{"topic":FILTER}} and receives the events that match; it publishes by
 sending {"type":TOPIC,"payload":...}. There are POST /pub/TOPIC, GET /sub/FILTER (Server-Sent Events),
-GET /last/TOPIC, /healthz and /metrics, too, and at / a page that shows the events.
+GET /last/TOPIC, /healthz, /readyz and /metrics, too, and at / a page that shows the events.
 
 With --9p, --mqtt and --ntfy, this process also does the work of ollie serve9p, ollie mqtt and ollie ntfy, on the same
 bus. MQTT and ntfy use the hub's tokens, certificate and origins. 9P has neither tokens nor TLS.`,

@@ -1,0 +1,141 @@
+/**
+ * Decides whether a hub is ready, by pinging its bus, and limits the time for which a publisher waits for that bus.
+ *
+ * Timeouts count the ticks of one timer. A clock would also count the time for which this process was stopped.
+ *
+ * @module
+ */
+import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
+import { BusError } from "../bus/errors.ts";
+import type { Timer } from "../bus/event/time.ts";
+import { formatPublicError } from "../bus/public_error.ts";
+import { messageOf } from "../internal/errors.ts";
+import type { HubOptions } from "./options.ts";
+
+/** Time between two pings, in milliseconds. */
+const TICK_MS = 1000;
+
+const PING_TIMEOUT_TICKS = 5;
+
+/** An event that the bus has yet to acknowledge. */
+interface InFlight {
+  readonly topic: string;
+  /** The last tick at which its publisher still waits. */
+  readonly deadline: number;
+  readonly reject: (error: BusError) => void;
+}
+
+/** The state of one hub's bus. */
+export class BusMonitor {
+  readonly #bus: Bus;
+  readonly #log: HubOptions["log"];
+  readonly #publishTimeoutMs: number;
+  /** The error of each check that fails now. */
+  readonly #failures = new Map<"ping" | "subscription", unknown>();
+  /** In the order of their deadlines. */
+  readonly #inFlight = new Set<InFlight>();
+  /** Number of events that have timed out, and that the bus still tries to store. */
+  #overdue = 0;
+  #ticks = 0;
+  /** The tick at which the unanswered ping times out. There is one at a time, so that none pile up in an outage. */
+  #pingDeadline: number | undefined;
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(bus: Bus, { log, publishTimeoutMs = 30_000 }: HubOptions) {
+    this.#bus = bus;
+    this.#log = log;
+    this.#publishTimeoutMs = publishTimeoutMs;
+  }
+
+  /** Why the hub is not ready, in words for any client; `undefined` if it is ready. */
+  get outage(): string | undefined {
+    const [error] = this.#failures.values();
+    return this.#failures.size === 0 ? undefined : `the hub is not ready: ${formatPublicError(error)}`;
+  }
+
+  /** Whether the hub's subscription has failed, and the hub has yet to subscribe again. */
+  get isUnsubscribed(): boolean {
+    return this.#failures.has("subscription");
+  }
+
+  /** Starts to ping, unless it has started before. */
+  start(): void {
+    if (this.#timer !== undefined || this.#isClosed) return;
+    const timer = this.#timer = setInterval(() => this.#tick(), TICK_MS);
+    // In a browser, a timer is a number.
+    if (typeof timer === "object") timer.unref();
+    this.#ping();
+  }
+
+  /** Records a failed check. Logs it if the hub was ready. */
+  recordFailure(check: "ping" | "subscription", error: unknown): void {
+    if (this.#isClosed) return;
+    if (this.#failures.size === 0) this.#log?.(`not ready: ${messageOf(error)}`);
+    this.#failures.set(check, error);
+  }
+
+  /** Records a passed check. Logs it if that ends an outage. */
+  recordSuccess(check: "ping" | "subscription"): void {
+    if (this.#isClosed) return;
+    if (this.#failures.delete(check) && this.#failures.size === 0) this.#log?.("ready again: the bus answers");
+  }
+
+  /**
+   * Publishes an event. It waits through a short outage, such as a failover.
+   *
+   * @throws {BusError} If the time is up; at once, if an earlier event has timed out and the outage lasts.
+   */
+  publish(topic: string, payload: Uint8Array, options?: PublishOptions): Promise<Published> {
+    return new Promise((resolve, reject) => {
+      if (this.#overdue > 0 && this.#failures.size > 0) {
+        throw new BusError(
+          `cannot publish ${
+            JSON.stringify(topic)
+          }: the hub cannot reach its bus, so the event is not stored; retry later`,
+        );
+      }
+      const publishing = this.#bus.publish(topic, payload, options);
+      const event = { topic, deadline: this.#ticks + Math.ceil(this.#publishTimeoutMs / TICK_MS), reject };
+      this.#inFlight.add(event);
+      publishing.then(resolve, reject).then(() => {
+        if (!this.#inFlight.delete(event)) this.#overdue--;
+      });
+    });
+  }
+
+  /** Stops the timer. The result of an unanswered ping is ignored. */
+  close(): void {
+    this.#isClosed = true;
+    clearInterval(this.#timer);
+  }
+
+  #tick(): void {
+    this.#ticks++;
+    if (this.#pingDeadline === undefined) this.#ping();
+    else if (this.#pingDeadline === this.#ticks) this.recordFailure("ping", new BusError("the bus does not answer"));
+    for (const event of this.#inFlight) {
+      if (event.deadline >= this.#ticks) break;
+      this.#inFlight.delete(event);
+      this.#overdue++;
+      event.reject(
+        new BusError(
+          `cannot publish ${JSON.stringify(event.topic)}: the bus has not answered for ` +
+            `${this.#publishTimeoutMs / 1000} s, so the event may or may not be stored; ` +
+            "a retry can repeat it, unless it has a deduplication id",
+        ),
+      );
+    }
+  }
+
+  async #ping(): Promise<void> {
+    this.#pingDeadline = this.#ticks + PING_TIMEOUT_TICKS;
+    try {
+      await this.#bus.ping();
+      this.recordSuccess("ping");
+    } catch (error) {
+      this.recordFailure("ping", error);
+    }
+    this.#pingDeadline = undefined;
+  }
+}
