@@ -6,7 +6,7 @@
  */
 import type { Signal } from "@preact/signals";
 import type { ConnectionStatus } from "../../serving/connection_status.ts";
-import { ownAccess } from "./connection.ts";
+import { type OwnAccess, ownAccess } from "./connection.ts";
 import { usePoll } from "./poll.ts";
 import { loads } from "./state.ts";
 import { Button, Name, Panel } from "./widgets/controls.tsx";
@@ -23,9 +23,9 @@ const ROWS = 200;
 /** Delay from which on a client is slow, in milliseconds. */
 const SLOW_MS = 1000;
 
-/** Returns the number of clients; `undefined` if the user may not see them. */
-export function useClientCount(isOpen: boolean): number | undefined {
-  return usePoll(ownAccess, () => isOpen ? LOOK_MS : COUNT_MS, [isOpen, loads.value]).value?.clients;
+/** Polls the number of clients and the state of the hub, more often while the list is open. */
+export function useOwnAccess(isOpen: boolean): OwnAccess | undefined {
+  return usePoll(ownAccess, () => isOpen ? LOOK_MS : COUNT_MS, [isOpen, loads.value]).value;
 }
 
 /** The button that opens and closes the list. */

@@ -38,7 +38,7 @@ export type State =
   | { readonly is: "joining" }
   | { readonly is: "connected" }
   /** Not connected until the next attempt, at a time in milliseconds since 1970. */
-  | { readonly is: "waiting"; readonly until: number }
+  | { readonly is: "waiting"; readonly until: number; readonly outage?: string }
   /** The hub wants a token, or another one. */
   | { readonly is: "refused"; readonly hadToken: boolean };
 
@@ -61,6 +61,9 @@ export interface ConnectionListener {
   /** The hub reported another error. */
   trouble(reason: string): void;
 }
+
+/** Close code of a hub that cannot serve the page now, for example because it has lost its bus. */
+const TRY_AGAIN_LATER = 1013;
 
 /** A connection that reconnects, and then resumes. */
 export class Connection {
@@ -167,7 +170,7 @@ export class Connection {
         }
         listener.event({ id: at, topic, time: time ?? new Date().toISOString(), line }, client.isLive);
       },
-      ended: async ({ opened, code }, retryMs = 0) => {
+      ended: async ({ opened, code, reason }, retryMs = 0) => {
         const until = Date.now() + retryMs;
         // A browser does not report that the hub refused a WebSocket for its token.
         const isRefused = code === UNAUTHORIZED || (!opened && await statusOf(ADDRESS).catch(() => undefined) === 401);
@@ -175,7 +178,10 @@ export class Connection {
         this.#isAway = true;
         this.#isRefused = isRefused;
         if (isRefused) client.pause();
-        listener.state(isRefused ? { is: "refused", hadToken: code === UNAUTHORIZED } : { is: "waiting", until });
+        const outage = code === TRY_AGAIN_LATER ? reason : undefined;
+        listener.state(
+          isRefused ? { is: "refused", hadToken: code === UNAUTHORIZED } : { is: "waiting", until, outage },
+        );
       },
       refused: async (_filters, reason) => {
         const filters = await ownAccess().then(({ subscribe }) => subscribe, () => EVERY);
@@ -210,6 +216,8 @@ export interface OwnAccess {
   readonly subscribe: readonly string[];
   /** Number of connected clients; `undefined` if the user may not see them. */
   readonly clients?: number;
+  /** Why the hub cannot use its bus; `undefined` if it can. */
+  readonly outage?: string;
 }
 
 /**

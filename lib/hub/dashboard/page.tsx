@@ -7,18 +7,18 @@
 import { useSignal } from "@preact/signals";
 import { render } from "preact";
 import { Chart, Figures } from "./chart.tsx";
-import { Clients, ClientsButton, useClientCount } from "./clients.tsx";
+import { Clients, ClientsButton, useOwnAccess } from "./clients.tsx";
 import { Events } from "./events/panel.tsx";
 import { Publisher } from "./publisher.tsx";
 import { SearchBar } from "./search_bar.tsx";
 import { Shortcuts } from "./shortcuts.tsx";
-import { Login, Notice, Status } from "./status.tsx";
+import { Login, Notice, Outage, Status } from "./status.tsx";
 import { TopicTable } from "./topic_table.tsx";
 import { Groups } from "./work/groups.tsx";
 
 function Page() {
   const showsClients = useSignal(false);
-  const clients = useClientCount(showsClients.value);
+  const { clients, outage } = useOwnAccess(showsClients.value) ?? {};
   return (
     <>
       <header>
@@ -35,6 +35,7 @@ function Page() {
         <Shortcuts />
       </header>
       <Login />
+      <Outage reported={outage} />
       <Notice />
       <SearchBar />
       <main>

@@ -60,6 +60,14 @@ export function Login() {
   );
 }
 
+/** Why the hub cannot serve the page: as it reports while the page is connected, or when it closed the connection. */
+export function Outage({ reported }: { reported: string | undefined }) {
+  const state = status.value;
+  const outage = state.is === "waiting" ? state.outage : reported;
+  if (!outage) return null;
+  return <div id="outage" class="banner bad" role="alert">{outage[0].toUpperCase() + outage.slice(1)}.</div>;
+}
+
 /** The last notice, until the user dismisses it. */
 export function Notice() {
   return (
