@@ -17,6 +17,15 @@ export class RefusedEventError extends BusError {
   override name = "RefusedEventError";
 }
 
+/**
+ * Returns the error for an event that was sent, but neither acknowledged nor refused.
+ *
+ * @param cause why the publisher has stopped waiting
+ */
+export function toUnacknowledgedError(cause: Error): BusError {
+  return new BusError(`${cause.message}; the event may or may not be stored`, { cause });
+}
+
 /** A subscription cannot read one event. It continues with the next one. */
 export class UnreadableEventError extends BusError {
   /** `"UnreadableEventError"`. */

@@ -51,7 +51,8 @@ export class BusMonitor {
   /** Why the hub is not ready, in words for any client; `undefined` if it is ready. */
   get outage(): string | undefined {
     const [error] = this.#failures.values();
-    return this.#failures.size === 0 ? undefined : `the hub is not ready: ${formatPublicError(error)}`;
+    if (this.#failures.size === 0) return undefined;
+    return `the hub is not ready: ${formatPublicError(error).replace(/^the hub is/, "its upstream hub is")}`;
   }
 
   /** Whether the hub's subscription has failed, and the hub has yet to subscribe again. */

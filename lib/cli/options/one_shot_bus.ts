@@ -7,7 +7,7 @@
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import { withoutSecrets } from "../../bus/address.ts";
 import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
+import { BusError, toUnacknowledgedError } from "../../bus/errors.ts";
 import { timeAt } from "../../bus/event/time.ts";
 import { trySubscribe } from "../../bus/subscription/trial.ts";
 import { ANSWER_TIMEOUT_MS, awaitAnswer, isTimeout, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
@@ -48,7 +48,11 @@ export class OneShotBus extends AbstractBus {
       "publish to",
       this.#bus.publish(topic, payload, options),
       () => (bytes -= BYTES_PER_TIMEOUT) > 0,
-    );
+    ).catch((error) => {
+      throw error instanceof BusError && this.#isSilent && isTimeout(error.cause)
+        ? toUnacknowledgedError(error)
+        : error;
+    });
   }
 
   identity(): Promise<string> {

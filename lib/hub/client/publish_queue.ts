@@ -5,7 +5,7 @@
  * @module
  */
 import type { Published } from "../../bus/bus.ts";
-import { BusError, RefusedEventError } from "../../bus/errors.ts";
+import { BusError, RefusedEventError, toUnacknowledgedError } from "../../bus/errors.ts";
 
 /** Maximum bytes in flight. They bound the `bufferedAmount` of the socket, and the load of a hub whose bus is slow. */
 const WINDOW_BYTES = 256 * 1024;
@@ -30,6 +30,8 @@ export class PublishQueue {
   #last = 0;
   /** Number of the first event that has not been sent on this connection. */
   #unsent = 1;
+  /** Number of the last event that has been sent on any connection. */
+  #lastSent = 0;
   #bytes = 0;
   #sentBytes = 0;
   #oneByOne = false;
@@ -94,6 +96,7 @@ export class PublishQueue {
       if (event === undefined) continue;
       if (this.#sentBytes > 0 && (this.#oneByOne || this.#sentBytes + event.bytes > WINDOW_BYTES)) return;
       this.#sentBytes += event.bytes;
+      this.#lastSent = Math.max(this.#lastSent, this.#unsent);
       send(event.frame, event.topic, this.#unsent);
     }
   }
@@ -151,7 +154,7 @@ export class PublishQueue {
   fail(error: BusError): void {
     for (const [ref, event] of this.#events) {
       this.#remove(ref, event);
-      event.reject(error);
+      event.reject(ref <= this.#lastSent ? toUnacknowledgedError(error) : error);
     }
   }
 

@@ -8,7 +8,7 @@ import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { dueTime } from "../../bus/event/parse_time.ts";
 import { recurrenceOf } from "../../bus/recurrence.ts";
-import { BusError } from "../../bus/errors.ts";
+import { BusError, RefusedEventError, toUnacknowledgedError } from "../../bus/errors.ts";
 import { checkedHeaders } from "../../bus/event/headers.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { isIdentity } from "../../bus/identity.ts";
@@ -214,6 +214,7 @@ export class NinepBus extends AbstractBus {
   }
 
   #publishLine(line: Uint8Array): Promise<Published> {
+    let unansweredWrites = 0;
     return this.#retried(async (connection) => {
       const refused = new AbortController();
       try {
@@ -225,13 +226,20 @@ export class NinepBus extends AbstractBus {
         // Send both requests at once, so that they take one round trip. A refused line has no answer to read.
         const published = pub.read({ signal: refused.signal });
         published.catch(() => {});
-        await pub.write(line);
+        unansweredWrites++;
+        await pub.write(line).catch((error) => {
+          if (error instanceof NinepError) unansweredWrites--;
+          throw error;
+        });
         const { id, time } = recordOf(await published, ["id", "time"], this.#address);
         return { id, time };
       } catch (error) {
         refused.abort();
         throw error;
       }
+    }).catch((error) => {
+      const isUnknown = unansweredWrites > 0 && !(error instanceof RefusedEventError);
+      throw isUnknown ? toUnacknowledgedError(error) : error;
     });
   }
 }

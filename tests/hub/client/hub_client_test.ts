@@ -475,7 +475,7 @@ Deno.test("a client that is closed does not wait forever for a silent hub", asyn
   const peer = await hub.next();
   await peer.next();
   const closed = recorder.client.close();
-  await assert.rejects(published, /was closed/);
+  await assert.rejects(published, /was closed; the event may or may not be stored$/);
   await within(closed, "the end");
   // A client without queued events and without a connection closes at once.
   const lost = new Recorder("ws://127.0.0.1:1");
