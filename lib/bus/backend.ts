@@ -40,16 +40,6 @@ export interface Backend<Options = object> {
   access(address: string): BusAccess | Promise<BusAccess>;
 
   /**
-   * Returns further hosts that the bus may connect to, such as the nodes of a cluster. Only the server at the address
-   * knows them. Ollie's own servers, such as the hub, run with permissions for single hosts, so they need this list. A
-   * backend without such hosts lacks this method.
-   *
-   * @param address an address that matches {@linkcode pattern}
-   * @param options options that are not in the address
-   */
-  otherHosts?(address: string, options: Options): Promise<readonly string[]>;
-
-  /**
    * Opens a bus. It does not connect or create anything yet.
    *
    * @param address an address that matches {@linkcode pattern}
@@ -88,6 +78,8 @@ export interface BusAccess {
   readonly sockets?: readonly string[];
   /** `HOST:PORT`, to listen at and to connect to. */
   readonly hosts?: readonly string[];
+  /** Whether it also connects to hosts that its servers announce at any time, such as the nodes of a cluster. */
+  readonly discoversHosts?: boolean;
   /** Whether it uses a native library, which needs no permission once it is loaded, and cannot be used in a worker. */
   readonly isNative?: boolean;
 }

@@ -54,7 +54,10 @@ Where ollie link copies from NATS to NATS, --stream, --create-stream and --nats-
     ],
     ["ollie events nats://127.0.0.1/app", "print the events of that stream"],
   ],
-  access: async (address) => ({ hosts: (await import("./address.ts")).parseNatsAddress(address).servers }),
+  async access(address) {
+    const { parseNatsAddress } = await import("./address.ts");
+    return { hosts: parseNatsAddress(address).servers, discoversHosts: true };
+  },
   async open(address, options) {
     // `nats_bus.ts` brings packages, so only a program that opens such a bus loads it. If its name stood in the import,
     // Deno and bundlers would always load it.

@@ -50,12 +50,8 @@ Yoga's event target.`,
   async access(address) {
     const { nameOfServer, parseRedisAddress } = await import("./address.ts");
     const { servers } = parseRedisAddress(address);
-    return { ["path" in servers[0] ? "sockets" : "hosts"]: servers.map(nameOfServer) };
-  },
-  async otherHosts(address, { ca }) {
-    const { parseRedisAddress } = await import("./address.ts");
-    const { Topology }: typeof import("./topology.ts") = await import(new URL("./topology.ts", import.meta.url).href);
-    return await new Topology(parseRedisAddress(address), ca).hosts();
+    const names = servers.map(nameOfServer);
+    return "path" in servers[0] ? { sockets: names } : { hosts: names, discoversHosts: true };
   },
   async open(address, options) {
     // `redis_bus.ts` brings a package, so only a program that opens such a bus loads it. If its name stood in the

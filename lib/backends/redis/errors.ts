@@ -64,8 +64,7 @@ export function failureOf(error: unknown, address: RedisAddress): BusError | Con
   const [, refusedHost] = /^getaddrinfo EPERM (.+)/.exec(messageOf(error)) ?? [];
   if (error instanceof Deno.errors.NotCapable || refusedHost !== undefined) {
     const reason = refusedHost === undefined ? reasonOf(error) : withoutPermission("net", refusedHost);
-    const remedy = "WorkerGlobalScope" in globalThis ? "; if that host is new, restart this server" : "";
-    return new BusError(`cannot connect to ${address.shown}: ${reason}${remedy}`, { cause: error });
+    return new BusError(`cannot connect to ${address.shown}: ${reason}`, { cause: error });
   }
   const [, reason] = NETWORK_REASONS.find(([pattern]) => pattern.test(causesOf(error))) ?? [];
   return new ConnectionLostError(certificateProblem(error) ?? reason ?? reasonOf(error), { cause: error });

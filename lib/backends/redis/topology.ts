@@ -77,14 +77,30 @@ export class Topology {
   }
 
   /**
-   * Connects to the server of the bus.
+   * Connects to the server of the bus. Asks one known server after another, and learns of the others from each. A
+   * single Sentinel may be cut off from the primary server.
    *
    * @param clients takes the clients, also if this fails
    * @param lose is called when they no longer lead to the server of the bus
    * @throws {Error} If it fails. `failureOf` explains the error.
    */
-  connect(clients: DisposableStack, lose: Lose): Promise<Route> {
-    return this.#askGuides(clients, (guide) => this.#route(guide, clients, lose));
+  async connect(clients: DisposableStack, lose: Lose): Promise<Route> {
+    const toAsk = byName(this.#guides);
+    let unreachable: unknown, failure: unknown;
+    for (const server of toAsk.values()) {
+      let guide;
+      try {
+        const greeted = await this.#greetGuide(server, clients);
+        await this.#checkMode(greeted);
+        this.#guides = [...byName([server, ...this.address.servers, ...await this.#peersOf(greeted)]).values()];
+        for (const [name, peer] of byName(this.#guides)) toAsk.set(name, peer);
+        return await this.#route(guide = greeted, clients, lose);
+      } catch (error) {
+        if (guide === undefined) unreachable ??= failureOf(error, this.address);
+        else failure ??= error;
+      }
+    }
+    throw failure ?? unreachable;
   }
 
   async #route(guide: Greeted, clients: DisposableStack, lose: Lose): Promise<Route> {
@@ -98,46 +114,6 @@ export class Topology {
     return guide.mode === "cluster" && key !== undefined
       ? this.#routeInCluster(guide, key, clients, lose)
       : routeTo(guide, lose);
-  }
-
-  /** Returns all servers that the bus may come to use, as `HOST:PORT`; fewer if no server answers. */
-  async hosts(): Promise<readonly string[]> {
-    const clients = new DisposableStack();
-    const servers: Endpoint[] = [];
-    try {
-      await this.#askGuides(clients, async (guide) => {
-        if (guide.mode !== "sentinel") return;
-        servers.push(...await this.#ask(guide, "MASTER"), ...await this.#ask(guide, "REPLICAS"));
-      });
-    } catch {
-      // The bus reports the reason when it connects.
-    } finally {
-      clients.dispose();
-    }
-    return [...this.#guides, ...servers].filter((server) => "host" in server).map(nameOfServer);
-  }
-
-  /**
-   * Connects to one server after another until `use` succeeds, and learns of the others from each. A single Sentinel may
-   * be cut off from the primary server.
-   */
-  async #askGuides<Result>(clients: DisposableStack, use: (guide: Greeted) => Promise<Result>): Promise<Result> {
-    const toAsk = byName(this.#guides);
-    let unreachable: unknown, failure: unknown;
-    for (const server of toAsk.values()) {
-      let guide;
-      try {
-        const greeted = await this.#greetGuide(server, clients);
-        await this.#checkMode(greeted);
-        this.#guides = [...byName([server, ...this.address.servers, ...await this.#peersOf(greeted)]).values()];
-        for (const [name, peer] of byName(this.#guides)) toAsk.set(name, peer);
-        return await use(guide = greeted);
-      } catch (error) {
-        if (guide === undefined) unreachable ??= failureOf(error, this.address);
-        else failure ??= error;
-      }
-    }
-    throw failure ?? unreachable;
   }
 
   async #greetGuide(server: Endpoint, clients: DisposableStack): Promise<Greeted> {
@@ -187,18 +163,15 @@ export class Topology {
 
   /** Returns the other Sentinels, or the servers of the cluster. */
   async #peersOf(guide: Greeted): Promise<readonly Host[]> {
-    if (guide.mode === "sentinel") return await this.#ask(guide, "SENTINELS");
+    if (guide.mode === "sentinel") {
+      const command = ["SENTINEL", "SENTINELS", this.address.primary ?? ""];
+      const sentinels = await guide.client.sendCommand<{ ip: string; port: string }[]>(command);
+      return sentinels.map(({ ip, port }) => ({ host: ip, port: Number(port) }));
+    }
     if (guide.mode !== "cluster") return [];
     // A user of channels needs no right to this command.
     const slots = await guide.client.clusterSlots().catch(() => []);
     return slots.flatMap(({ master, replicas }) => [master, ...replicas]).map((node) => nodeBeside(guide, node));
-  }
-
-  /** Asks a Sentinel for some of the servers that belong to the primary one. */
-  async #ask({ client }: Greeted, kind: "MASTER" | "REPLICAS" | "SENTINELS"): Promise<Host[]> {
-    type Listed = { readonly ip: string; readonly port: string };
-    const reply = await client.sendCommand<Listed | Listed[]>(["SENTINEL", kind, this.address.primary ?? ""]);
-    return [reply].flat().map(({ ip, port }) => ({ host: ip, port: Number(port) }));
   }
 
   /** Returns the primary server, and calls `lose` when the Sentinels choose another one. */

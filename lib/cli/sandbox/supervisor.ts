@@ -1,7 +1,7 @@
 /**
  * Runs a server in a sandboxed worker, which may use only its bus and the addresses where it listens. So a hole in the
- * code that parses clients' messages does not give access to the rest of the disk or the network. This module starts
- * the worker, and `worker.ts` runs in it.
+ * code that parses clients' messages does not give access to the rest of the disk or the network. Only a bus that
+ * discovers its hosts leaves the network open. This module starts the worker, and `worker.ts` runs in it.
  *
  * @module
  */
@@ -86,9 +86,7 @@ export interface SandboxedWorker<Settings, Ready> {
 export async function runSandboxed<Settings, Ready>(options: SandboxedWorker<Settings, Ready>): Promise<number> {
   const { who, module, access, settings, transferred, shutDown, signal, log, onReady } = options;
   const served = { ...options.served, address: await prepareBus(options.served.address) };
-  const backend = findBackend(served.address);
-  const others = { hosts: await backend.otherHosts?.(served.address, served.options) };
-  const worker = workerFor(module, await backend.access(served.address), others, ...access);
+  const worker = workerFor(module, await findBackend(served.address).access(served.address), ...access);
   let overdue: Timer | undefined;
   try {
     const ended = Promise.withResolvers<number>();
@@ -174,6 +172,7 @@ function workerFor(module: URL, ...access: readonly BusAccess[]): Worker {
     files: access.flatMap(({ files = [] }) => files),
     sockets: access.flatMap(({ sockets = [] }) => sockets),
     hosts: access.flatMap(({ hosts = [] }) => hosts),
+    discoversHosts: access.some(({ discoversHosts }) => discoversHosts),
   };
   try {
     return startWorker(module, all);
@@ -206,12 +205,13 @@ function missingFor({ files, sockets, hosts }: WorkerAccess): string {
   return withoutPermission(name, what);
 }
 
-function startWorker(module: URL, { files, sockets, hosts }: WorkerAccess): Worker {
+function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: WorkerAccess): Worker {
   const paths = [...files, ...sockets];
   const mayStatfs = Deno.permissions.querySync({ name: "sys", kind: "statfs" }).state === "granted";
   const sys = mayStatfs && files.length > 0 ? ["statfs"] : false;
   const rest = { import: originOf(module), env: false, ffi: false, run: false, sys };
-  const net = [...hosts, ...sockets.map(unixScope)];
+  // Deno cannot widen the permissions of a running worker, and a failover may lead to any host name and port.
+  const net = discoversHosts ? "inherit" : [...hosts, ...sockets.map(unixScope)];
   return new Worker(module, { type: "module", deno: { permissions: { read: paths, write: paths, net, ...rest } } });
 }
 

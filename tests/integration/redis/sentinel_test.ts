@@ -55,6 +55,28 @@ Deno.test("a subscriber and a hub continue when the primary server and the named
   assert.equal(await replica.run("XLEN", "app"), "20");
 });
 
+Deno.test("a hub fails over to a replica that has joined after its start", async () => {
+  await using primary = await TestRedis.start();
+  await using sentinel = await TestRedis.startSentinel([`sentinel monitor main 127.0.0.1 ${primary.port} 1`]);
+  await until("the Sentinel", async () => /^flags\nmaster$/m.test(await sentinel.run("SENTINEL", "MASTER", "main")));
+  await using hub = await startHub(addressAt(sentinel));
+  await using client = await openBus(hub.url);
+  await using events = client.subscribe("n", REJECT);
+  await events.ready;
+  await client.publish("n", "1");
+
+  await using replica = await TestRedis.start(["--replicaof", "127.0.0.1", `${primary.port}`]);
+  await replica.linked();
+  // Otherwise the Sentinel looks for new replicas only every ten seconds.
+  await sentinel.run("SENTINEL", "DEBUG", "INFO-PERIOD", "500");
+  await until("the failover", async () => await sentinel.run("SENTINEL", "FAILOVER", "main") === "OK");
+  await primary.kill();
+
+  await within(client.publish("n", "2"), "the acknowledgement");
+  assert.deepEqual(await textsOf(events, 2), ["1", "2"]);
+  assert.equal(await replica.run("XLEN", "app"), "2");
+});
+
 Deno.test("subscribers of a stream and of channels leave a primary server that the Sentinel has replaced", async () => {
   await using stack = new AsyncDisposableStack();
   const { replica, sentinels: [sentinel] } = await startWatched(stack, 1);

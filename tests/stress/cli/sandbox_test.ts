@@ -7,12 +7,16 @@ import { cpSync, globSync } from "node:fs";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { BUNDLE, bundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
+import { TestRedis } from "../../integration/redis/redis_server.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ATTEMPT_COUNT } from "./attack.ts";
 import { end, ollie, Running, subcommandNames } from "../../support/ollie.ts";
 
 /** The functions that first get a message of a client: of 9P, a hub, MQTT and a worker. */
 const PARSERS = ["decodeMessage", "parseEnvelope", "parsePacket", "reply"];
+
+/** The attempts that need only the network permission. */
+const NETWORK_ATTEMPT = /^attack: (connect out|resolve a name|fetch|open a WebSocket|listen elsewhere):/;
 
 /** Copies the bundle, with some code at the start of some functions. Returns the command line that starts the copy. */
 function bundleWith(directory: string, code: string, functions: readonly string[]): string[] {
@@ -114,6 +118,15 @@ Deno.test("each attempt succeeds where the permissions allow it", async () => {
 Deno.test("a server prevents each attempt", async () => {
   using bundle = temporaryDirectory();
   await attackAll(bundleWith(bundle.path, "attack();", PARSERS));
+});
+
+Deno.test("a server whose bus discovers hosts prevents each attempt but those on the network", async () => {
+  using bundle = temporaryDirectory();
+  await using redis = await TestRedis.start();
+  const program = bundleWith(bundle.path, "attack();", PARSERS);
+  const args = ["serve9p", "--listen", "tcp:127.0.0.1:0", redis.url()];
+  const lines = await attacked(program, args, (address) => ollie(["pub", "-d", "red", address, "color"]));
+  assertRefused(lines.filter((line) => !NETWORK_ATTEMPT.test(line)));
 });
 
 Deno.test("only ollie work and ollie doctor can start a program", async () => {
