@@ -30,7 +30,8 @@ export class NatsServer extends ServerProcess {
   static program = "nats-server-current";
   /** Its port at 127.0.0.1. */
   readonly port: number;
-  readonly #monitorPort: number;
+  /** The URL of its monitoring endpoints. */
+  readonly monitorUrl: string;
   readonly #arguments: readonly string[];
 
   private constructor(port: number, monitorPort: number, { jetStream = false, config = "" }: NatsServerOptions) {
@@ -38,7 +39,7 @@ export class NatsServer extends ServerProcess {
     const { path } = this.directory;
     Deno.writeTextFileSync(`${path}/config`, config);
     this.port = port;
-    this.#monitorPort = monitorPort;
+    this.monitorUrl = `http://127.0.0.1:${monitorPort}`;
     this.#arguments = [
       ...["-c", `${path}/config`, "-a", "127.0.0.1", "-p", `${port}`, "-m", `${monitorPort}`, "-l", this.logFile],
       ...jetStream ? ["-js", "-sd", `${path}/streams`] : [],
@@ -101,7 +102,7 @@ export class NatsServer extends ServerProcess {
 
   /** Returns the connections of all clients, the oldest first. */
   async connections(): Promise<ClientConnection[]> {
-    const response = await fetch(`http://127.0.0.1:${this.#monitorPort}/connz`);
+    const response = await fetch(`${this.monitorUrl}/connz`);
     return (await response.json()).connections;
   }
 

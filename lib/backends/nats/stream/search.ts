@@ -5,6 +5,7 @@
  * @module
  */
 import { BusError } from "../../../bus/errors.ts";
+import { isUnavailable } from "../cluster.ts";
 import { isForbidden, isWithoutJetStream, natsReason } from "../error_reason.ts";
 import {
   type ApiError,
@@ -75,10 +76,10 @@ export async function searchStream(connection: ServerConnection, prefix: string)
         explanation: "the server has no JetStream for this user; start it with -js, and add --create-stream",
       };
     }
-    throw new BusError(
-      `cannot find out whether a stream stores ${address}: ${natsReason(error)}; retry when JetStream is available`,
-      { cause: error },
-    );
+    const explanation = connection.isClustered && isUnavailable(error)
+      ? "no leader of JetStream answers; check that the nodes run and reach each other"
+      : `${natsReason(error)}; retry when JetStream is available`;
+    throw new BusError(`cannot find out whether a stream stores ${address}: ${explanation}`, { cause: error });
   }
 }
 

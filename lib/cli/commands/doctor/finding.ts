@@ -33,3 +33,14 @@ export function problem(check: string, found: string, remedy: string): Finding {
 export function note(check: string, found: string, remedy: string): Finding {
   return { check, level: "note", found, remedy };
 }
+
+/**
+ * Reports an error as a problem.
+ *
+ * @param error its text, `REASON` or `REASON; REMEDY`
+ * @param otherwise the remedy if the error has none
+ */
+export function explainError(check: Finding["check"], error: string, otherwise: string): Finding {
+  const [found, ...remedies] = error.split("; ");
+  return problem(check, found, remedies.join("; ") || otherwise);
+}

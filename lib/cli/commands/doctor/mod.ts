@@ -6,8 +6,10 @@
 import { openBus } from "../../../backends/open.ts";
 import { findBackend, locateBus } from "../../../backends/registry.ts";
 import { withoutSecrets } from "../../../bus/address.ts";
+import { messageOf } from "../../../internal/errors.ts";
 import { formatPortableJson } from "../../../internal/text/json.ts";
 import { printable } from "../../../internal/text/printable.ts";
+import { UsageError } from "../../errors.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared, readBusOptions } from "../../options/backend.ts";
 import { busAddress } from "../../options/bus.ts";
@@ -16,11 +18,16 @@ import { printAnswer } from "../../output/stdout.ts";
 import { keepPermissions, permissionsFor } from "../../sandbox/permissions.ts";
 import { checkDatabase } from "./database_checks.ts";
 import { checkDirectory } from "./directory_checks.ts";
-import type { Finding } from "./finding.ts";
+import { explainError, type Finding } from "./finding.ts";
 import { checkHub, checkServer } from "./server_checks.ts";
 import { readSystemFacts } from "./system_facts.ts";
 
 const options = {
+  "nats-monitor": {
+    value: "URL",
+    many: true,
+    help: "read sync_interval at this monitoring URL of a NATS server; may be repeated",
+  },
   ...formatOptions("an object for each check, on a line, with check, level, found and remedy"),
   ...HELP_OPTION,
 } as const;
@@ -36,7 +43,8 @@ directory: it brings that up to date, and builds it anew if it is damaged.
 For a directory, it checks the owner and mode of each file, links that other users could plant, clocks, the
 files of killed publishers, the file system and its free space, and how many directories you may watch. For a database,
 it checks each page, the lock and the write-ahead log. For a server,
-it checks whether the server answers. For a hub, it also checks your token, the clocks and the versions.`,
+it checks whether the server answers. For a hub, it also checks your token, the clocks and the versions. For NATS and
+Redis, it checks the replicas, and the settings that decide whether an acknowledged event can be lost.`,
   options,
   examples: [
     ["ollie doctor /tmp/a", "check a directory"],
@@ -55,12 +63,17 @@ export async function run(args: readonly string[]): Promise<number> {
   const { values, given, operands } = parseArgs(options, args, BACKEND_OPTIONS);
   checkOperands(operands, 1);
   const address = busAddress(operands[0], { otherwise: "." });
-  const findings = await examine(address, given);
+  const monitors = (values["nats-monitor"] ?? []).map((text) => parseMonitor(text, address));
+  const findings = await examine(address, given, monitors);
   await printAnswer(findings.map(values.json ? (finding) => `${formatPortableJson(finding)}\n` : lineOf).join(""));
   return findings.some(({ level }) => level === "problem") ? 1 : 0;
 }
 
-async function examine(address: string, given: Parameters<typeof readBusOptions>[1]): Promise<readonly Finding[]> {
+async function examine(
+  address: string,
+  given: Parameters<typeof readBusOptions>[1],
+  monitors: readonly URL[],
+): Promise<readonly Finding[]> {
   const { path, database } = locateBus(address);
   if (database !== undefined) {
     keepPermissions("read", "write");
@@ -80,10 +93,31 @@ async function examine(address: string, given: Parameters<typeof readBusOptions>
   // To open a bus may load modules, so it comes first. The checks report its failure.
   const bus = openBus(address, options);
   await Promise.allSettled([bus]);
+  const storage = await loadStorageChecks(backend.name);
   keepPermissions(...permissions);
-  return await (backend.name === "hub"
-    ? checkHub(address, bus, options.ca)
-    : checkServer(withoutSecrets(address), bus));
+  if (backend.name === "hub") return await checkHub(address, bus, options.ca);
+  const findings = await checkServer(withoutSecrets(address), bus);
+  if (storage === undefined || findings.some(({ level }) => level === "problem")) return findings;
+  try {
+    return [...findings, ...await storage.checkStorage(address, options, monitors)];
+  } catch (error) {
+    return [...findings, explainError("storage", messageOf(error), "check the log of the server")];
+  }
+}
+
+/** Loads the checks of a backend's storage. They bring its package, so their names do not stand in the import. */
+async function loadStorageChecks(
+  backend: string,
+): Promise<typeof import("./nats_checks.ts") | typeof import("./redis_checks.ts") | undefined> {
+  if (backend === "nats") return await import(new URL("./nats_checks.ts", import.meta.url).href);
+  if (backend === "redis") return await import(new URL("./redis_checks.ts", import.meta.url).href);
+}
+
+function parseMonitor(text: string, address: string): URL {
+  if (findBackend(address).name !== "nats") throw new UsageError("--nats-monitor needs a bus on NATS");
+  const url = /^https?:/i.test(text) ? URL.parse(text) : null;
+  if (url === null) throw new UsageError("--nats-monitor needs a URL such as http://HOST:8222");
+  return url;
 }
 
 function lineOf({ check, level, found, remedy }: Finding): string {

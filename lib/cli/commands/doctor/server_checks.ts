@@ -12,7 +12,7 @@ import { VERSION } from "../../../internal/version.ts";
 import { messageOf, unlessThrown } from "../../../internal/errors.ts";
 import { proxyFor } from "../../../internal/network/proxy.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
-import { type Finding, note, ok, problem } from "./finding.ts";
+import { explainError, type Finding, note, ok, problem } from "./finding.ts";
 
 /** What a hub answers to `GET /access`. */
 interface HubAccess {
@@ -50,7 +50,9 @@ export async function checkHub(address: string, opened: Promise<Bus>, ca?: strin
     response = await requestTo(parsed, "GET", "access", undefined);
   } catch (error) {
     const reason = await requestFailureReason(parsed, error);
-    return [explained("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address")];
+    return [
+      explainError("server", `${parsed.url} cannot be reached: ${reason}`, "start the hub, or correct the address"),
+    ];
   }
   const askedAt = (began + Date.now()) / 2;
   const { status, text } = response;
@@ -64,7 +66,7 @@ export async function checkHub(address: string, opened: Promise<Bus>, ca?: strin
     reached,
     ok("token", access.name === undefined ? "the hub asks for no token" : `the hub knows you as ${access.name}`),
     access.outage !== undefined
-      ? explained("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")
+      ? explainError("bus", access.outage, "read the hub's log, and run ollie doctor on its bus")
       // Some proxies pass HTTP, but no WebSocket.
       : await checkIdentity(parsed.url, opened, "let the proxy before the hub pass WebSockets"),
     checkHubClock(access, askedAt),
@@ -74,17 +76,6 @@ export async function checkHub(address: string, opened: Promise<Bus>, ca?: strin
       "update the older one",
     ),
   ];
-}
-
-/**
- * Reports an error as a problem.
- *
- * @param error its text, `REASON` or `REASON; REMEDY`
- * @param otherwise the remedy if the error has none
- */
-function explained(check: Finding["check"], error: string, otherwise: string): Finding {
-  const [found, ...remedies] = error.split("; ");
-  return problem(check, found, remedies.join("; ") || otherwise);
 }
 
 function parseAccess(text: string): HubAccess | undefined {
@@ -105,7 +96,7 @@ async function checkIdentity(address: string, opened: Promise<Bus>, remedy: stri
     return ok("bus", `${address} serves the bus ${await awaitAnswer(bus.identity())}`);
   } catch (error) {
     if (isTimeout(error)) return problem("bus", `${address} does not answer`, remedy);
-    return explained("bus", messageOf(error), remedy);
+    return explainError("bus", messageOf(error), remedy);
   }
 }
 

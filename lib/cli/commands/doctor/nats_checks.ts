@@ -1,0 +1,126 @@
+/**
+ * The checks of `ollie doctor` for NATS: the replicas of the streams, and the settings that decide whether an
+ * acknowledged event can be lost.
+ *
+ * @see https://docs.nats.io/nats-concepts/jetstream#syncing-data-to-disk
+ * @module
+ */
+import { parseNatsAddress } from "../../../backends/nats/address.ts";
+import { isForbidden } from "../../../backends/nats/error_reason.ts";
+import { StorageType, type StreamConfig, type StreamInfo } from "../../../backends/nats/library.ts";
+import type { NatsOptions } from "../../../backends/nats/options.ts";
+import { ServerConnection } from "../../../backends/nats/server_connection.ts";
+import { searchStream } from "../../../backends/nats/stream/search.ts";
+import { isMissing, requestStreamInfo } from "../../../backends/nats/stream/stream.ts";
+import { reasonOf } from "../../../internal/errors.ts";
+import { ANSWER_TIMEOUT_MS } from "../../../internal/network/answer_timeout.ts";
+import { explainError, type Finding, note, ok, problem } from "./finding.ts";
+
+/** The endings of the streams that a bus may have beside its own. `nats stream edit` changes each by itself. */
+const SIDE_STREAMS = ["work", "later", "retained"];
+
+/** Time since a follower's last answer from which it counts as offline, in nanoseconds. It answers each second. */
+const SILENCE_NS = 3e9;
+
+const SYNC_REMEDY = "set sync_interval: always in the jetstream block of each server (NATS 2.10 or later)";
+
+/** The fields of a server's `/varz` that matter here. The interval is in nanoseconds. */
+interface Varz {
+  readonly jetstream?: { readonly config?: { readonly sync_interval?: number; readonly sync_always?: boolean } };
+}
+
+/**
+ * Checks the streams of a bus.
+ *
+ * @param monitors the monitoring URLs of its servers. NATS does not report `sync_interval` to a user of JetStream
+ * @throws {Error} If NATS cannot be reached, or the stream has no leader.
+ */
+export async function checkStorage(
+  address: string,
+  options: NatsOptions,
+  monitors: readonly URL[],
+): Promise<readonly Finding[]> {
+  const parsed = parseNatsAddress(address);
+  const connection = await ServerConnection.open(parsed, options);
+  try {
+    const name = options.stream ?? await searchStream(connection, parsed.prefix);
+    if (typeof name !== "string") {
+      return [{
+        ...explainError("storage", `the bus has only live events, since ${name.explanation}`, ""),
+        level: "note",
+      }];
+    }
+    const info = await connection.askJetStream((nats) => requestStreamInfo(nats, name));
+    const others = await Promise.all(SIDE_STREAMS.map((ending) => checkSideStream(connection, `${name}-${ending}`)));
+    return [...await checkPersistence(info.config, monitors), ...checkReplicas(connection, info), ...others.flat()];
+  } finally {
+    await connection.close();
+  }
+}
+
+async function checkPersistence(config: StreamConfig, monitors: readonly URL[]): Promise<Finding[]> {
+  const stream = `the stream ${JSON.stringify(config.name)}`;
+  const remedy = "copy its events to another prefix with ollie link --create-stream";
+  if (config.storage === StorageType.Memory) {
+    return [note("storage", `${stream} is in memory, and loses all events when its servers stop`, remedy)];
+  }
+  if (config.persist_mode === "async") {
+    return [note("storage", `${stream} has persist_mode async, so a crash can lose acknowledged events`, remedy)];
+  }
+  const stored = ok("storage", `${stream} is in files`);
+  if (monitors.length > 0) return [stored, ...await Promise.all(monitors.map(checkSync))];
+  const found = "sync_interval is unknown, and by default a power cut can lose the events of two minutes";
+  return [stored, note("sync", found, "to read it, add --nats-monitor http://HOST:8222 for each server")];
+}
+
+async function checkSync(monitor: URL): Promise<Finding> {
+  try {
+    const response = await fetch(new URL("varz", monitor), { signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) });
+    if (!response.ok) throw new Error(`it answers with status ${response.status}`);
+    const { jetstream }: Varz = await response.json();
+    if (jetstream?.config === undefined) throw new Error("it has no JetStream");
+    const { sync_always, sync_interval } = jetstream.config;
+    if (sync_always) return ok("sync", `${monitor.host} syncs each event before it acknowledges it`);
+    const period = sync_interval === undefined ? "minutes" : `${sync_interval / 1e9} s`;
+    return note("sync", `a power cut can take the events of the last ${period} from ${monitor.host}`, SYNC_REMEDY);
+  } catch (error) {
+    const found = `cannot read the settings of ${monitor.host}: ${reasonOf(error)}`;
+    return problem("sync", found, "name the http_port of a server with --nats-monitor");
+  }
+}
+
+async function checkSideStream(connection: ServerConnection, name: string): Promise<Finding[]> {
+  try {
+    return checkReplicas(connection, await requestStreamInfo(connection.nats, name));
+  } catch (error) {
+    if (isMissing(error) || isForbidden(error)) return [];
+    return [
+      explainError("replicas", `cannot read the stream ${JSON.stringify(name)}: ${reasonOf(error)}`, "start its nodes"),
+    ];
+  }
+}
+
+function checkReplicas({ isClustered }: ServerConnection, { config, cluster }: StreamInfo): Finding[] {
+  const { name, num_replicas: count } = config;
+  if (!isClustered && count === 1) return [];
+  const stream = `the stream ${JSON.stringify(name)}`;
+  const findings = [
+    count >= 3 ? ok("replicas", `${stream} has ${count} replicas, and ${cluster?.leader} leads them`) : note(
+      "replicas",
+      `${stream} has ${count === 1 ? "one replica" : "two replicas"}, so the loss of one node can stop it`,
+      `run nats stream edit ${name} --replicas 3`,
+    ),
+  ];
+  for (const { name: node, offline, active, current, lag = 0 } of cluster?.replicas ?? []) {
+    const replica = `the replica of ${JSON.stringify(name)} on ${node}`;
+    // NATS marks a killed node as offline only after minutes. `active` is 0 if it has never answered this leader.
+    if (offline || active > SILENCE_NS || (active === 0 && !current)) {
+      findings.push(note("replicas", `${replica} is offline`, "start that node, or check its routes"));
+    } else if (!current && lag > 0) {
+      findings.push(
+        note("replicas", `${replica} is ${lag} operations behind`, "if that lasts, check its disk and network"),
+      );
+    }
+  }
+  return findings;
+}
