@@ -1,7 +1,6 @@
 /** A bus on a JetStream cluster whose nodes die, pause, or lose their leader. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { until } from "../../support/deadline.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 
@@ -34,11 +33,14 @@ Deno.test("a bus leaves its only seed when that node is paused", async () => {
   assert.deepEqual(await textsOf(events, 2), ["red", "green"]);
 });
 
-Deno.test("a subscriber that resumes at a stale replica without a leader gets no gap and no repeat", async () => {
+Deno.test("a subscriber that resumes at a deposed leader gets no gap and no repeat", async () => {
   await using nodes = await NatsServer.startJetStreamCluster();
-  const [stale, ...others] = nodes;
-  await using bus = new NatsBus(others[0].url(), { createStream: true });
+  await using bus = new NatsBus(nodes[0].url(), { createStream: true });
   await bus.publish("color", "red");
+  let leader: string | undefined;
+  await nodes[0].administer(async ({ streams }) => leader = (await streams.info("ollie")).cluster?.leader);
+  const stale = nodes[Number(leader?.slice("node".length))];
+  const others = nodes.filter((node) => node !== stale);
   await stale.stop();
   // More than the sockets of the paused node can buffer.
   for (let i = 0; i < 16; i++) await bus.publish("filler", new Uint8Array(1_000_000));
@@ -46,12 +48,9 @@ Deno.test("a subscriber that resumes at a stale replica without a leader gets no
   await bus.publish("color", "blue");
   await Promise.all(others.map((node) => node.kill()));
   stale.goOn();
-  await until(
-    "the replica answers by itself",
-    () => stale.administer(({ streams }) => streams.info("ollie")).then(() => true, () => false),
-  );
-  assert(id !== undefined);
+
   await using events = bus.subscribe("color", { ...REJECT, from: { after: id } });
+  await assert.rejects(NatsBus.open(stale.url()), /no leader|unavailable|does not answer/);
   await Promise.all(others.map((node) => node.restart()));
   assert.deepEqual(await textsOf(events, 1), ["blue"]);
 });
