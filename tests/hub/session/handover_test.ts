@@ -9,7 +9,7 @@ import { ManualSocket } from "../manual_socket.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
 import { ServedDirectory } from "../served_directory.ts";
 
-Deno.test("50 resumed clients of a hub in front of a hub share its one connection to that hub", async () => {
+Deno.test("50 resumed clients of a hub in front of a hub share its one subscription at that hub", async () => {
   await using stack = new AsyncDisposableStack();
   const upstream = stack.use(await ServedDirectory.start());
   const { id } = await upstream.bus.publish("n", "0");
@@ -23,7 +23,8 @@ Deno.test("50 resumed clients of a hub in front of a hub share its one connectio
     await peer.say({ type: "__subscribe", payload: { topic: ["n", `user:${i}`], after: id } });
   }
   for (const peer of peers) assert.deepEqual((await peer.take(2)).map(({ type }) => type), ["__subscribed", "n"]);
-  await until("one connection", async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 1);
+  // The other connection publishes and pings.
+  await until("two connections", async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 2);
   await upstream.bus.publish("n", "2");
   for (const peer of peers) assert.deepEqual([(await peer.hear()).payload, await peer.settled()], [2, []]);
 });
