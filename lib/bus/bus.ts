@@ -199,7 +199,7 @@ export interface PublishOptions {
   /**
    * A cron expression, such as `0 3 * * *`. The event is then published at each of its times, as a delayed event is,
    * until {@linkcode Bus.later} cancels it. `publish` returns its id there, and its next time. The same event, or one
-   * with the same topic and `deduplicationId`, replaces it at any later time. NATS and Redis refuse such an event.
+   * with the same topic and `deduplicationId`, replaces it at any later time. Redis refuses such an event.
    */
   readonly cron?: string;
   /**

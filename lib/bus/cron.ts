@@ -28,9 +28,11 @@ export class CronSchedule {
   readonly #cron: Cron;
   readonly #format: Intl.DateTimeFormat;
   readonly #isInterval: boolean;
+  readonly #expression: string;
 
   /** @throws {RangeError} If the expression or the zone is invalid, or the expression never occurs. */
   constructor(expression: string, timeZone: string) {
+    this.#expression = expression;
     this.#format = formatOf(timeZone);
     this.#isInterval = patternOf(expression).hour.every((matches) => matches === 1);
     // In crontab(5), a day must match both DAY and WEEKDAY if one of them begins with a star, and otherwise either.
@@ -51,6 +53,26 @@ export class CronSchedule {
       // In the second pass through a repeated hour, the next time on the clock has occurred already.
       if (moment > after) return moment;
     }
+  }
+
+  /**
+   * Returns the expression for another scheduler: six fields from the second on, each `*` or a list of numbers. If DAY
+   * and WEEKDAY are both lists, either may match.
+   *
+   * @returns `undefined` if that form cannot express the days
+   */
+  toPlainExpression(): string | undefined {
+    const [dayText, , weekdayText = "*"] = this.#expression.startsWith("@")
+      ? ["*"]
+      : this.#expression.split(" ").slice(-3);
+    if (/[LW]/i.test(dayText) || /[L#+]/i.test(weekdayText)) return undefined;
+    const { second, minute, hour, day, month, dayOfWeek } = patternOf(this.#expression);
+    const days = [formatField(day, 1), formatField(dayOfWeek, 0)];
+    const needsBoth = /^[*?]/.test(dayText) || /^[*?]/.test(weekdayText);
+    if (needsBoth && !days.includes("*")) return undefined;
+    if (!needsBoth && days.includes("*")) days.fill("*");
+    const time = [second, minute, hour].map((field) => formatField(field, 0));
+    return [...time, days[0], formatField(month, 1), days[1]].join(" ");
   }
 
   #matchAfter(after: number): number {
@@ -79,6 +101,11 @@ export class CronSchedule {
     const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d\d):(\d\d)/.exec(this.#format.format(moment)) ?? [];
     return (sign === "-" ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
   }
+}
+
+/** Formats a field of a pattern, which has a flag for each value from `first` on. */
+function formatField(flags: readonly number[], first: number): string {
+  return flags.every(Boolean) ? "*" : flags.flatMap((flag, at) => flag ? [first + at] : []).join(",");
 }
 
 function patternOf(expression: string): CronPattern {

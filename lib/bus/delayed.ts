@@ -53,7 +53,7 @@ export interface DelayedEvents {
   cancel(id: string): Promise<boolean>;
 
   /**
-   * Publishes the events that are due. Only a database and NATS have this method.
+   * Publishes the events that are due. Only a database has this method.
    *
    * @returns the ids of the published events
    * @throws {BusError} If one of them cannot be published.

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { openBus } from "../../mod.ts";
 
-for (const address of ["nats://127.0.0.1:1/app", "redis://127.0.0.1:1/app", "redis://127.0.0.1:1"]) {
+for (const address of ["redis://127.0.0.1:1/app", "redis://127.0.0.1:1"]) {
   Deno.test(`${address} refuses a recurring event before it connects`, async () => {
-    await using bus = await openBus(address, { stream: "EVENTS" });
+    await using bus = await openBus(address);
     await assert.rejects(bus.publish("n", "", { cron: "@daily" }), {
       name: "RefusedEventError",
-      message: /^cannot publish "n" repeatedly: a bus on (NATS|Redis) has no recurring events; use a directory/,
+      message: /^cannot publish "n" repeatedly: a bus on Redis has no recurring events; use a directory/,
     });
   });
 }

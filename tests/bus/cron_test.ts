@@ -75,3 +75,19 @@ Deno.test("a schedule names what is wrong with its expression or its zone", () =
   ] as const;
   for (const [cron, zone, message] of refused) assert.throws(() => new CronSchedule(cron, zone), { message });
 });
+
+Deno.test("a plain expression has the same days, or is missing", () => {
+  const cases = {
+    "@weekly": "0 0 0 * * 0",
+    "*/20 3 * jul wed": "0 0,20,40 3 * 7 3",
+    "5 0 0 1,15 * 6-7": "5 0 0 1,15 * 0,6",
+    "0 0 1-31 * mon": "0 0 0 * * *",
+    "0 0 */10 * *": "0 0 0 1,11,21,31 * *",
+    "0 0 */2 * mon": undefined,
+    "0 0 L * *": undefined,
+    "0 0 * * 5#2": undefined,
+  };
+  for (const [cron, plain] of Object.entries(cases)) {
+    assert.equal(new CronSchedule(cron, "UTC").toPlainExpression(), plain, cron);
+  }
+});

@@ -1,273 +1,241 @@
 /**
- * The delayed events of a bus on NATS: messages in a separate stream, until they are due. The subject of a message has
- * the id of the delayed event and the subject of the event.
+ * The delayed and the recurring events of a bus on NATS. Each is a message schedule, which the server runs.
  *
- * To publish an event, a process first claims it: it replaces the message by one that also names the last event of the
- * bus. The server accepts this only if no other process has changed the message. So an event is either cancelled or
- * claimed, and one process claims it. Then the process publishes the event, and removes the message.
+ * A schedule is a message, and publishes only into its own stream. In the stream of the bus, limits and purges would
+ * remove it, and its sequence would look like a gap. So the schedules have a separate stream, which is a source of the
+ * bus's. That stream is a work queue: it keeps a due event until the bus has stored it.
  *
- * If the process is killed in between, another process finds the claimed event. It searches the bus for it, after the
- * event that the claim names. The stream also recognizes the event's message id, should two processes publish it at the
- * same time.
+ * | subject, after the prefix     | message                                                  |
+ * | ----------------------------- | -------------------------------------------------------- |
+ * | `schedule.event.ID.SUBJECT`   | the schedule of an event                                 |
+ * | `schedule.copy.ID.SUBJECT`    | the schedule of its copy, if the event is a retained one |
+ * | `due.event.…`, `due.copy.…`   | their output, on its way to the other streams            |
  *
- * A server from 2.12 on can publish a message later without a client. Older servers need this module.
- *
+ * @see https://github.com/nats-io/nats-architecture-and-design/blob/main/adr/ADR-51.md
  * @module
  */
 import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { type DelayedEvents, newDelayedId, parseDueTime } from "../../bus/delayed.ts";
+import { byDueTime, type DelayedEvent, type DelayedEvents, newDelayedId, parseDueTime } from "../../bus/delayed.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import type { EventHead } from "../../bus/event/event.ts";
-import { formatTime, millisecondsOf, systemClock } from "../../bus/event/time.ts";
-import { Wakeup } from "../../internal/async/timers.ts";
-import { isForbidden, jetStreamReason } from "./error_reason.ts";
-import { EXPECTED, headersOfStored, MESSAGE_ID, readHeaders, repeatableMessageId, valueOf } from "./headers.ts";
-import { JetStreamApiError, type StoredMsg } from "./library.ts";
-import { PATIENCE_MS } from "./publisher.ts";
+import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
+import { cannotRepeat, isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../bus/recurrence.ts";
+import { isRetained } from "../../bus/retained.ts";
+import { encodeHeaders, type HeaderLine, headersOfStored, valueOf } from "./headers.ts";
+import { RetentionPolicy, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";
-import { replaceMessage, SideStream } from "./stream/side_stream.ts";
+import { SideStream } from "./stream/side_stream.ts";
 import type { Stream } from "./stream/stream.ts";
 import { subjectOf, topicOfSubject } from "./subject.ts";
 
-/** Time between two polls, in milliseconds. Other processes may add earlier events. */
-const POLL_INTERVAL_MS = 1000;
+/** The first release 2.x with cron expressions, and with a work queue as a reliable source. */
+const MIN_RELEASE = 14;
 
-/** Number of events that are published at the same time. */
-const EVENTS = 64;
+const SCHEDULE = "Nats-Schedule";
+const TARGET = "Nats-Schedule-Target";
+const TIME_ZONE = "Nats-Schedule-Time-Zone";
+/** The expression as its publisher wrote it. */
+const CRON = "Ollie-Cron";
 
-/** The header of a claimed event: the last event of the bus before it was claimed. */
-const AFTER = "Ollie-After";
+/** The server counts nanoseconds in 64 bits, so a much later time would overflow into the past. */
+const LATEST_DUE = "2262-01-01T00:00:00.000000000Z";
 
-/** Matches JetStream's errors for a missing message. The text depends on the place where the message was. */
-const MISSING = /^(no message|sequence \d+ not) found/;
+/**
+ * Time before an event is due from which it cannot be cancelled, in milliseconds. The server confirms the removal of a
+ * schedule even while it publishes the event.
+ */
+const CANCEL_MARGIN_MS = 250;
 
-/** A delayed event, and the subject of its message. */
-type DelayedEvent = EventHead & { readonly subject: string };
+/** Upper bound of the headers that the server adds to a due event, in bytes, apart from the subjects in them. */
+const SERVER_HEADER_BYTES = 300;
+
+/** Whether a schedule publishes the event itself, or the copy of a retained event. */
+type Kind = "event" | "copy";
+
+/** An event whose options have been checked. */
+export interface NewEvent {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+  readonly options: PublishOptions;
+}
 
 /** The delayed events of one bus. */
 export class NatsDelayedEvents implements DelayedEvents {
   readonly #bus: Stream;
   readonly #side: SideStream;
-  readonly #publisher: NatsRetainedEvents;
-  readonly #wakeup = new Wakeup();
-  readonly #polling: Promise<void>;
-  #isClosed = false;
-  /**
-   * The listed events, and the number of the last message in their stream at that time. A new number means that the
-   * list is out of date.
-   */
-  #listed: { readonly last: number; readonly events: readonly DelayedEvent[] } | undefined;
+  readonly #retained: NatsRetainedEvents;
+  readonly #adding = new Set<Promise<Published>>();
+  /** The running checks of the sources. Events that are added at the same time share one, and stay in order. */
+  readonly #sourcing = new Map<Kind, Promise<StreamConfig>>();
 
   /**
-   * Starts to publish the events that are due.
-   *
    * @param bus the stream of the bus
-   * @param publisher the publisher of this stream
+   * @param retained the retained events of the bus
    */
-  constructor(bus: Stream, publisher: NatsRetainedEvents) {
+  constructor(bus: Stream, retained: NatsRetainedEvents) {
     this.#bus = bus;
-    this.#side = new SideStream(bus, "later");
-    this.#publisher = publisher;
-    this.#polling = this.#poll();
+    this.#side = new SideStream(bus, "later", { retention: RetentionPolicy.Workqueue, allow_msg_schedules: true });
+    this.#retained = retained;
   }
 
   /**
-   * Adds an event.
+   * Adds an event. A recurring one replaces the one with the same id.
    *
-   * @param topic the topic of the event
-   * @param payload the payload of the event
-   * @param due when it is due, in the form of `formatTime`
-   * @param options the options of the event
+   * @param when a time in the form of `formatTime`, or a recurrence
+   * @throws {RefusedEventError} If the server is too old, or cannot express the recurrence.
    * @throws {BusError} If the server refuses the event, or does not answer.
    */
-  async add(topic: string, payload: Uint8Array, due: string, options: PublishOptions): Promise<Published> {
+  async add(event: NewEvent, when: string | Recurrence): Promise<Published> {
+    const action = `publish ${JSON.stringify(event.topic)} ${typeof when === "string" ? "later" : "repeatedly"}`;
+    if (!this.#bus.hasRelease(MIN_RELEASE)) {
+      const { address, nats } = this.#bus.connection;
+      throw new RefusedEventError(
+        `cannot ${action}: ${address} runs NATS ${nats.info?.version}; use NATS 2.${MIN_RELEASE} or later`,
+      );
+    }
+    const adding = this.#bus.attempt(action, () => {
+      return typeof when === "string" ? this.#addDelayed(event, when) : this.#addRecurring(event, when);
+    });
+    this.#adding.add(adding);
+    return await adding.finally(() => this.#adding.delete(adding));
+  }
+
+  async #addDelayed(event: NewEvent, due: string): Promise<Published> {
     const id = newDelayedId(due);
-    const subject = `${this.#side.prefix}.${id}.${subjectOf(this.#bus.prefix, topic)}`;
-    const side = await this.#side.open(true);
-    // This id makes the headers as long as they will be when the event is published. So if the event is too long, the
-    // server refuses it now, and not when it is due.
-    await side?.publisher.publish(subject, payload, { ...options, deduplicationId: id });
-    this.#wakeup.notify();
+    await this.#store(id, event, [[SCHEDULE, `@at ${due < LATEST_DUE ? due : LATEST_DUE}`]]);
     return { id, time: due };
   }
 
-  async list(): Promise<readonly EventHead[]> {
-    return (await this.#read()).map(({ id, time, topic }) => ({ id, time, topic }));
-  }
-
-  async cancel(id: string): Promise<boolean> {
-    // Refuse any other text, since one such as `*` would match other events.
-    if (parseDueTime(id) === undefined) return false;
-    const side = await this.#side.open(false);
-    if (side === undefined) return false;
-    try {
-      const found = await nextMessage(side.stream, 1, this.#subjects(id));
-      if (found === null || valueOf(headersOfStored(found), AFTER) !== undefined) return false;
-      return await removeMessage(side.stream, found.seq);
-    } catch (error) {
-      throw this.#toError("cancel an event", error);
+  async #addRecurring(event: NewEvent, recurrence: Recurrence): Promise<Published> {
+    const { topic, payload, options } = event;
+    const { cron, timeZone } = recurrence;
+    const schedule = await scheduleOf(topic, recurrence);
+    const pattern = schedule.toPlainExpression();
+    if (pattern === undefined) {
+      throw cannotRepeat(
+        topic,
+        `NATS cannot express the days of ${JSON.stringify(cron)}; leave out L, W and #, and write * for DAY or WEEKDAY`,
+      );
     }
+    const id = await recurringIdOf(topic, payload, { ...options, ...recurrence });
+    const stream = await this.#store(id, event, [[SCHEDULE, pattern], [TIME_ZONE, timeZone], [CRON, cron]]);
+    // The event may have replaced a retained one.
+    if (!isRetained(options.headers)) await this.#remove(stream, "copy", id);
+    return { id, time: timeAt(schedule.next(Date.now())) };
   }
 
-  async publishDue(): Promise<readonly string[]> {
-    return (await this.#publish()).ids;
+  /** Stores the schedules of an event, and returns their stream. */
+  async #store(id: string, { topic, payload, options }: NewEvent, timing: readonly HeaderLine[]): Promise<Stream> {
+    const { via, headers } = options;
+    const { prefix } = this.#side;
+    const subject = subjectOf(this.#bus.prefix, topic);
+    const side = await this.#side.open(true);
+    const storeSchedule = (kind: Kind, target: string) => {
+      const reserved: HeaderLine[] = [...timing, [TARGET, `${prefix}.due.${kind}.${target}`]];
+      return side.publisher.publish(`${prefix}.schedule.${kind}.${id}.${subject}`, payload, { via, headers }, reserved);
+    };
+
+    // When the event is due, no publisher is there to receive a refusal.
+    const { max_msg_size: maxBytes } = await this.#ensureSource("event", side.stream, this.#bus);
+    const headerBytes = encodeHeaders(id, { via, headers }, timing).length + SERVER_HEADER_BYTES +
+      4 * prefix.length + 2 * new TextEncoder().encode(subject).length;
+    if (maxBytes > 0 && payload.length + headerBytes > maxBytes) {
+      throw new RefusedEventError(
+        `cannot publish ${JSON.stringify(topic)} later: with its headers, it exceeds the stream's max_msg_size of ` +
+          `${maxBytes} bytes; shorten it, or raise that limit`,
+      );
+    }
+    const copy = isRetained(headers) ? await this.#retained.locateCopy(topic) : undefined;
+    if (copy !== undefined) await this.#ensureSource("copy", side.stream, copy.stream);
+    await Promise.all([storeSchedule("event", subject), copy && storeSchedule("copy", copy.subject)]);
+    return side.stream;
   }
 
-  /** Stops publishing. Events that are being added still arrive. */
+  /** Makes a stream take the due messages of a kind, and returns its configuration. */
+  #ensureSource(kind: Kind, source: Stream, target: Stream): Promise<StreamConfig> {
+    const sourcing = this.#sourcing.get(kind) ??
+      addSource(target, source.name, `${source.prefix}.due.${kind}.>`).finally(() => this.#sourcing.delete(kind));
+    this.#sourcing.set(kind, sourcing);
+    return sourcing;
+  }
+
+  list(): Promise<readonly DelayedEvent[]> {
+    return this.#bus.attempt("list the delayed events", async () => {
+      const stream = (await this.#side.open(false))?.stream;
+      if (stream === undefined) return [];
+      // The server lists subjects without reading the messages.
+      const { state } = await stream.manager.streams.info(stream.name, { subjects_filter: this.#filter("event", "*") });
+      const events = await Promise.all(Object.keys(state.subjects ?? {}).map((one) => this.#describe(stream, one)));
+      return events.filter((event) => event !== undefined).sort(byDueTime);
+    });
+  }
+
+  /** Returns the event of a schedule; `undefined` if it was cancelled meanwhile, or is not one of Ollie. */
+  async #describe(stream: Stream, subject: string): Promise<DelayedEvent | undefined> {
+    const prefix = `${stream.prefix}.schedule.event.`;
+    const [id] = subject.slice(prefix.length).split(".", 1);
+    const topic = topicOfSubject(`${prefix}${id}.${this.#bus.prefix}`, subject);
+    const due = parseDueTime(id);
+    if (due !== undefined) return { id, time: due, topic };
+    const message = await stream.inTurn(() =>
+      stream.manager.streams.getMessage(stream.name, { last_by_subj: subject })
+    );
+    const lines = message === null ? [] : headersOfStored(message);
+    const cron = valueOf(lines, CRON);
+    const timeZone = valueOf(lines, TIME_ZONE);
+    if (cron === undefined || timeZone === undefined) return undefined;
+    const schedule = await scheduleOf(topic, { cron, timeZone });
+    return { id, time: timeAt(schedule.next(Date.now())), topic, cron, timeZone };
+  }
+
+  cancel(id: string): Promise<boolean> {
+    return this.#bus.attempt(`cancel ${id}`, async () => {
+      const due = parseDueTime(id);
+      // Refuse any other text, since one such as `*` would match other events.
+      if (due === undefined && !isRecurringId(id)) return false;
+      const stream = (await this.#side.open(false))?.stream;
+      if (stream === undefined) return false;
+      if (due === undefined) return await this.#remove(stream, "*", id);
+
+      const began = performance.now();
+      const { ts: serverTime } = await stream.manager.streams.info(stream.name);
+      const leftMs = millisecondsOf(due) - Date.parse(`${serverTime}`);
+      if (leftMs < CANCEL_MARGIN_MS || !await this.#remove(stream, "*", id)) return false;
+      if (performance.now() - began < leftMs) return true;
+      throw new BusError(`cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`);
+    });
+  }
+
+  /** Removes schedules. Returns whether there were any. */
+  async #remove({ manager, name }: Stream, kind: Kind | "*", id: string): Promise<boolean> {
+    const { purged } = await manager.streams.purge(name, { filter: this.#filter(kind, id) });
+    return purged > 0;
+  }
+
+  /** Returns the subject that matches schedules of this bus. Several buses may share a stream. */
+  #filter(kind: Kind | "*", id: string): string {
+    return `${this.#side.prefix}.schedule.${kind}.${id}.${this.#bus.prefix}.>`;
+  }
+
+  /** Resolves when the server has answered for the events that are being added. */
   async settled(): Promise<void> {
-    this.#isClosed = true;
-    this.#wakeup.notify();
-    await this.#polling;
-    await this.#side.settled();
+    await Promise.allSettled(this.#adding);
   }
 
   /** Closes the stream. */
   close(): void {
     this.#side.close();
   }
-
-  /** Publishes each event when it is due. A process that ends within a second leaves the events to others. */
-  async #poll(): Promise<void> {
-    await this.#wakeup.wait(POLL_INTERVAL_MS);
-    while (!this.#isClosed) {
-      let waitMs = POLL_INTERVAL_MS;
-      try {
-        // Without a connection, a request would wait for its timeout even if the server is back sooner.
-        if (this.#bus.connection.isUp) waitMs = Math.min(waitMs, (await this.#publish()).left);
-      } catch (error) {
-        // The server logs each refused attempt. After another error, the next poll retries.
-        if (isForbidden(error)) return;
-      }
-      await this.#wakeup.wait(waitMs);
-    }
-  }
-
-  /**
-   * Publishes the events that are due. Returns their new ids, and the time until the next one is due, in milliseconds.
-   */
-  async #publish(): Promise<{ readonly ids: readonly string[]; readonly left: number }> {
-    const side = await this.#side.open(false);
-    if (side === undefined) return { ids: [], left: Infinity };
-    const { last } = await side.stream.info();
-    if (this.#listed?.last !== last) this.#listed = { last, events: await this.#read() };
-    const { events } = this.#listed;
-    const now = formatTime(systemClock());
-    const next = events.find(({ time }) => time > now);
-    const due = events.slice(0, next && events.indexOf(next));
-    // List the events again next time. The number of the last message does not show that another process has cancelled
-    // one.
-    if (due.length > 0) this.#listed = undefined;
-    const ids = await this.#publishAll(side.stream, due);
-    return { ids, left: next === undefined ? Infinity : Math.max(0, millisecondsOf(next.time) + 1 - Date.now()) };
-  }
-
-  /** Returns the subject of one event, or of all. */
-  #subjects(id = "*"): string {
-    return `${this.#side.prefix}.${id}.${this.#bus.prefix}.>`;
-  }
-
-  /** Lists the events in the order in which they are due. */
-  async #read(): Promise<readonly DelayedEvent[]> {
-    const stream = (await this.#side.open(false))?.stream;
-    if (stream === undefined) return [];
-    // The server lists subjects without reading the messages.
-    const { state: { subjects = {} } } = await stream.insist(
-      () => stream.manager.streams.info(stream.name, { subjects_filter: this.#subjects() }),
-      () => false,
-    );
-    return Object.keys(subjects).sort().flatMap((subject) => {
-      const [id] = subject.slice(stream.prefix.length + 1).split(".", 1);
-      const time = parseDueTime(id);
-      const topic = topicOfSubject(`${stream.prefix}.${id}.${this.#bus.prefix}`, subject);
-      return time === undefined ? [] : [{ id, time, topic, subject }];
-    });
-  }
-
-  /**
-   * Publishes events.
-   *
-   * @param delayed the stream of the delayed events
-   * @param due the events to publish
-   * @returns the ids of the published events, without those that another process publishes or has cancelled
-   * @throws {BusError} If one of them cannot be published. If the stream refuses it for good, the others are published
-   * all the same.
-   */
-  async #publishAll(delayed: Stream, due: readonly DelayedEvent[]): Promise<string[]> {
-    const published: string[] = [];
-    let refused: RefusedEventError | undefined;
-    for (let at = 0; at < due.length; at += EVENTS) {
-      const { last } = await this.#bus.info();
-      const some = due.slice(at, at + EVENTS).map((message) => this.#publishOne(delayed, message, last));
-      const results = await Promise.allSettled(some);
-      for (const result of results) {
-        if (result.status === "fulfilled") published.push(...result.value === undefined ? [] : [result.value]);
-        else if (result.reason instanceof RefusedEventError) refused ??= result.reason;
-        else throw this.#toError("publish a delayed event", result.reason);
-      }
-    }
-    if (refused !== undefined) throw refused;
-    return published;
-  }
-
-  async #publishOne(delayed: Stream, { id, subject }: DelayedEvent, last: number): Promise<string | undefined> {
-    const { manager: { streams }, name, prefix } = delayed;
-    const message = await streams.getMessage(name, { last_by_subj: subject });
-    if (message === null) return undefined;
-    const { seq: sequence, data, time } = message;
-    const lines = headersOfStored(message);
-    const { via, headers } = readHeaders(lines);
-    const after = valueOf(lines, AFTER);
-    const target = subject.slice(`${prefix}.${id}.`.length);
-    if (after !== undefined && await this.#isPublished(target, id, Number(after), time.getTime())) {
-      await removeMessage(delayed, sequence);
-      return undefined;
-    }
-    const kept = lines.filter(([name]) => ![MESSAGE_ID, AFTER, EXPECTED].includes(name));
-    const seq = await replaceMessage(delayed, { subject, revision: sequence }, data, [...kept, [AFTER, `${last}`]]);
-    if (seq === undefined) return undefined;
-    const published = await this.#publisher.publish(target, data, { via, headers, deduplicationId: id });
-    await removeMessage(delayed, seq);
-    return published.id;
-  }
-
-  #toError(action: string, error: unknown): unknown {
-    if (error instanceof BusError) return error;
-    const { address } = this.#bus.connection;
-    return new BusError(`cannot ${action} at ${address}: ${jetStreamReason(error)}`, { cause: error });
-  }
-
-  /**
-   * Searches the bus for an event that a process has claimed.
-   *
-   * @param subject the subject of the event
-   * @param id the id of the delayed event
-   * @param after the last event of the bus before the claim
-   * @param claimedAt the time when the server stored the claim, in milliseconds since 1970
-   */
-  async #isPublished(subject: string, id: string, after: number, claimedAt: number): Promise<boolean> {
-    for (let from = after + 1;;) {
-      const found = await nextMessage(this.#bus, from, subject);
-      // By then, the process that claimed the event has given up publishing it.
-      if (found === null || found.time.getTime() > claimedAt + 2 * PATIENCE_MS) return false;
-      if (valueOf(headersOfStored(found), MESSAGE_ID) === repeatableMessageId(id)) return true;
-      from = found.seq + 1;
-    }
-  }
 }
 
-/** Returns the first message of a subject, from a sequence number on; `null` if there is none. */
-function nextMessage({ manager, name }: Stream, from: number, subject: string): Promise<StoredMsg | null> {
-  // The client's types lack the subject.
-  const query = { seq: from, next_by_subj: subject };
-  return manager.streams.getMessage(name, query);
-}
-
-/** Removes a message. Returns whether it existed. */
-async function removeMessage({ manager, name }: Stream, sequence: number): Promise<boolean> {
-  try {
-    return await manager.streams.deleteMessage(name, sequence, false);
-  } catch (error) {
-    if (error instanceof JetStreamApiError && MISSING.test(error.message)) return false;
-    throw error;
-  }
+/**
+ * Adds a source to a stream that lacks it. Returns the configuration of the stream.
+ *
+ * @param filter the subjects to take; the part that `>` matches is the new subject
+ */
+async function addSource({ manager, name }: Stream, source: string, filter: string): Promise<StreamConfig> {
+  const { config } = await manager.streams.info(name);
+  const { sources = [] } = config;
+  if (sources.some(({ name }) => name === source)) return config;
+  const added = { name: source, subject_transforms: [{ src: filter, dest: ">" }] };
+  return (await manager.streams.update(name, { sources: [...sources, added] })).config;
 }

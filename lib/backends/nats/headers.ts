@@ -63,7 +63,7 @@ export interface MessageHeaders {
  *
  * @param messageId ASCII text without a newline; it begins with the time, unless `time` is given
  * @param members the other headers
- * @param reserved further headers of NATS or Ollie, in ASCII
+ * @param reserved further headers of NATS or Ollie
  * @throws {RefusedEventError} If a header of the event has a name that NATS or Ollie uses.
  */
 export function encodeHeaders(
@@ -75,8 +75,8 @@ export function encodeHeaders(
   if (time !== undefined) text += `${TIME}: ${originalTime === undefined ? time : `${time} ${originalTime}`}\r\n`;
   if (via !== undefined) text += `${VIA}: ${via.join(" ")}\r\n`;
   for (const [name, value] of reserved) text += `${name}: ${value}\r\n`;
-  if (headers === undefined) return asciiBytes(`${text}\r\n`);
-  for (const [name, value] of Object.entries(headers)) {
+  if (headers === undefined && reserved.length === 0) return asciiBytes(`${text}\r\n`);
+  for (const [name, value] of Object.entries(headers ?? {})) {
     if (RESERVED.test(name)) {
       throw new RefusedEventError(
         `cannot publish the header ${name} to NATS: nats- and ollie- begin reserved names; give it another name`,

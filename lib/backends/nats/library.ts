@@ -19,6 +19,7 @@ export type { Deferred, Server, Transport } from "npm:@nats-io/nats-core@~3.4.0/
 export {
   AckPolicy,
   DeliverPolicy,
+  DiscardPolicy,
   JetStreamApiError,
   jetstreamManager,
   RetentionPolicy,

@@ -15,7 +15,7 @@ import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
-import { refuseRecurrence } from "../../bus/recurrence.ts";
+import { recurrenceOf } from "../../bus/recurrence.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog } from "../../bus/subscription/queued.ts";
@@ -24,6 +24,8 @@ import { Tails } from "../../bus/subscription/tail.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { awaitAnswer } from "../../internal/network/answer_timeout.ts";
+import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
+import type { RetainOptions } from "../../store/retention/retention.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
 import { natsReason } from "./error_reason.ts";
@@ -35,6 +37,7 @@ import { NatsPublisher } from "./publisher.ts";
 import { NatsRetainedEvents } from "./retained_events.ts";
 import { ServerConnection } from "./server_connection.ts";
 import { NatsLog } from "./stream/log.ts";
+import { limitStream, purgeStream } from "./stream/retention.ts";
 import { type NoStream, searchStream } from "./stream/search.ts";
 import { requestStreamInfo, Stream } from "./stream/stream.ts";
 import { followStream } from "./stream/tail.ts";
@@ -134,7 +137,6 @@ export class NatsBus extends AbstractBus {
     this.#later = {
       list: async () => await (await delayed()).list(),
       cancel: async (id) => await (await delayed()).cancel(id),
-      publishDue: async () => await (await delayed()).publishDue(),
     };
   }
 
@@ -160,7 +162,7 @@ export class NatsBus extends AbstractBus {
     return this.#hasStream ? this.#groups : undefined;
   }
 
-  /** The delayed events, which the connected bus publishes when they are due; `undefined` without a stream. */
+  /** The delayed events, which the server publishes when they are due; `undefined` without a stream. */
   get later(): DelayedEvents | undefined {
     return this.#hasStream ? this.#later : undefined;
   }
@@ -199,12 +201,12 @@ export class NatsBus extends AbstractBus {
     try {
       checkTopic(topic);
       const bytes = checkedPayload(topic, payload);
-      refuseRecurrence(topic, options, "NATS");
+      const recurrence = options && recurrenceOf(topic, options);
       const checked = options && checkedPublishOptions(topic, options);
-      const due = checked?.due;
-      if (due !== undefined) {
+      const when = recurrence ?? checked?.due;
+      if (when !== undefined) {
         return this.#connectToStream(`publish ${JSON.stringify(topic)} later`, RefusedEventError)
-          .then(({ delayed }) => delayed.add(topic, bytes, due, { ...checked }));
+          .then(({ delayed }) => delayed.add({ topic, payload: bytes, options: { ...checked } }, when));
       }
       const subject = subjectOf(this.#address.prefix, topic);
       const publish = (connected: Connected) =>
@@ -213,6 +215,28 @@ export class NatsBus extends AbstractBus {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /**
+   * Sets limits of the stream. The server applies them from then on, also to the events of unfinished jobs.
+   *
+   * @param options one rule for all topics, without `keepLatest`; `maxBytes` counts subjects and headers, too
+   * @throws {BusError} If there is no stream, it also stores other subjects, or it cannot express the rule.
+   */
+  async setRetention(options: RetainOptions): Promise<void> {
+    const { stream } = await this.#connectToStream("limit the events");
+    await stream.attempt("limit the events", () => limitStream(stream, options));
+  }
+
+  /**
+   * Removes the oldest events beyond some limits, once.
+   *
+   * @param options one rule, without `keepLatest` and without `name:*` in a filter
+   * @throws {BusError} If there is no stream, or it cannot express the rule.
+   */
+  async prune(options: PruneOptions): Promise<Pruned> {
+    const { stream } = await this.#connectToStream("prune the events");
+    return await stream.attempt("prune the events", () => purgeStream(stream, options));
   }
 
   /**
@@ -341,7 +365,6 @@ export class NatsBus extends AbstractBus {
       const found = this.#noStream ?? await this.#openStream(connection);
       this.#connected = found instanceof Stream ? this.#withStream(found) : this.#withoutStream(connection, found);
       const lost = () => {
-        if (this.#connected?.stream !== undefined) this.#connected.delayed.settled();
         this.#connected = this.#connecting = undefined;
       };
       connection.add({ lost });

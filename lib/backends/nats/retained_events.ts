@@ -67,15 +67,23 @@ export class NatsRetainedEvents {
     const opening = this.#side.open(true);
     await Promise.allSettled([publishing, opening]);
     const published = await publishing;
-    const { prefix } = this.#bus;
-    const copy = subjectOf(this.#side.prefix, `${prefix}.${topicOfSubject(prefix, subject)}`);
+    const copy = this.#toCopySubject(topicOfSubject(this.#bus.prefix, subject));
     try {
-      const side = await opening;
-      if (side !== undefined) await this.#storeInTurn(side, copy, { ...published, payload, options });
+      await this.#storeInTurn(await opening, copy, { ...published, payload, options });
       return published;
     } catch (error) {
       throw new BusError(`published ${published.id}, but cannot retain it: ${messageOf(error)}`, { cause: error });
     }
+  }
+
+  /** Returns where the copy of a topic's event belongs. Creates that stream if it is missing. */
+  async locateCopy(topic: string): Promise<{ readonly stream: Stream; readonly subject: string }> {
+    const { stream } = await this.#side.open(true);
+    return { stream, subject: this.#toCopySubject(topic) };
+  }
+
+  #toCopySubject(topic: string): string {
+    return subjectOf(this.#side.prefix, `${this.#bus.prefix}.${topic}`);
   }
 
   async #storeInTurn(side: OpenSideStream, subject: string, original: Original): Promise<void> {

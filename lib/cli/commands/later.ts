@@ -71,7 +71,8 @@ export async function run(args: readonly string[]): Promise<number> {
         "name one of these",
     );
   }
-  keepPermissions(...found.permissions);
+  // NATS lists a recurring event with the module for cron expressions, which loads on demand.
+  keepPermissions("read", ...found.permissions);
   requireBus(found);
 
   if (!isCancelling) {

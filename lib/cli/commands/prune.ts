@@ -1,19 +1,20 @@
 /**
- * `ollie prune`: removes old events from a directory or a database.
+ * `ollie prune`: removes old events from a directory, a database or a stream of NATS.
  *
  * @module
  */
 import { prune as pruneDirectory } from "../../backends/directory/prune/prune.ts";
-import { locateBus } from "../../backends/registry.ts";
+import type { NatsBus } from "../../backends/nats/nats_bus.ts";
+import { findBackend, locateBus } from "../../backends/registry.ts";
 import { prune as pruneDatabase } from "../../backends/sqlite/prune.ts";
-import type { Pruned } from "../../store/retention/pruning.ts";
+import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
 import { hasLimit } from "../../store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
-import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
-import { resolveAddress } from "../options/bus.ts";
+import { checkOperands, type GivenOptions, HELP_OPTION } from "../options/args.ts";
+import { findBus, parseBusArgs, resolveAddress } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../options/filters.ts";
-import { parseLimits } from "../options/limits.ts";
+import { parseLimits, PRUNED_BACKENDS } from "../options/limits.ts";
 import { print } from "../output/stdout.ts";
 import { ProgressBar } from "../output/terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
@@ -37,8 +38,9 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "prune",
-  operands: [{ value: "BUS", backends: ["directory", "sqlite"] }],
-  description: `Remove old events from a directory or a database: those beyond any of the limits. Give one limit at
+  operands: [{ value: "BUS", backends: PRUNED_BACKENDS }],
+  description:
+    `Remove old events from a directory, a database or NATS: those beyond any of the limits. Give one limit at
 least. Files in a directory's tmp/ that are more than an hour old are removed, too: killed writers have left them there.
 
 A subscriber that had yet to receive a removed event gets a gap error, also if it resumes later by --cursor. Events
@@ -65,18 +67,17 @@ On most disks, each event of a directory takes 4 KB or more. So where payloads a
  * @returns the exit status
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const { values, operands } = parseArgs(options, args);
+  const { values, given, operands } = await parseBusArgs(options, args);
   checkOperands(operands, 1);
   const [address] = operands;
   if (address === undefined) throw new UsageError("name the bus: ollie prune BUS");
-  const files = locateBus(resolveAddress(address));
-  const path = files.path ?? files.database;
-  if (path === undefined) throw new UsageError(`cannot prune ${address}: it is not a directory or a database`);
+  if (!PRUNED_BACKENDS.includes(findBackend(address).name)) {
+    throw new UsageError(`cannot prune ${address}: it is not a directory, a database or NATS`);
+  }
   const limits = parseLimits(values);
   if (!hasLimit(limits)) throw new UsageError("give a limit: --older-than, --keep or --max-bytes");
   const filter = parseFilters(values.event);
   const keepLatest = values["keep-latest"];
-  keepPermissions("read", "write");
 
   const dryRun = values["dry-run"];
   const stop = new AbortController();
@@ -84,7 +85,7 @@ export async function run(args: readonly string[]): Promise<number> {
   let pruned: Pruned;
   {
     using bar = new ProgressBar();
-    pruned = await (files.database === undefined ? pruneDirectory : pruneDatabase)(path, {
+    pruned = await pruneBus(resolveAddress(address), given, {
       ...limits,
       filter,
       keepLatest,
@@ -97,6 +98,16 @@ export async function run(args: readonly string[]): Promise<number> {
   await print(`${sentence(pruned, dryRun)}\n`);
   if (!stop.signal.aborted) return 0;
   return stop.signal.reason === "SIGINT" ? INTERRUPTED : 1;
+}
+
+async function pruneBus(address: string, given: GivenOptions, options: PruneOptions): Promise<Pruned> {
+  const found = await findBus(address, given);
+  keepPermissions(...found.permissions);
+  if (found.path !== undefined) return await pruneDirectory(found.path, options);
+  await using bus = found.bus;
+  const { database } = locateBus(address);
+  // Only NATS is left. A check with instanceof would load its client for the other backends, too.
+  return await (database === undefined ? (bus as NatsBus).prune(options) : pruneDatabase(database, options));
 }
 
 function sentence({ events, bytes, orphans, ahead, unfinished, retained }: Pruned, dryRun: boolean): string {

@@ -22,7 +22,7 @@ const options = {
 /** Its command line, for help, completions and the manual. */
 export const command: Command = {
   name: "tick",
-  operands: [{ value: "BUS", backends: ["directory", "sqlite", "nats"], optional: true }],
+  operands: [{ value: "BUS", backends: ["directory", "sqlite"], optional: true }],
   description: `Publish the delayed events of BUS (default: $OLLIE_BUS, or .) that are due, and exit. ollie pub --in,
 --at and --cron add such events.
 
@@ -52,8 +52,8 @@ export async function run(args: readonly string[]): Promise<number> {
     const { later } = bus;
     if (later?.publishDue === undefined) {
       throw new UsageError(
-        `cannot publish the delayed events of ${address}: it is not a directory, a database, or NATS with a stream; ` +
-          "name one of these, or leave it to the hub or the 9P server that serves one",
+        `cannot publish the delayed events of ${address}: it is not a directory or a database; ` +
+          "name one of these, since a hub, a 9P server and NATS publish their own",
       );
     }
     keepPermissions(...found.permissions);

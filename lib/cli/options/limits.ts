@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { locateBus } from "../../backends/registry.ts";
+import { findBackend } from "../../backends/registry.ts";
 import { hasLimit, listRules, type PruneLimits, type PruneRule } from "../../store/retention/rules.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "./command.ts";
@@ -16,6 +16,9 @@ export interface LimitTexts {
   readonly keep?: string;
   readonly "max-bytes"?: string;
 }
+
+/** The backends that take limits. */
+export const PRUNED_BACKENDS: readonly string[] = ["directory", "sqlite", "nats"];
 
 /** The only word without a value in a rule. */
 const KEEP_LATEST = "keep-latest";
@@ -43,7 +46,7 @@ export const RETENTION_OPTION = {
   retention: {
     value: "RULE",
     many: true,
-    help: "prune BUS, a directory or a database, while serving it; RULE is made of limits, such as " +
+    help: "prune BUS, a directory, a database or NATS, while serving it; RULE is made of limits, such as " +
       "older-than=7d,keep=100000,max-bytes=1G or keep-latest, and may have topic=FILTER. " +
       "Can be repeated: the first rule that matches an event applies",
   },
@@ -54,13 +57,12 @@ export const RETENTION_OPTION = {
  *
  * @param texts such as `topic=sensor.>,keep=50` and `older-than=7d,max-bytes=1G`
  * @param address the address of the bus
- * @throws {UsageError} If one is not a rule or can never apply, or the bus is not on this machine.
+ * @throws {UsageError} If one is not a rule or can never apply, or the bus cannot be pruned.
  */
 export function parseRetention(texts: readonly string[], address: string): PruneRule[] {
   if (texts.length === 0) return [];
-  const { path, database } = locateBus(address);
-  if ((path ?? database) === undefined) {
-    throw new UsageError(`--retention needs a directory or a database, not ${address}`);
+  if (!PRUNED_BACKENDS.includes(findBackend(address).name)) {
+    throw new UsageError(`--retention needs a directory, a database or NATS, not ${address}`);
   }
   const rules = texts.map(parseRule);
   if (!rules.some(hasLimit)) {

@@ -28,7 +28,7 @@ export interface ServedBus {
   readonly address: string;
   /** Options that are not in the address. */
   readonly options: BusOptions;
-  /** The limits that the server keeps it within, if it is a directory or a database. */
+  /** The limits that the server keeps it within. */
   readonly retention: readonly PruneRule[];
   /** Whether acknowledgements wait for the disk, if it is a directory or a database. */
   readonly sync: boolean;
@@ -105,7 +105,12 @@ async function openServedBus(
   // literals here: Deno then loads the modules in advance.
   await import("../../bus/cron.ts");
   if (tunnelProxyOf(address) !== undefined) await import("../../hub/client/tunnel.ts");
-  if (findBackend(address).name === "nats") await import("../../backends/nats/nats_bus.ts");
+  if (findBackend(address).name === "nats") {
+    const { NatsBus } = await import("../../backends/nats/nats_bus.ts");
+    const bus = held.use(await NatsBus.open(address, options));
+    if (retention.length > 0) await bus.setRetention({ rules: retention, log });
+    return bus;
+  }
   if (findBackend(address).name === "redis") await import("../../backends/redis/redis_bus.ts");
   if (database !== undefined) {
     const sqlite = await import("../../backends/sqlite/mod.ts");

@@ -98,7 +98,7 @@ Deno.test("ollie pub --in refuses an event that cannot be delayed", async () => 
       ["later", "unix:/run/ollie"],
       "it is not a directory, a database, a hub, or NATS with a stream; name one of these",
     ],
-    [["tick", "unix:/run/ollie"], "it is not a directory, a database, or NATS with a stream; name one of these"],
+    [["tick", "unix:/run/ollie"], "it is not a directory or a database; name one of these"],
   ];
   for (const [args, message] of mistakes) {
     const { code, stderr } = await ollie(args);

@@ -1,24 +1,20 @@
-/** Delayed events in a JetStream stream, with races between processes, and with killed processes and servers. */
+/** Delayed events in a JetStream stream, which the server publishes by its message schedules. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { cancelWhenDue, tickAtOnce } from "./delayed_races.ts";
+import { cancelWhenDue } from "./delayed_races.ts";
 import { storedTexts, textsOf } from "../../support/reading.ts";
-import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+import { ollie } from "../../support/ollie.ts";
 import { until, within } from "../../support/deadline.ts";
-import { Switchboard } from "../../hub/switchboard.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const STREAM = { stream: "EVENTS", createStream: true };
 const FAR = "2999-12-24T18:00:00.000000000Z";
 
+const soon = (ms = 100) => ({ due: new Date(Date.now() + ms).toISOString() });
+
 Deno.test("an event on NATS is either cancelled or published if a client cancels it when it is due", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await cancelWhenDue(() => new NatsBus(server.url(), STREAM));
-});
-
-Deno.test("several processes publish each delayed event on NATS once", async () => {
-  await using server = await NatsServer.start({ jetStream: true });
-  await tickAtOnce(() => new NatsBus(server.url(), STREAM), [server.url()]);
 });
 
 Deno.test("delayed events on NATS are published when a killed server is back", async () => {
@@ -37,13 +33,18 @@ Deno.test("delayed events on NATS are published when a killed server is back", a
 Deno.test("events can be delayed on NATS after an operator has removed their stream", async () => {
   await using server = await NatsServer.start({ jetStream: true });
   await using bus = new NatsBus(server.url(), STREAM);
+  await using events = bus.subscribe("n");
+  await events.ready;
+  await bus.publish("n", "before", soon());
+  assert.deepEqual(await textsOf(events, 1), ["before"]);
   const { id } = await bus.publish("n", "lost", { due: FAR });
   await server.administer(({ streams }) => streams.delete("EVENTS-later"));
   assert.deepEqual(await bus.later?.list(), []);
   assert.equal(await bus.later?.cancel(id), false);
-  assert.deepEqual(await bus.later?.publishDue?.(), []);
   const next = await within(bus.publish("n", "1", { due: FAR }), "the acknowledgement", 60_000);
   assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [next.id]);
+  await bus.publish("n", "after", soon());
+  assert.deepEqual(await textsOf(events, 1), ["after"]);
 });
 
 Deno.test("a bus on NATS that closes has stored its first delayed event", async () => {
@@ -57,83 +58,50 @@ Deno.test("a bus on NATS that closes has stored its first delayed event", async 
   assert.deepEqual((await other.later?.list())?.map(({ id }) => id), [id]);
 });
 
-Deno.test("a process on NATS forgets delayed events that another one has cancelled", async () => {
+Deno.test("a delayed event beyond the stream's limit is refused at once, or waits if the limit came later", async () => {
   await using server = await NatsServer.start({ jetStream: true });
-  let reads = 0;
-  await using line = new Switchboard(server.port, (sent) => {
-    reads += sent.split("STREAM.MSG.GET.EVENTS-later").length - 1;
-    return true;
-  });
   await using bus = new NatsBus(server.url(), STREAM);
-  const due = Date.now() + 5000;
-  const { id } = await bus.publish("n", "1", { due: new Date(due).toISOString() });
-  await using other = new NatsBus(`nats://127.0.0.1:${line.port}/ollie`, STREAM);
-  assert.equal((await other.later?.list())?.length, 1);
-  await other.later?.publishDue?.();
-  assert.equal(await bus.later?.cancel(id), true);
-  await until("the moment", () => Date.now() > due);
-  await until("a look that reads no event", async () => {
-    const before = reads;
-    await other.later?.publishDue?.();
-    return reads === before;
-  });
-});
-
-Deno.test("a delayed event that the stream refuses does not hold up the others", async () => {
-  await using server = await NatsServer.start({ jetStream: true });
-  const due = Date.now() + 1000;
-  {
-    await using bus = new NatsBus(server.url(), STREAM);
-    const options = { due: new Date(due).toISOString() };
-    const large = Array.from({ length: 64 }, () => bus.publish("n", "x".repeat(5000), options));
-    await Promise.all([...large, bus.publish("n", "1", options)]);
-  }
+  await bus.publish("large", "x".repeat(5000), soon(500));
+  await server.administer(({ streams }) => streams.update("EVENTS", { max_msg_size: 2000 }));
+  await assert.rejects(bus.publish("large", "x".repeat(1900), { due: FAR }), /max_msg_size of 2000 bytes/);
   await server.administer(async ({ streams }) => {
-    const { config } = await streams.info("EVENTS");
-    await streams.update("EVENTS", { ...config, max_msg_size: 2000 });
+    await until("the moment", async () => (await bus.later?.list())?.length === 0);
+    await streams.update("EVENTS", { max_msg_size: -1 });
   });
-  await until("the moment", () => Date.now() > due);
-  const { code, stderr } = await ollie(["tick", server.url()]);
-  assert.equal(code, 1);
-  assert.match(stderr, /did not take the event: message size exceeds maximum allowed/);
-  await using bus = new NatsBus(server.url(), STREAM);
-  assert.deepEqual(await storedTexts(bus), ["1"]);
+  await using events = bus.subscribe("large", { from: "start" });
+  assert.deepEqual(await textsOf(events, 1), ["x".repeat(5000)]);
 });
 
-/** Stores a delayed event that is due, while no process can publish it. */
-async function storeDue(server: NatsServer): Promise<void> {
+Deno.test("NATS does not repeat a delayed event after a purge and a restart", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
   {
-    // The first delayed event creates the stream.
     await using bus = new NatsBus(server.url(), STREAM);
-    const { id } = await bus.publish("n", "", { due: "2999-12-24" });
-    assert.equal(await bus.later?.cancel(id), true);
+    await bus.publish("grün", "1", soon());
+    await until("the event", async () => (await bus.prune({ filter: "grün", keep: 0 })).events === 1);
   }
-  const nats = await server.connect();
-  await nats.request("_ollie.later.EVENTS.2020-01-01T00:00:00,000000000Z-1.ollie.n", "1");
-  await nats.close();
-}
-
-// One process is killed between its claim and the publication, the other one after the publication.
-for (const [moment, command] of [["before", /^HPUB ollie\.n /m], ["after", /STREAM\.MSG\.DELETE/]] as const) {
-  Deno.test(`an event is published once if a process is killed ${moment} it has published it`, async () => {
-    await using server = await NatsServer.start({ jetStream: true });
-    await storeDue(server);
-    const reached = Promise.withResolvers<void>();
-    await using line = new Switchboard(server.port, (sent) => {
-      if (!command.test(sent)) return true;
-      reached.resolve();
-      return false;
-    });
-    await using process = new Running([...OLLIE, "tick", `nats://127.0.0.1:${line.port}/ollie`]);
-    await within(reached.promise, "the moment of the kill");
-    process.signal("SIGKILL");
-    await process.status;
-    await server.administer(async ({ streams }) => {
-      assert.equal((await streams.info("EVENTS")).state.messages, moment === "before" ? 0 : 1);
-    });
-    assert.equal((await ollie(["tick", server.url()])).code, 0);
-    await using bus = new NatsBus(server.url(), STREAM);
-    await until("the removal", async () => (await bus.later?.list())?.length === 0);
-    assert.deepEqual(await storedTexts(bus), ["1"]);
+  await server.administer(({ streams }) => {
+    return until("the acknowledgement", async () => (await streams.info("EVENTS-later")).state.messages === 0);
   });
-}
+  await server.kill();
+  await server.restart();
+  await using bus = new NatsBus(server.url(), STREAM);
+  await bus.publish("n", "2", soon());
+  await until("the event", async () => (await storedTexts(bus)).includes("2"));
+  assert.deepEqual(await storedTexts(bus), ["2"]);
+});
+
+Deno.test("a recurring event on NATS is replaced, published, listed and cancelled by its key", async () => {
+  await using server = await NatsServer.start({ jetStream: true });
+  await using bus = new NatsBus(server.url(), STREAM);
+  const options = { timeZone: "Europe/Berlin", deduplicationId: "key" };
+  await bus.publish("n", "old", { ...options, cron: "0 3 29 feb *", headers: { retain: "true" } });
+  const { id } = await bus.publish("n", "new", { ...options, cron: "* * * * * 1-7" });
+  await using events = bus.subscribe("n", { from: "start" });
+  assert.deepEqual(await textsOf(events, 2), ["new", "new"]);
+  const listed = await bus.later?.list();
+  assert.deepEqual(listed?.map((one) => [one.id, one.cron, one.timeZone]), [[id, "* * * * * 1-7", "Europe/Berlin"]]);
+  const { code, stderr } = await ollie(["later", "cancel", server.url(), "key"]);
+  assert.deepEqual([code, stderr], [0, ""]);
+  assert.deepEqual(await bus.later?.list(), []);
+  await assert.rejects(bus.publish("n", "", { ...options, cron: "0 0 L * *" }), /NATS cannot express the days/);
+});

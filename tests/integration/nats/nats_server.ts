@@ -46,6 +46,11 @@ export class NatsServer extends ServerProcess {
     ];
   }
 
+  /** Whether the program has message schedules, which delayed events need. */
+  static get hasSchedules(): boolean {
+    return NatsServer.program === "nats-server-current";
+  }
+
   /** Starts a server. */
   static async start(options: NatsServerOptions = {}): Promise<NatsServer> {
     const server = new NatsServer(await freePort(), await freePort(), options);

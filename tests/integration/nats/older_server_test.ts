@@ -5,5 +5,6 @@ import { NatsServer } from "./nats_server.ts";
 NatsServer.program = "nats-server";
 await import("./conformance_test.ts");
 await import("./period_test.ts");
+await import("./retention_test.ts");
 await import("./stream_search_test.ts");
 await import("./work_groups_test.ts");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusError } from "../../../mod.ts";
 import { REJECT, take } from "../../support/reading.ts";
-import { until, within } from "../../support/deadline.ts";
+import { within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const documentation = Deno.readTextFileSync(new URL("../../../docs/reference/nats.md", import.meta.url));
@@ -74,7 +74,7 @@ Deno.test("the documented permissions of a NATS user are enough for delayed even
 
 Deno.test("a NATS user without permission for delayed events can use the other events", async () => {
   await tryWith(forEvents, async (bus) => {
-    await assert.rejects(async () => await bus.later?.publishDue?.(), /[Pp]ermission/);
+    await assert.rejects(async () => await bus.later?.list(), /[Pp]ermission/);
     await useEvents(bus);
   });
 });
@@ -92,16 +92,5 @@ Deno.test("a NATS user without permission to read the stream gets an error", asy
         (error) => error instanceof BusError && /Permissions Violation/.test(error.message),
       );
     }
-  });
-});
-
-Deno.test("a program on NATS asks once for delayed events that it may not read", async () => {
-  await tryWith(FOR_PUBLISHING, async (bus, server) => {
-    const refused = () => server.log.match(/Publish Violation/g)?.length ?? 0;
-    await bus.publish("a", "2");
-    await until("the refusal", () => refused() > 0);
-    // It looks for delayed events once a second.
-    await new Promise((resolve) => setTimeout(resolve, 2500));
-    assert.equal(refused(), 1);
   });
 });

@@ -52,8 +52,11 @@ test("a bus finds its stream for each call that is its first", async (_, server)
   assert.deepEqual(await first(storedTexts), ["1"]);
   assert.equal((await first((bus) => takeJob(bus.work("g")))).text(), "1");
   assert.deepEqual((await first(async (bus) => await bus.groups?.list()))?.map(({ name }) => name), ["g"]);
-  const { id } = await first((bus) => bus.publish("n", "2", { due: FAR }));
-  assert.deepEqual((await first(async (bus) => await bus.later?.list()))?.map(({ id }) => id), [id]);
+  const delaying = first((bus) => bus.publish("n", "2", { due: FAR }));
+  const ids = [];
+  if (NatsServer.hasSchedules) ids.push((await delaying).id);
+  else await assert.rejects(delaying, /cannot publish "n" later: .* runs NATS 2\..*; use NATS 2\.14 or later/);
+  assert.deepEqual((await first(async (bus) => await bus.later?.list()))?.map(({ id }) => id), ids);
   await using named = new NatsBus(server.url("app"), { stream: "EVENTS" });
   assert.equal(await first((bus) => bus.identity()), await named.identity());
 });

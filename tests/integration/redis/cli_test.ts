@@ -89,7 +89,7 @@ Deno.test("each subcommand for jobs or delayed events names NATS and a directory
     await Promise.all(commands.map(async (args) => {
       const { code, stderr } = await ollie(args);
       assert.notEqual(code, 0, args.join(" "));
-      assert.match(stderr, /a directory.* NATS with a stream/, `${args.join(" ")}: ${stderr}`);
+      assert.match(stderr, /a directory.* a database/, `${args.join(" ")}: ${stderr}`);
     }));
   }
   assert.equal(await server.run("DBSIZE"), "0");

@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { asHeaders, EXPECTED, type HeaderLine } from "../headers.ts";
+import { asHeaders, EXPECTED } from "../headers.ts";
+import type { StreamConfig } from "../library.ts";
 import { NatsPublisher } from "../publisher.ts";
 import { isMissing, Stream } from "./stream.ts";
 
@@ -29,6 +30,7 @@ export class SideStream {
   readonly prefix: string;
   readonly #bus: Stream;
   readonly #name: string;
+  readonly #config: Partial<StreamConfig>;
   #opened: OpenSideStream | undefined;
   /**
    * The running calls of {@linkcode open}, by their argument. Ten thousand messages at the same time share one of them.
@@ -38,8 +40,10 @@ export class SideStream {
   /**
    * @param bus the stream of the bus
    * @param purpose the last word of its name
+   * @param config the options of a new stream
    */
-  constructor(bus: Stream, purpose: string) {
+  constructor(bus: Stream, purpose: string, config: Partial<StreamConfig> = { max_msgs_per_subject: 1 }) {
+    this.#config = config;
     this.#bus = bus;
     this.#name = `${bus.name}-${purpose}`;
     this.prefix = `_ollie.${purpose}.${bus.name}`;
@@ -52,6 +56,8 @@ export class SideStream {
    * @returns `undefined` if it is missing
    * @throws {BusError} If the server refuses it.
    */
+  open(create: true): Promise<OpenSideStream>;
+  open(create: boolean): Promise<OpenSideStream | undefined>;
   open(create: boolean): Promise<OpenSideStream | undefined> {
     const opening = this.#opening.get(create) ?? this.#open(create).finally(() => this.#opening.delete(create));
     this.#opening.set(create, opening);
@@ -62,7 +68,7 @@ export class SideStream {
     if (this.#opened !== undefined && !await this.#isRemoved(this.#opened.stream)) return this.#opened;
     const { connection, manager, name } = this.#bus;
     const config = create
-      ? { max_msgs_per_subject: 1, num_replicas: (await manager.streams.info(name)).config.num_replicas }
+      ? { ...this.#config, num_replicas: (await manager.streams.info(name)).config.num_replicas }
       : undefined;
     try {
       const stream = await Stream.open(connection, this.prefix, { name: this.#name, create, config });
@@ -77,12 +83,6 @@ export class SideStream {
   async #isRemoved(stream: Stream): Promise<boolean> {
     if (!this.#bus.connection.isUp) return false;
     return await stream.info().then(() => false, isMissing);
-  }
-
-  /** Resolves when the server has stored all messages. */
-  async settled(): Promise<void> {
-    await Promise.allSettled(this.#opening.values());
-    await this.#opened?.publisher.settled();
   }
 
   /** Closes the publisher. */
@@ -100,10 +100,8 @@ export async function replaceMessage(
   { connection: { nats } }: Stream,
   { subject, revision }: { readonly subject: string; readonly revision: number },
   payload: Uint8Array | string,
-  lines: readonly HeaderLine[] = [],
 ): Promise<number | undefined> {
-  const text = [...lines, [EXPECTED, revision]].map(([name, value]) => `${name}: ${value}\r\n`).join("");
-  const headers = asHeaders(new TextEncoder().encode(`NATS/1.0\r\n${text}\r\n`));
+  const headers = asHeaders(new TextEncoder().encode(`NATS/1.0\r\n${EXPECTED}: ${revision}\r\n\r\n`));
   const answer = await nats.request(subject, payload, { headers, timeout: TIMEOUT_MS });
   const { seq, error }: { seq?: number; error?: { err_code: number; description: string } } = answer.json();
   if (error === undefined) return seq;

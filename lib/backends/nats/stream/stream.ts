@@ -91,7 +91,6 @@ export class Stream {
   readonly #choice: StreamChoice;
   #id = "";
   #duplicateWindowMs = 0;
-  /** Whether the stream holds only events of this bus. */
   #isOwn = false;
   #isReplicated = false;
   readonly #reads = new Semaphore(MAX_READS);
@@ -151,6 +150,11 @@ export class Stream {
   /** The id of the stream in the ids of its events. */
   get id(): string {
     return this.#id;
+  }
+
+  /** Whether the stream holds only events of this bus. */
+  get isOwn(): boolean {
+    return this.#isOwn;
   }
 
   /** Time for which the stream recognizes an event that is sent again, in milliseconds. */
@@ -276,6 +280,21 @@ export class Stream {
     }
   }
 
+  /**
+   * Sends requests, without a retry.
+   *
+   * @param action a verb and its object, for the error
+   * @throws {BusError} If one fails.
+   */
+  async attempt<Answer>(action: string, ask: () => Promise<Answer>): Promise<Answer> {
+    try {
+      return await ask();
+    } catch (error) {
+      if (error instanceof BusError) throw error;
+      throw new BusError(`cannot ${action} at ${this.connection.address}: ${jetStreamReason(error)}`, { cause: error });
+    }
+  }
+
   /** Runs a large request when fewer than {@linkcode MAX_READS} others are running. */
   inTurn<Result>(read: () => Promise<Result>): Promise<Result> {
     return this.#reads.run(read);
@@ -320,7 +339,7 @@ export class Stream {
     this.#id = streamIdOf(`${created}`);
     this.#duplicateWindowMs = config.duplicate_window / 1e6;
     const { subjects = [], sources = [], mirror } = config;
-    this.#isOwn = sources.length === 0 && mirror === undefined &&
+    this.#isOwn = sources.every(({ name }) => name === `${this.name}-later`) && mirror === undefined &&
       subjects.every((subject) => covers(`${this.prefix}.>`, subject));
     this.#isReplicated = config.num_replicas > 1;
     const { first_seq, first_ts, last_seq, last_ts, messages } = state;

@@ -17,7 +17,7 @@ import { CONSUMER_NOT_FOUND, isFinal, isMissing, type Stream } from "../stream/s
 /**
  * Prefix of the names of consumers that are work groups. Other consumers of the stream may belong to other programs.
  */
-const NAME_PREFIX = "work-";
+export const CONSUMER_PREFIX = "work-";
 
 /**
  * Time without a sign of a worker after which another one receives its jobs, in milliseconds. It is longer than a
@@ -81,8 +81,8 @@ export class GroupConsumer {
    */
   static from(stream: Stream, info: ConsumerInfo): GroupConsumer | undefined {
     const [, prefix, filters] = DESCRIPTION.exec(info.config.description ?? "") ?? [];
-    if (prefix !== stream.prefix || !info.name.startsWith(NAME_PREFIX)) return undefined;
-    return new GroupConsumer(stream, info.name.slice(NAME_PREFIX.length), JSON.parse(filters), info);
+    if (prefix !== stream.prefix || !info.name.startsWith(CONSUMER_PREFIX)) return undefined;
+    return new GroupConsumer(stream, info.name.slice(CONSUMER_PREFIX.length), JSON.parse(filters), info);
   }
 
   /**
@@ -214,7 +214,7 @@ export class GroupConsumer {
  */
 export async function consumerInfo({ manager, name }: Stream, group: string): Promise<ConsumerInfo | undefined> {
   try {
-    return await manager.consumers.info(name, NAME_PREFIX + group);
+    return await manager.consumers.info(name, CONSUMER_PREFIX + group);
   } catch (error) {
     if (error instanceof JetStreamApiError && error.code === CONSUMER_NOT_FOUND) return undefined;
     throw error;
@@ -230,7 +230,7 @@ async function create(
   const subjects = stream.subjectsOf(filters);
   try {
     return await stream.manager.consumers.add(stream.name, {
-      durable_name: NAME_PREFIX + group,
+      durable_name: CONSUMER_PREFIX + group,
       description: `Ollie's work group on ${stream.prefix} for ${JSON.stringify(filters)}`,
       ack_policy: AckPolicy.Explicit,
       ack_wait: ACK_WAIT_MS * 1e6,

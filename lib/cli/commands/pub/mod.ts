@@ -65,7 +65,7 @@ With --retain, the event gets the header retain=true. The bus keeps the last suc
 removes old events. An empty one clears the topic. \`ollie events --retained\` prints them.
 
 With --in or --at, the event waits on the bus. To list or cancel such events, run \`ollie later\`. The event is
-published while any ollie subscribes to the bus or serves it, or when ollie tick runs.
+published while any ollie subscribes to the bus or serves it, or when ollie tick runs. NATS publishes it itself.
 
 With --cron, the event recurs in the same way until you cancel it. EXPRESSION is MINUTE HOUR DAY MONTH WEEKDAY, as in a
 crontab. Repeating the command adds no second event. With --id, it replaces the one with the same TOPIC and KEY.

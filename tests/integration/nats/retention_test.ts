@@ -1,0 +1,70 @@
+/** `--retention` as the limits of a stream, and `ollie prune` as its purge. */
+import assert from "node:assert/strict";
+import { NatsBus } from "../../../lib/backends/nats/mod.ts";
+import { until } from "../../support/deadline.ts";
+import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+import { storedTexts } from "../../support/reading.ts";
+import { NatsServer } from "./nats_server.ts";
+import { testOnNats } from "./test_on_nats.ts";
+
+const STREAM = { stream: "EVENTS", createStream: true };
+
+async function publishSix(bus: NatsBus): Promise<void> {
+  for (const text of ["a1", "b1", "a2", "b2", "a3", "b3"]) await bus.publish(text[0], text);
+}
+
+testOnNats("prune purges the events of a stream beyond each limit", STREAM, async (bus, server) => {
+  await publishSix(bus);
+  assert.equal((await bus.prune({ olderThanMs: 3_600_000 })).events, 0);
+  assert.equal((await bus.prune({ keep: 1, dryRun: true })).events, 5);
+  const { stdout, stderr } = await ollie(["prune", "--stream", "EVENTS", "-e", "b", "--keep", "1", server.url()]);
+  assert.deepEqual([stdout, stderr], ["removed 2 events (4 bytes)\n", ""]);
+  assert.deepEqual(await storedTexts(bus), ["a1", "a2", "a3", "b3"]);
+  await bus.prune({ maxBytes: 5 });
+  assert.deepEqual(await storedTexts(bus), ["a3", "b3"]);
+  await bus.prune({ olderThanMs: 1 });
+  assert.deepEqual(await storedTexts(bus), []);
+});
+
+testOnNats("prune spares the unfinished jobs of a stream unless it is forced", STREAM, async (bus) => {
+  await publishSix(bus);
+  await using jobs = bus.work("g");
+  await jobs.next();
+  const { events, unfinished } = await bus.prune({ keep: 2 });
+  assert.deepEqual([events, unfinished], [0, 4]);
+  assert.equal((await bus.prune({ keep: 2, force: true })).events, 4);
+});
+
+testOnNats("a server's retention sets the limits of a stream", STREAM, async (bus, server) => {
+  await publishSix(bus);
+  const rule = "keep=2,older-than=100s,max-bytes=100000";
+  await using _ = new Running([...OLLIE, "hub", "--listen", "127.0.0.1:0", "--retention", rule, server.url()]);
+  await server.administer(async ({ streams }) => {
+    await until("the limit", async () => (await streams.info("EVENTS")).state.messages === 2);
+    const { config } = await streams.info("EVENTS");
+    assert.deepEqual([config.max_msgs, config.max_age, config.max_bytes], [2, 100e9, 100_000]);
+  });
+});
+
+testOnNats("a stream refuses by name the rules that it cannot express", STREAM, async (bus, server) => {
+  await assert.rejects(bus.setRetention({ filter: "a", keep: 1 }), /cannot express topic=/);
+  await assert.rejects(bus.setRetention({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
+  await assert.rejects(bus.setRetention({ keep: 0 }), /keep=0/);
+  await assert.rejects(bus.prune({ keep: 1, keepLatest: true }), /cannot express keep-latest/);
+  await assert.rejects(bus.prune({ filter: "a:*", keep: 1 }), /cannot express the filter "a:\*"/);
+  await using part = new NatsBus(server.url("ollie.part"), STREAM);
+  await assert.rejects(part.setRetention({ keep: 1 }), /also stores other subjects/);
+});
+
+if (NatsServer.hasSchedules) {
+  testOnNats("schedules take no place in a stream, and outlast its limits and purges", STREAM, async (bus) => {
+    const { id } = await bus.publish("n", "far", { due: "2999-12-24" });
+    assert.match((await bus.publish("n", "first")).id, /^1-/);
+    await bus.setRetention({ keep: 1 });
+    await publishSix(bus);
+    await bus.prune({ keep: 0 });
+    await bus.publish("n", "soon", { due: new Date(Date.now() + 100).toISOString() });
+    await until("the event", async () => (await storedTexts(bus)).includes("soon"));
+    assert.deepEqual((await bus.later?.list())?.map(({ id }) => id), [id]);
+  });
+}
