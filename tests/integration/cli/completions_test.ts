@@ -25,7 +25,7 @@ type Offers = readonly (readonly [line: string, offered: readonly string[]])[];
 const ADDRESSES = BACKENDS.filter(({ name, isShared }) => isShared && name !== "directory").flatMap(prefixesOf).sort();
 
 /** The options that every subcommand with a BUS has. */
-const BUS = ["--ca", "--channels", "--create-stream", "--keep-events", "--nats-creds", "--stream"];
+const BUS = ["--ca", "--channels", "--create-stream", "--replicas", "--keep-events", "--nats-creds", "--stream"];
 
 /** Options of `ollie pub` that none of the lines below has used. */
 const PUB = ["--at", "--cron", "--format", "-f", "--header", "--id", "--in", "--json", "--retain", "-r", "--tz"];
@@ -89,7 +89,7 @@ const OFFERS: Offers = [
   ["ollie pub -- al", ["alpha"]],
   ["ollie hub m", ["mem:"]],
   ["ollie clients ", ["ws://", "wss://"]],
-  ["ollie tick ", ["a space", "alpha", "beta", "nats://", "tls://", "sqlite:"]],
+  ["ollie tick ", ["a space", "alpha", "beta", "sqlite:"]],
   ["ollie 9p ", ["ls", "rdwr", "rdwrs", "read", "stat", "write"]],
   ["ollie 9p -a unix:socket read e", ["error", "event", "event.json"]],
   ["ollie 9p read -a unix:socket p", ["pub", "pub.json"]],
