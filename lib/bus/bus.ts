@@ -17,8 +17,7 @@ export interface Publisher extends AsyncDisposable {
    * Publishes one event. When the promise resolves, the bus has the whole event. In a directory or a database,
    * it then survives a power cut.
    *
-   * Events keep the order of the calls, even if the caller does not wait for each. There is one exception: a
-   * directory may store an event with a `deduplicationId` after the events of later calls.
+   * Events keep the order of the calls, even if the caller does not wait for each.
    *
    * @param topic the event's topic
    * @param payload at most 10 MiB; a string is written as UTF-8

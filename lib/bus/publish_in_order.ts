@@ -8,6 +8,12 @@ import type { Published, Publisher, PublishOptions } from "./bus.ts";
 /** Maximum number of events in flight. */
 const BATCH = 256;
 
+/** The options of an event, and how it was submitted. */
+export interface QueueOptions extends PublishOptions {
+  /** Whether it must fail if an earlier event with this flag fails while it waits. `@default {false}` */
+  readonly isChained?: boolean;
+}
+
 /** An event of a series. */
 export interface SeriesEvent extends PublishOptions {
   readonly topic: string;
@@ -26,9 +32,8 @@ export async function* publishInOrder(
   const inFlight: Promise<Published>[] = [];
   try {
     for (const { topic, payload, ...options } of events) {
-      const { due, cron, deduplicationId, time } = options;
-      const mayOvertake = (due ?? cron) !== undefined || (deduplicationId !== undefined && time === undefined);
-      if (publisher.enqueue === undefined || mayOvertake) {
+      // A delayed event is stored apart from the others, so its failure would not stop them.
+      if (publisher.enqueue === undefined || (options.due ?? options.cron) !== undefined) {
         yield* inFlight.splice(0);
         yield await publisher.publish(topic, payload, options);
         continue;

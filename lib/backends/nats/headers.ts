@@ -87,6 +87,16 @@ export function encodeHeaders(
   return utf8.encode(`${text}\r\n`);
 }
 
+/** Returns encoded headers with further ones of NATS, in ASCII. */
+export function appendHeaders(encoded: Uint8Array, lines: readonly HeaderLine[]): Uint8Array {
+  const kept = encoded.subarray(0, -"\r\n".length);
+  let text = " ".repeat(kept.length);
+  for (const [name, value] of lines) text += `${name}: ${value}\r\n`;
+  const bytes = asciiBytes(`${text}\r\n`);
+  bytes.set(kept);
+  return bytes;
+}
+
 /**
  * Returns a message id by which a stream recognizes an event from an earlier run of its publisher.
  *

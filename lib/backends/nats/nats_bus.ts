@@ -75,7 +75,7 @@ interface WithoutStream {
  * A bus on NATS.
  *
  * While NATS is away, published events are queued. An event that was not acknowledged is sent again. A stream
- * recognizes such an event; without a stream, subscribers may receive it twice. Publishing fails after two minutes, or
+ * recognizes such an event; without a stream, subscribers may receive it twice. Publishing fails after 30 seconds, or
  * after the time for which the stream recognizes events.
  *
  * With a stream, a subscription resumes when NATS is back, and a slow one loses nothing. Without
@@ -199,22 +199,41 @@ export class NatsBus extends AbstractBus {
    */
   override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     try {
-      checkTopic(topic);
-      const bytes = checkedPayload(topic, payload);
-      const recurrence = options && recurrenceOf(topic, options);
-      const checked = options && checkedPublishOptions(topic, options);
-      const when = recurrence ?? checked?.due;
-      if (when !== undefined) {
-        return this.#connectToStream(`publish ${JSON.stringify(topic)} later`, RefusedEventError)
-          .then(({ delayed }) => delayed.add({ topic, payload: bytes, options: { ...checked } }, when));
-      }
-      const subject = subjectOf(this.#address.prefix, topic);
-      const publish = (connected: Connected) =>
-        (connected.stream === undefined ? connected.publisher : connected.retained).publish(subject, bytes, checked);
-      return this.#connected === undefined ? this.#connect().then(publish) : publish(this.#connected);
+      return this.#submit(topic, payload, options, false);
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /** Publishes one event of a series that must stop at its first error; `undefined` until the server's limits are known. */
+  get enqueue():
+    | ((topic: string, payload: Uint8Array | string, options?: PublishOptions) => Promise<Published>)
+    | undefined {
+    return this.#connected && ((topic, payload, options) => this.#submit(topic, payload, options, true));
+  }
+
+  #submit(
+    topic: string,
+    payload: Uint8Array | string,
+    options: PublishOptions | undefined,
+    isChained: boolean,
+  ): Promise<Published> {
+    checkTopic(topic);
+    const bytes = checkedPayload(topic, payload);
+    const recurrence = options && recurrenceOf(topic, options);
+    const checked = options && checkedPublishOptions(topic, options);
+    const when = recurrence ?? checked?.due;
+    if (when !== undefined) {
+      return this.#connectToStream(`publish ${JSON.stringify(topic)} later`, RefusedEventError)
+        .then(({ delayed }) => delayed.add({ topic, payload: bytes, options: { ...checked } }, when));
+    }
+    const subject = subjectOf(this.#address.prefix, topic);
+    const publish = (connected: Connected) =>
+      (connected.stream === undefined ? connected.publisher : connected.retained).publish(subject, bytes, {
+        ...checked,
+        isChained,
+      });
+    return this.#connected === undefined ? this.#connect().then(publish) : publish(this.#connected);
   }
 
   /**

@@ -3,27 +3,37 @@
  * recognizes an event that it has already; without a stream, subscribers may receive it twice.
  *
  * While a cluster elects the leader of a stream, it loses some events and refuses others. So the publisher pauses until
- * the stream answers again. Then it sends all events again, in order.
+ * the stream answers again. A new leader must not store an event whose predecessor was lost:
+ *
+ * - One batch is in flight at a time. After a failure it has one event, and then doubles.
+ * - A replicated stream stores a batch atomically, if it allows that (NATS ADR-50).
+ * - Elsewhere a leader may take over in the middle of a batch. An event that has lost its place is then rejected.
  *
  * @module
  */
-import type { Published, PublishOptions } from "../../bus/bus.ts";
+import type { Published } from "../../bus/bus.ts";
+import type { QueueOptions } from "../../bus/publish_in_order.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { type Clock, formatTime, increasing, systemClock } from "../../bus/event/time.ts";
 import { unlessThrown } from "../../internal/errors.ts";
-import type { Msg } from "./library.ts";
+import { errors, type Msg } from "./library.ts";
 import { natsReason } from "./error_reason.ts";
 import type { ServerConnection } from "./server_connection.ts";
 import { formatEventId } from "./event_id.ts";
-import { asHeaders, encodeHeaders, type HeaderLine, repeatableMessageId } from "./headers.ts";
+import { appendHeaders, asHeaders, encodeHeaders, type HeaderLine, repeatableMessageId } from "./headers.ts";
 import { storedEvent } from "./message.ts";
 import { randomName } from "./subject.ts";
 import type { Stream } from "./stream/stream.ts";
 
 /** Maximum time until an event is acknowledged, in milliseconds. */
-export const PATIENCE_MS = 120_000;
-/** Time without an acknowledgement after which an event is sent again, in milliseconds. */
-const RESEND_MS = 5000;
+export const PATIENCE_MS = 30_000;
+/** Time after a timeout in which new events fail at once, in milliseconds. They have waited in the caller's queue. */
+const FAIL_FAST_MS = 1000;
+/** Maximum number of events in a batch, which is NATS' default limit, and the bytes at which a batch ends. */
+const MAX_BATCH = 1000;
+const BATCH_BYTES = 1024 * 1024;
+/** Upper bound of the headers that an atomic batch adds to an event, in bytes. */
+const BATCH_HEADER_BYTES = 128;
 /** Time without any answer after which the stream may have no leader, in milliseconds. */
 const SILENCE_MS = 1000;
 /** Time between two checks of these limits, in milliseconds. */
@@ -31,14 +41,23 @@ const LOOK_MS = 250;
 /** Approximate memory of a queued event besides its payload, in bytes. */
 const WAITING_BYTES = 256;
 
-/** JetStream's error code for a cluster without a leader. */
-const NOT_AVAILABLE = 10_008;
+/** JetStream's error codes for a cluster without a leader, an offline stream, and an overloaded one. */
+const UNAVAILABLE = new Set([10_008, 10_118, 10_167]);
+
+/** JetStream's error code for a message id whose first event waits for a quorum. */
+const IN_PROCESS = 10_158;
+
+/** The errors of a node that stops or steps down. They have no codes of their own. */
+const STEPPING_DOWN = /store is closed|stream closed|^raft:/;
 
 /** JetStream's error code for an event that is longer than the stream accepts. */
 const TOO_LONG = 10_054;
 
 /** A queued event. */
 interface Waiting {
+  /** Its number among the events of this publisher. */
+  readonly token: number;
+  readonly isChained: boolean;
   readonly subject: string;
   readonly headers: Uint8Array;
   readonly payload: Uint8Array;
@@ -46,11 +65,14 @@ interface Waiting {
   readonly time: string;
   /** Whether an event of an earlier call may have the same message id. */
   readonly isRepeatable: boolean;
-  /** Number of checks since it was queued. */
-  looks: number;
-  /** Number of checks since it was first sent, and since it was last sent; `undefined` if it was not sent. */
-  first: number | undefined;
-  last: number | undefined;
+  /** When it was queued, as `performance.now()`. */
+  readonly queuedAt: number;
+  /** When it was first sent; `Infinity` until then. */
+  sentAt: number;
+  /** Number of times that it was sent and not refused. */
+  attempts: number;
+  /** Whether the leader has reported since the last attempt that it has the event. */
+  isInLog: boolean;
   resolve(published: Published): void;
   reject(error: BusError): void;
 }
@@ -67,7 +89,7 @@ export interface PublishedPosition {
 interface Answer {
   readonly seq?: number;
   readonly duplicate?: boolean;
-  readonly error?: { readonly err_code?: number; readonly description?: string };
+  readonly error?: { readonly err_code: number; readonly description: string };
 }
 
 /** Publishes on one connection. */
@@ -80,10 +102,19 @@ export class NatsPublisher {
   readonly #name = randomName();
   readonly #inbox: string;
   readonly #waiting = new Map<number, Waiting>();
+  /** The unsettled events of the current batch. */
+  readonly #inFlight = new Set<Waiting>();
+  /** The last atomic batch, until it is answered. */
+  #atomic: { readonly reply: string; readonly events: readonly Waiting[] } | undefined;
+  #batchLimit = MAX_BATCH;
+  #batches = 0;
+  /** The last event that the stream has appended. */
+  #appended = { token: 0, sequence: 0 };
+  #failFastUntil = 0;
   #bytes = 0;
   #count = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
-  #isFlushing = false;
+  #isScheduled = false;
   /** Number of checks since the stream has answered last. */
   #silentLooks = 0;
   /** Whether events wait until the stream answers. */
@@ -106,11 +137,18 @@ export class NatsPublisher {
     this.#inbox = `_INBOX.${this.#name}.`;
     if (stream !== undefined) {
       connection.nats.subscribe(`${this.#inbox}*`, {
-        callback: (error, message) => error === null ? this.#answered(message) : this.#fail(this.#refused(error)),
+        callback: (error, message) =>
+          error === null ? this.#answered(stream, message) : this.#fail(this.#refused(error)),
       });
+      this.#rejectForbidden();
     }
     connection.add({
-      up: () => stream === undefined ? this.#sendAll() : this.#pause(stream),
+      up: () => {
+        this.#failFastUntil = 0;
+        if (stream !== undefined) this.#pause(stream);
+        else for (const waiting of this.#waiting.values()) this.#send(waiting);
+        this.#schedule();
+      },
       lost: (error) => this.#fail(error),
     });
   }
@@ -130,10 +168,10 @@ export class NatsPublisher {
   publish(
     subject: string,
     payload: Uint8Array,
-    options: PublishOptions = {},
+    options: QueueOptions = {},
     reserved?: readonly HeaderLine[],
   ): Promise<Published> {
-    const { via, headers: own, time: originalTime, deduplicationId } = options;
+    const { via, headers: own, time: originalTime, deduplicationId, isChained = false } = options;
     const { maxPayload, address } = this.#connection;
     const time = formatTime(this.#clock());
     const id = `${time}-${this.#name}`;
@@ -156,6 +194,10 @@ export class NatsPublisher {
           "publish more slowly or raise maxQueueBytes",
       );
     }
+    const queuedAt = performance.now();
+    if (queuedAt < this.#failFastUntil) {
+      throw new BusError(`cannot publish to ${address}: it has stopped acknowledging events; this one was not sent`);
+    }
     return new Promise((resolve, reject) => {
       const waiting: Waiting = {
         subject,
@@ -164,17 +206,20 @@ export class NatsPublisher {
         id,
         time,
         isRepeatable,
-        looks: 0,
-        first: undefined,
-        last: undefined,
+        token: ++this.#count,
+        isChained,
+        queuedAt,
+        sentAt: Infinity,
+        attempts: 0,
+        isInLog: false,
         resolve,
         reject,
       };
-      const token = ++this.#count;
-      this.#waiting.set(token, waiting);
+      this.#waiting.set(waiting.token, waiting);
       this.#bytes += bytes;
       this.#timer ??= setInterval(() => this.#look(), LOOK_MS);
-      if (this.#connection.isUp && !this.#isPaused) this.#send(token, waiting);
+      if (this.#stream === undefined && this.#connection.isUp) this.#send(waiting);
+      this.#schedule();
     });
   }
 
@@ -188,30 +233,85 @@ export class NatsPublisher {
     this.#fail(new BusError(`the bus at ${this.#connection.address} was closed before it had acknowledged the event`));
   }
 
-  #send(token: number, waiting: Waiting): void {
-    waiting.first ??= 0;
-    waiting.last = 0;
-    const { subject, headers, payload } = waiting;
-    const reply = this.#stream === undefined ? undefined : `${this.#inbox}${token}`;
+  /** Continues when the caller has queued all the events that it has at hand. */
+  #schedule(): void {
+    if (this.#isScheduled || this.#inFlight.size > 0) return;
+    this.#isScheduled = true;
+    queueMicrotask(() => {
+      this.#isScheduled = false;
+      if (!this.#connection.isUp || this.#isPaused || this.#waiting.size === 0) return;
+      if (this.#stream === undefined) this.#flush();
+      else if (this.#inFlight.size === 0) this.#sendBatch(this.#stream);
+    });
+  }
+
+  #sendBatch(stream: Stream): void {
+    this.#rejectExpired(stream);
+    const events = this.#takeBatch(stream);
+    this.#batchLimit = Math.min(MAX_BATCH, 2 * this.#batchLimit);
+    this.#silentLooks = 0;
+    for (const waiting of events) this.#inFlight.add(waiting);
+    if (events.length < 2 || !stream.admission.isAtomic) {
+      for (const waiting of events) this.#send(waiting, `${this.#inbox}${waiting.token}`);
+      return;
+    }
+    const id = `${this.#name}-${++this.#batches}`;
+    const reply = `${this.#inbox}batch-${this.#batches}`;
+    this.#atomic = { reply, events };
+    for (const [at, waiting] of events.entries()) {
+      const lines: HeaderLine[] = [["Nats-Batch-Id", id], ["Nats-Batch-Sequence", `${at + 1}`]];
+      const isLast = at === events.length - 1;
+      if (isLast) lines.push(["Nats-Batch-Commit", "1"]);
+      this.#send(waiting, isLast ? reply : undefined, appendHeaders(waiting.headers, lines));
+    }
+  }
+
+  #takeBatch({ admission }: Stream): Waiting[] {
+    const { address, maxPayload } = this.#connection;
+    const maxSize = Math.min(maxPayload, admission.maxMessageBytes) - BATCH_HEADER_BYTES;
+    const events: Waiting[] = [];
+    let bytes = 0;
+    for (const waiting of this.#waiting.values()) {
+      if (waiting.token < this.#appended.token && !waiting.isInLog) {
+        this.#reject(
+          waiting,
+          addFate(waiting, new BusError(`${address} has acknowledged a later event, but not this one`)),
+        );
+        continue;
+      }
+      const size = waiting.headers.length + waiting.payload.length;
+      // An event that the stream may refuse goes alone, so that those behind it can still be held back.
+      if (size > maxSize || (waiting.isChained && admission.refusesWhenFull && !admission.isAtomic)) {
+        return events.length === 0 ? [waiting] : events;
+      }
+      bytes += size;
+      if (events.push(waiting) === this.#batchLimit || bytes >= BATCH_BYTES) break;
+    }
+    return events;
+  }
+
+  #send(waiting: Waiting, reply?: string, headers = waiting.headers): void {
+    if (!this.#waiting.has(waiting.token)) return;
     try {
-      this.#connection.nats.publish(subject, payload, { headers: asHeaders(headers), reply });
-    } catch (error) {
-      const failed = new BusError(`cannot publish to ${this.#connection.address}: ${natsReason(error)}`, {
-        cause: error,
-      });
-      return this.#settle(token, waiting, failed);
-    }
-    if (this.#stream === undefined && !this.#isFlushing) {
-      this.#isFlushing = true;
-      queueMicrotask(() => this.#flush());
+      this.#connection.nats.publish(waiting.subject, waiting.payload, { headers: asHeaders(headers), reply });
+      if (waiting.attempts++ === 0) waiting.sentAt = performance.now();
+      waiting.isInLog = false;
+    } catch (cause) {
+      this.#reject(
+        waiting,
+        new BusError(`cannot publish to ${this.#connection.address}: ${natsReason(cause)}`, { cause }),
+      );
     }
   }
 
-  #sendAll(): void {
-    for (const [token, waiting] of this.#waiting) this.#send(token, waiting);
+  /** Gives up the current batch, and begins again with its first event. */
+  #retry(): void {
+    this.#inFlight.clear();
+    this.#batchLimit = 1;
+    this.#schedule();
   }
 
-  /** Sends no events until the stream answers, and then all of them again. Each check asks it anew. */
+  /** Sends no events until the stream answers. Each check asks it anew. */
   async #pause(stream: Stream): Promise<void> {
     this.#isPaused = true;
     const known = this.#last;
@@ -224,13 +324,11 @@ export class NatsPublisher {
     }
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    this.#silentLooks = 0;
-    this.#sendAll();
+    this.#retry();
   }
 
   /** Pings the server. Its answer acknowledges all events that were sent before. */
   async #flush(): Promise<void> {
-    this.#isFlushing = false;
     const last = this.#count;
     try {
       await this.#connection.nats.flush();
@@ -240,76 +338,147 @@ export class NatsPublisher {
     }
     for (const [token, waiting] of this.#waiting) {
       if (token > last) return;
-      if (waiting.last !== undefined) this.#settle(token, waiting, { id: waiting.id, time: waiting.time });
+      if (waiting.attempts > 0) this.#settle(waiting, { id: waiting.id, time: waiting.time });
     }
   }
 
-  #answered(message: Msg): void {
+  /** Rejects the events that this user may not publish. They get no answer, and would hold up all others. */
+  async #rejectForbidden(): Promise<void> {
+    for await (const status of this.#connection.nats.status()) {
+      const cause = status.type === "error" ? status.error : undefined;
+      if (!(cause instanceof errors.PermissionViolationError) || cause.operation !== "publish") continue;
+      const denied = this.#inFlight.values().find(({ subject }) => subject === cause.subject);
+      if (denied === undefined) continue;
+      if (this.#atomic?.events.includes(denied)) this.#abortAtomic();
+      else this.#refuse(denied, natsReason(cause));
+    }
+  }
+
+  /** Retries the events of an atomic batch of which the stream has stored none. */
+  #abortAtomic(): void {
+    for (const waiting of this.#atomic?.events ?? []) waiting.attempts--;
+    this.#atomic = undefined;
+    this.#retry();
+  }
+
+  #answered(stream: Stream, message: Msg): void {
     this.#silentLooks = 0;
-    const token = Number(message.subject.slice(this.#inbox.length));
-    const waiting = this.#waiting.get(token);
+    const { seq, duplicate = false, error } = unlessThrown(() => message.json<Answer>()) ?? {};
+    if (message.subject === this.#atomic?.reply) {
+      // The error does not name its event. That one gets an answer of its own when it goes alone.
+      if (error !== undefined || !seq) return this.#abortAtomic();
+      const { events } = this.#atomic;
+      this.#atomic = undefined;
+      this.#acknowledgeAppended(stream, events, seq - events.length + 1);
+      return;
+    }
+    const waiting = this.#waiting.get(Number(message.subject.slice(this.#inbox.length)));
     // An event that was sent twice is answered twice.
     if (waiting === undefined) return;
-    const { seq, duplicate = false, error } = unlessThrown(() => message.json<Answer>()) ?? {};
-    // Status 503: the server has just started, or the stream has no leader yet.
-    if (message.headers?.code === 503 || error?.err_code === NOT_AVAILABLE) {
-      if (this.#stream !== undefined && !this.#isPaused) this.#pause(this.#stream);
+    if (error?.err_code === IN_PROCESS || (duplicate && seq === 0)) {
+      waiting.isInLog = true;
+      this.#isPaused = true;
+    } else if (isTemporary(message, error)) {
+      this.#isPaused = true;
     } else if (error !== undefined || typeof seq !== "number") {
-      const reason = error?.description ?? "JetStream sent no sequence number";
       const kind = error?.err_code === TOO_LONG ? RefusedEventError : BusError;
-      this.#settle(token, waiting, new kind(`${this.#connection.address} did not take the event: ${reason}`));
-    } else if (!duplicate && seq <= (this.#last?.sequence ?? 0)) {
-      // The sequence numbers have begun again, so the stream was replaced and has another id.
-      this.#last = undefined;
-      this.#stream?.info().catch(() => {}).finally(() => this.#acknowledged(token, waiting, seq));
-    } else if (duplicate && waiting.isRepeatable) {
-      this.#repeated(token, waiting, seq);
+      this.#refuse(waiting, error?.description ?? "JetStream sent no sequence number", kind);
+    } else if (duplicate) {
+      this.#acknowledgeDuplicate(stream, waiting, seq);
     } else {
-      this.#acknowledged(token, waiting, seq);
+      this.#acknowledgeAppended(stream, [waiting], seq);
     }
   }
 
-  /** Settles an event that the stream had already. The stored event has a time of its own. */
-  async #repeated(token: number, waiting: Waiting, sequence: number): Promise<void> {
-    if (this.#stream === undefined) return;
+  /** Settles events that the stream has appended, with consecutive sequences from `first`. */
+  async #acknowledgeAppended(stream: Stream, events: readonly Waiting[], first: number): Promise<void> {
+    for (const [at, waiting] of events.entries()) {
+      waiting.isInLog = true;
+      if (waiting.token > this.#appended.token) this.#appended = { token: waiting.token, sequence: first + at };
+    }
+    if (first <= (this.#last?.sequence ?? 0)) {
+      // The sequence numbers have begun again, so the stream was replaced and has another id.
+      this.#last = undefined;
+      await stream.info().catch(() => {});
+    }
+    for (const [at, waiting] of events.entries()) this.#acknowledge(stream, waiting, first + at);
+  }
+
+  /** Settles an event that the stream had already. If that is from an earlier call, it has a time of its own. */
+  async #acknowledgeDuplicate(stream: Stream, waiting: Waiting, sequence: number): Promise<void> {
+    waiting.isInLog = true;
+    // More duplicates are likely, and each would fail a whole batch.
+    if (stream.admission.isAtomic) this.#batchLimit = 1;
+    const hasOvertaken = waiting.token > this.#appended.token && sequence < this.#appended.sequence;
     // The event is there, whether the stream shows it or not.
-    const first = await storedEvent(this.#stream, { seq: sequence }).catch(() => undefined);
-    this.#acknowledged(token, { ...waiting, time: first?.time ?? waiting.time }, sequence);
+    const first = waiting.isRepeatable ? await storedEvent(stream, { seq: sequence }).catch(() => undefined) : waiting;
+    if (hasOvertaken && first?.time === waiting.time) {
+      const id = formatEventId({ sequence, streamId: stream.id });
+      this.#reject(
+        waiting,
+        new BusError(`published ${id}, but ${this.#connection.address} has stored it before an earlier event`),
+      );
+    } else {
+      this.#acknowledge(stream, waiting, sequence, first?.time);
+    }
   }
 
-  #acknowledged(token: number, waiting: Waiting, sequence: number): void {
-    if (this.#stream === undefined) return;
-    const { time } = waiting;
-    const { id: streamId } = this.#stream;
+  #acknowledge({ id: streamId }: Stream, waiting: Waiting, sequence: number, time = waiting.time): void {
     if (sequence > (this.#last?.sequence ?? 0)) this.#last = { sequence, streamId };
-    this.#settle(token, waiting, { id: formatEventId({ sequence, streamId }), time });
+    this.#settle(waiting, { id: formatEventId({ sequence, streamId }), time });
   }
 
-  /** Sends events again that were sent long ago, and rejects those that have waited too long. */
+  /** Rejects the events that have waited too long, and asks a silent stream whether it is back. */
   #look(): void {
-    const patience = Math.min(PATIENCE_MS, this.#stream?.duplicateWindowMs ?? Infinity);
-    const stream = this.#connection.isUp ? this.#stream : undefined;
-    if (stream !== undefined && (this.#isPaused || ++this.#silentLooks * LOOK_MS >= SILENCE_MS)) this.#pause(stream);
-    for (const [token, waiting] of this.#waiting) {
-      waiting.looks++;
-      if (waiting.first !== undefined) waiting.first++;
-      if (waiting.last !== undefined) waiting.last++;
-      if (waiting.looks * LOOK_MS >= PATIENCE_MS || (waiting.first ?? 0) * LOOK_MS >= patience) {
-        this.#settle(token, waiting, this.#tooLate(waiting));
-      } else if (stream !== undefined && !this.#isPaused && (waiting.last ?? Infinity) * LOOK_MS >= RESEND_MS) {
-        this.#send(token, waiting);
+    const { isUp } = this.#connection;
+    const stream = this.#stream;
+    const [first] = this.#waiting.values();
+    if (performance.now() - first.queuedAt >= PATIENCE_MS) {
+      this.#failFastUntil = performance.now() + FAIL_FAST_MS;
+      this.#fail(this.#createTimeoutError(PATIENCE_MS));
+    } else if (stream !== undefined && (this.#isPaused || ++this.#silentLooks * LOOK_MS >= SILENCE_MS)) {
+      this.#rejectExpired(stream);
+      if (isUp) this.#pause(stream);
+    }
+  }
+
+  /** Rejects the events that were sent so long ago that the stream would store a retry as a new event. */
+  #rejectExpired({ duplicateWindowMs }: Stream): void {
+    for (const waiting of this.#waiting.values()) {
+      if (performance.now() - waiting.sentAt < duplicateWindowMs) return;
+      this.#reject(waiting, addFate(waiting, this.#createTimeoutError(duplicateWindowMs)));
+    }
+  }
+
+  #createTimeoutError(ms: number): BusError {
+    return new BusError(
+      `${this.#connection.address} has not acknowledged the event in ${Math.ceil(ms / 1000)} seconds`,
+    );
+  }
+
+  /** Rejects an event whose last attempt the server has refused. */
+  #refuse(waiting: Waiting, reason: string, kind = BusError): void {
+    const doubt = --waiting.attempts > 0 ? "; it may or may not have stored an earlier attempt" : "";
+    this.#reject(waiting, new kind(`${this.#connection.address} did not take the event: ${reason}${doubt}`));
+  }
+
+  /** Rejects an event, and those in the queue that are chained to it. */
+  #reject(waiting: Waiting, error: BusError): void {
+    this.#settle(waiting, error);
+    if (!waiting.isChained) return;
+    const stopped = new BusError(`cannot publish to ${this.#connection.address} after an event has failed`, {
+      cause: error,
+    });
+    for (const later of this.#waiting.values()) {
+      if (later.isChained && later.token > waiting.token && !this.#inFlight.has(later)) {
+        this.#settle(later, addFate(later, stopped));
       }
     }
   }
 
-  #tooLate({ looks, first }: Waiting): BusError {
-    const seconds = Math.ceil(looks * LOOK_MS / 1000);
-    const fate = first === undefined ? "it was not sent" : "the server may or may not have received it";
-    return new BusError(`${this.#connection.address} has not acknowledged the event in ${seconds} seconds: ${fate}`);
-  }
-
-  #settle(token: number, waiting: Waiting, outcome: Published | BusError): void {
-    if (!this.#waiting.delete(token)) return;
+  #settle(waiting: Waiting, outcome: Published | BusError): void {
+    if (!this.#waiting.delete(waiting.token)) return;
+    if (this.#inFlight.delete(waiting) && this.#waiting.size > 0) this.#schedule();
     this.#bytes -= waiting.payload.length + WAITING_BYTES;
     if (outcome instanceof BusError) waiting.reject(outcome);
     else waiting.resolve(outcome);
@@ -327,6 +496,18 @@ export class NatsPublisher {
   }
 
   #fail(error: BusError): void {
-    for (const [token, waiting] of this.#waiting) this.#settle(token, waiting, error);
+    for (const waiting of this.#waiting.values()) this.#settle(waiting, addFate(waiting, error));
   }
+}
+
+/** Whether a retry may succeed. The status 503 means that the stream has no leader, and 429 that it is overloaded. */
+function isTemporary({ headers }: Msg, error: Answer["error"]): boolean {
+  if (error === undefined) return headers?.code === 503 || headers?.code === 429;
+  return UNAVAILABLE.has(error.err_code) || STEPPING_DOWN.test(error.description);
+}
+
+/** Adds to an error whether the event may be stored. */
+function addFate({ attempts }: Waiting, { message, cause }: BusError): BusError {
+  const fate = attempts === 0 ? "it was not published" : "the server may or may not have stored it";
+  return new BusError(`${message}: ${fate}`, { cause });
 }

@@ -11,6 +11,7 @@ import type { Published, PublishOptions } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { BusEvent } from "../../bus/event/event.ts";
 import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
+import type { QueueOptions } from "../../bus/publish_in_order.ts";
 import { isRetained } from "../../bus/retained.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import type { Page } from "../../bus/subscription/page.ts";
@@ -55,7 +56,7 @@ export class NatsRetainedEvents {
   }
 
   /** Does what {@linkcode NatsPublisher.publish} does. If the event is retained, it then stores the copy. */
-  publish(subject: string, payload: Uint8Array, options: PublishOptions = {}): Promise<Published> {
+  publish(subject: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
     const publishing = this.#publisher.publish(subject, payload, options);
     if (!isRetained(options.headers)) return publishing;
     const copying = this.#copy(publishing, subject, payload, options);
@@ -109,7 +110,12 @@ export class NatsRetainedEvents {
       if (!replaces(id, other) && parseEventId(other).sequence <= (await ask(() => this.#bus.info())).last) return;
       const reserved = [[ORIGINAL, `${id} ${time}`], [EXPECTED, `${last?.seq ?? 0}`]] as const;
       try {
-        await publisher.publish(subject, payload, { ...options, deduplicationId: undefined }, reserved);
+        await publisher.publish(
+          subject,
+          payload,
+          { ...options, deduplicationId: undefined, isChained: false },
+          reserved,
+        );
         return;
       } catch (error) {
         if (!messageOf(error).includes("wrong last sequence")) throw error;

@@ -44,7 +44,7 @@ interface StreamParts {
 /**
  * A bus on Redis or Valkey. It has no work groups and no delayed events.
  *
- * While the server is away, published events are queued for up to two minutes. An event whose acknowledgement was lost
+ * While the server is away, published events are queued for up to 30 seconds. An event whose acknowledgement was lost
  * is sent again, and the server recognizes it. Subscriptions resume when the server is back, and report a gap if it has
  * lost events.
  *
@@ -76,6 +76,7 @@ export class RedisBus extends AbstractBus {
   readonly #publisher: RedisPublisher | ChannelPublisher;
   readonly #subscriptions = new Set<PulledSubscription>();
   readonly #channels: LiveSubscriptions<void>;
+  #hasConnected = false;
   #connected: Promise<void> | undefined;
   #isClosed = false;
 
@@ -129,6 +130,26 @@ export class RedisBus extends AbstractBus {
    * is full.
    */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+    return await this.#submit(topic, payload, options, false);
+  }
+
+  /**
+   * Publishes one event of a series that must stop at its first error. It is `undefined` before the first event,
+   * and with channels, each of which the server may refuse.
+   */
+  get enqueue():
+    | ((topic: string, payload: Uint8Array | string, options?: PublishOptions) => Promise<Published>)
+    | undefined {
+    if (!this.#hasConnected || this.#stream?.publisher.usesChannels !== false) return undefined;
+    return (topic, payload, options) => this.#submit(topic, payload, options, true);
+  }
+
+  #submit(
+    topic: string,
+    payload: Uint8Array | string,
+    options: PublishOptions | undefined,
+    isChained: boolean,
+  ): Promise<Published> {
     checkTopic(topic);
     const bytes = checkedPayload(topic, payload);
     refuseRecurrence(topic, options, "Redis");
@@ -139,8 +160,12 @@ export class RedisBus extends AbstractBus {
           "use a directory, or NATS with a stream",
       );
     }
-    await this.#connect();
-    return await this.#publisher.publish(topic, bytes, checked);
+    const publish = () => this.#publisher.publish(topic, bytes, { ...checked, isChained });
+    if (this.#hasConnected && !this.#isClosed) return publish();
+    return this.#connect().then(() => {
+      this.#hasConnected = true;
+      return publish();
+    });
   }
 
   /**

@@ -12,7 +12,7 @@ import { ConnectionLostError } from "./errors.ts";
 import type { RedisServer } from "./redis_server.ts";
 
 /** Maximum time until an event is acknowledged, in milliseconds. */
-const PATIENCE_MS = 120_000;
+const PATIENCE_MS = 30_000;
 
 /** One of these events. */
 export interface UnacknowledgedEvent {
@@ -30,6 +30,8 @@ export class UnacknowledgedEvents {
   readonly #patienceMs: number;
   /** In the order in which they were published, which is that of their deadlines. */
   readonly #events = new Set<UnacknowledgedEvent>();
+  /** The events that fail if one of them does. */
+  readonly #chained = new Set<UnacknowledgedEvent>();
   #bytes = 0;
   #timer: Timer | undefined;
   #settled = Promise.withResolvers<void>();
@@ -49,9 +51,10 @@ export class UnacknowledgedEvents {
    * Adds an event.
    *
    * @param payload its payload
+   * @param isChained whether it fails together with the other events that have this flag
    * @throws {BusError} If there is no room for it.
    */
-  add({ length }: Uint8Array): UnacknowledgedEvent {
+  add({ length }: Uint8Array, isChained = false): UnacknowledgedEvent {
     const bytes = length + EVENT_BYTES;
     if (this.#events.size > 0 && this.#bytes + bytes > this.#maxBytes) {
       throw new BusError(
@@ -61,6 +64,7 @@ export class UnacknowledgedEvents {
     }
     const event = { bytes, until: performance.now() + this.#patienceMs, result: Promise.withResolvers<Published>() };
     this.#events.add(event);
+    if (isChained) this.#chained.add(event);
     this.#bytes += bytes;
     this.#timer ??= setTimeout(this.#look, this.#patienceMs);
     return event;
@@ -78,9 +82,11 @@ export class UnacknowledgedEvents {
 
   /** An event could not be published. */
   reject(event: UnacknowledgedEvent, error: unknown): void {
-    if (!this.#delete(event)) return;
     const cause = error instanceof BusError ? error.cause : undefined;
-    event.result.reject(cause instanceof ConnectionLostError ? this.#failure(cause) : error);
+    const failure = cause instanceof ConnectionLostError ? this.#failure(cause) : error;
+    for (const failed of this.#chained.has(event) ? this.#chained : [event]) {
+      if (this.#delete(failed)) failed.result.reject(failure);
+    }
   }
 
   /** Resolves when there are none. */
@@ -90,6 +96,7 @@ export class UnacknowledgedEvents {
 
   #delete(event: UnacknowledgedEvent): boolean {
     if (!this.#events.delete(event)) return false;
+    this.#chained.delete(event);
     this.#bytes -= event.bytes;
     if (this.#events.size > 0) return true;
     clearTimeout(this.#timer);
@@ -108,7 +115,7 @@ export class UnacknowledgedEvents {
         this.#timer = setTimeout(this.#look, rest);
         return;
       }
-      if (this.#delete(event)) event.result.reject(this.#failure(this.#server.trouble));
+      this.reject(event, this.#failure(this.#server.trouble));
     }
   };
 

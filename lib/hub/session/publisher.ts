@@ -38,8 +38,6 @@ export class ClientPublisher {
   #bytes = 0;
   /** Number of events that the bus has not answered. */
   #unanswered = 0;
-  /** Whether the bus may take so long for the last unanswered event that a later one would overtake it. */
-  #isSlow = false;
   /** Resolves when the bus has answered all its events. It exists only while a caller waits for it. */
   #answered: PromiseWithResolvers<void> | undefined;
   #giving: Promise<void> | undefined;
@@ -80,7 +78,7 @@ export class ClientPublisher {
   publish(event: ClientEvent): void {
     this.#bytes += event.bytes;
     this.#shared.messages.add(event.bytes);
-    if (this.#giving === undefined && this.#turn(event) === undefined) {
+    if (this.#giving === undefined && this.#fanOut.room === undefined) {
       this.#give(event);
     } else {
       this.#waiting.push(event);
@@ -89,8 +87,8 @@ export class ClientPublisher {
   }
 
   async #giveAll(): Promise<void> {
-    for (let first; (first = this.#waiting.first) !== undefined;) {
-      for (let turn; (turn = this.#turn(first)) !== undefined;) await turn;
+    while (this.#waiting.size > 0) {
+      for (let room; (room = this.#fanOut.room) !== undefined;) await room;
       const next = this.#waiting.shift();
       if (next === undefined) break;
       this.#give(next);
@@ -98,12 +96,6 @@ export class ClientPublisher {
       await (isTurnOver() ? yieldToEventLoop() : undefined);
     }
     this.#giving = undefined;
-  }
-
-  /** Returns the promise for which an event must wait; `undefined` if there is none. */
-  #turn(event: ClientEvent): Promise<void> | undefined {
-    const mayOvertake = this.#unanswered > 0 && (this.#isSlow || isSlow(event));
-    return mayOvertake ? this.#allAnswered() : this.#fanOut.room;
   }
 
   #allAnswered(): Promise<void> {
@@ -114,7 +106,6 @@ export class ClientPublisher {
   async #give(event: ClientEvent): Promise<void> {
     const { topic, payload, options, ref, bytes } = event;
     this.#unanswered++;
-    this.#isSlow = isSlow(event);
     try {
       const { id, time } = await this.#fanOut.publish(topic, payload, options);
       if (ref !== undefined) this.#session.tell("__published", { ref, at: id, time });
@@ -127,12 +118,4 @@ export class ClientPublisher {
     this.#answered?.resolve();
     this.#answered = undefined;
   }
-}
-
-/**
- * Whether a directory looks for an earlier event with the same deduplication id before it stores this one. It ignores
- * the id if the event has a time of its own.
- */
-function isSlow({ options: { deduplicationId, time } }: ClientEvent): boolean {
-  return deduplicationId !== undefined && time === undefined;
 }

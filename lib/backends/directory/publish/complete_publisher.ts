@@ -18,7 +18,7 @@ import { unlessMissing } from "../../../internal/files/paths.ts";
 import { openPlain, readPlain } from "../../../internal/files/plain_file.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
 import { formatName } from "../name.ts";
-import { ABANDONED_MS } from "./event_writer.ts";
+import { ABANDONED_MS, type NewEvent } from "./event_writer.ts";
 import { IdempotencyKey, removeOldKeys } from "./idempotency_key.ts";
 import { DirectoryPublisher, type DirectoryPublisherOptions, type WriteOptions } from "./publisher.ts";
 
@@ -33,6 +33,7 @@ export class CompletePublisher extends DirectoryPublisher {
   /** The delayed events of the directory. */
   readonly delayed: DirectoryDelayedEvents;
   readonly #keys = new Semaphore(MAX_OPEN_KEYS);
+  readonly #locking = new Semaphore(1);
 
   /** @param path the directory */
   constructor(path: string, options: DirectoryPublisherOptions = {}) {
@@ -107,15 +108,30 @@ export class CompletePublisher extends DirectoryPublisher {
     deduplicationId: string,
     options: WriteOptions,
   ): Promise<Published> {
-    const published = await this.#keys.run(async () => {
-      using key = await IdempotencyKey.open(this.path, deduplicationId, options.deduplicationWindow);
-      const names = this.#namesUnderKey(key, topic, options);
-      const published = await this.write(topic, payload, options, { names, syncFirst: () => key.sync() });
-      await key.commit(options.sync !== false);
-      return published;
+    // The event takes its place in the queue at once, and waits there for its key.
+    let names: NewEvent["names"] | undefined;
+    const opening = Promise.withResolvers<IdempotencyKey>();
+    const ready = opening.promise.then((key) => void (names = this.#namesUnderKey(key, topic, options)));
+    // The writer reports the failure when the event has its turn.
+    ready.catch(() => {});
+    const writing = this.write(topic, payload, options, {
+      ready,
+      names: { next: () => names?.next() ?? { value: undefined } },
+      syncFirst: async () => await (await opening.promise).sync(),
     });
+    const committing = this.#keys.run(async () => {
+      // Keys are locked in order. Otherwise a later event with the same id could hold the key of an earlier one.
+      opening.resolve(
+        this.#locking.run(() => IdempotencyKey.open(this.path, deduplicationId, options.deduplicationWindow)),
+      );
+      using key = await opening.promise;
+      await writing;
+      await key.commit(options.sync !== false);
+    });
+    await Promise.allSettled([writing, committing]);
+    await committing;
     await removeOldKeys(this.path, options.deduplicationWindow);
-    return published;
+    return await writing;
   }
 
   /** Yields fresh names, and records each in a key. Returns the name that the key has already, if any. */

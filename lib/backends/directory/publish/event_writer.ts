@@ -48,6 +48,8 @@ export interface NewEvent extends Pick<PublishOptions, "sync" | "via" | "headers
    * another process. It may return the name of a stored event that stands for this one.
    */
   readonly names: Iterator<string | undefined, string>;
+  /** Resolves when `names` can begin; until then it yields `undefined`. If it rejects, the event fails. */
+  readonly ready?: Promise<void>;
   /** Whether it must fail if an earlier event with this flag fails while it waits. `@default {false}` */
   readonly isChained?: boolean;
   /** Syncs another file that must reach the disk before the event does. */
@@ -138,6 +140,8 @@ export class EventWriter {
     for (let write; staged.length < MAX_BATCH && (write = this.#queue.first) !== undefined;) {
       let name: string | undefined;
       try {
+        // A batch must not wait: its own events may hold the lock that this one needs.
+        if (write.event.ready !== undefined && staged.length === 0) await write.event.ready;
         // An error must not come for an event that exists.
         if (write.event.sync !== false && !this.#isBusSynced && staged.length === 0) this.#checkSyncable();
         const { done, value } = write.event.names.next();

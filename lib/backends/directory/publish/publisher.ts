@@ -96,7 +96,7 @@ export class DirectoryPublisher implements Publisher {
     topic: string,
     payload: Uint8Array,
     { sync = this.sync, via, headers, isChained }: WriteOptions,
-    naming: Pick<NewEvent, "names" | "syncFirst">,
+    naming: Pick<NewEvent, "names" | "ready" | "syncFirst">,
   ): Promise<Published> {
     const onRenamed = (id: string) => this.#onRenamed?.({ id, time: timeOf(id), topic, payload, via, headers });
     const name = await this.writer.write({ payload, sync, via, headers, isChained, onRenamed, ...naming });

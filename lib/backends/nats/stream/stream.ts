@@ -38,6 +38,16 @@ export interface StreamChoice {
   readonly config?: Partial<StreamConfig>;
 }
 
+/** How a stream accepts events. */
+export interface Admission {
+  /** Whether batches are to be atomic. A single replica has no elections, and would write each batch twice. */
+  readonly isAtomic: boolean;
+  /** Maximum size of a message with its headers, in bytes. */
+  readonly maxMessageBytes: number;
+  /** Whether it refuses new events at its limits, instead of removing old ones. */
+  readonly refusesWhenFull: boolean;
+}
+
 /** The events that a stream holds. */
 export interface StreamState {
   /** The sequence of its first event. If the stream is empty, it is one more than `last`. */
@@ -91,6 +101,7 @@ export class Stream {
   readonly #choice: StreamChoice;
   #id = "";
   #duplicateWindowMs = 0;
+  #admission: Admission = { isAtomic: false, maxMessageBytes: Infinity, refusesWhenFull: false };
   #isOwn = false;
   #isReplicated = false;
   readonly #reads = new Semaphore(MAX_READS);
@@ -155,6 +166,11 @@ export class Stream {
   /** Whether the stream holds only events of this bus. */
   get isOwn(): boolean {
     return this.#isOwn;
+  }
+
+  /** How the stream accepts events. */
+  get admission(): Admission {
+    return this.#admission;
   }
 
   /** Time for which the stream recognizes an event that is sent again, in milliseconds. */
@@ -329,6 +345,7 @@ export class Stream {
         storage: StorageType.File,
         retention: RetentionPolicy.Limits,
         num_replicas: replicas,
+        ...this.hasRelease(12) ? { allow_atomic: true } : {},
         ...this.#choice.config,
       });
     });
@@ -338,6 +355,11 @@ export class Stream {
     // The times are always text, but some releases of the client declare them as dates.
     this.#id = streamIdOf(`${created}`);
     this.#duplicateWindowMs = config.duplicate_window / 1e6;
+    this.#admission = {
+      isAtomic: config.allow_atomic === true && config.num_replicas > 1,
+      maxMessageBytes: config.max_msg_size > 0 ? config.max_msg_size : Infinity,
+      refusesWhenFull: config.discard === "new",
+    };
     const { subjects = [], sources = [], mirror } = config;
     this.#isOwn = sources.every(({ name }) => name === `${this.name}-later`) && mirror === undefined &&
       subjects.every((subject) => covers(`${this.prefix}.>`, subject));

@@ -24,7 +24,7 @@ export class ChannelPublisher {
   /**
    * @param server the server
    * @param maxBytes maximum bytes in the queue; each event counts as its payload and 256 bytes
-   * @param patienceMs maximum time until an event is acknowledged, in milliseconds `@default {120_000}`
+   * @param patienceMs maximum time until an event is acknowledged, in milliseconds `@default {30_000}`
    */
   constructor(server: RedisServer, maxBytes: number, patienceMs?: number) {
     this.#server = server;

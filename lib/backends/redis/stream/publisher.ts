@@ -4,9 +4,10 @@
  *
  * @module
  */
-import type { Published, PublishOptions } from "../../../bus/bus.ts";
+import type { Published } from "../../../bus/bus.ts";
 import { BusError } from "../../../bus/errors.ts";
 import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
+import type { QueueOptions } from "../../../bus/publish_in_order.ts";
 import { Queue } from "../../../internal/async/queue.ts";
 import { channelOf } from "../channels/name.ts";
 import { channelText } from "../channels/text.ts";
@@ -102,7 +103,7 @@ export interface PublisherOptions {
   readonly channels: boolean;
   /** Removes old events. */
   readonly retention: Retention | undefined;
-  /** Maximum time until an event is acknowledged, in milliseconds. `@default {120_000}` */
+  /** Maximum time until an event is acknowledged, in milliseconds. `@default {30_000}` */
   readonly patienceMs?: number;
 }
 
@@ -133,6 +134,11 @@ export class RedisPublisher {
     this.#batchKey = keys.publisher(crypto.randomUUID());
   }
 
+  /** Whether events go to channels, too. */
+  get usesChannels(): boolean {
+    return this.#options.channels;
+  }
+
   /** The id of the newest event that this publisher has published. */
   get last(): string | undefined {
     return this.#last;
@@ -146,8 +152,8 @@ export class RedisPublisher {
    * @param options with headers and times as events have them
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
-  publish(topic: string, payload: Uint8Array, options: PublishOptions = {}): Promise<Published> {
-    const event = this.#events.add(payload);
+  publish(topic: string, payload: Uint8Array, options: QueueOptions = {}): Promise<Published> {
+    const event = this.#events.add(payload, options.isChained);
     const { deduplicationId = "", deduplicationWindow = "minutes" } = options;
     const fields = extraFields(options);
     const command = [topic, payload, deduplicationId, fields.length, ...fields];
@@ -193,10 +199,10 @@ export class RedisPublisher {
   }
 
   #takeBatch(): Waiting[] {
-    this.#dropLate();
     const batch: Waiting[] = [];
     let bytes = 0;
     for (let next; batch.length < BATCH && (next = this.#waiting.first) !== undefined; this.#waiting.shift()) {
+      if (!this.#events.has(next.event)) continue;
       bytes += next.event.bytes;
       if (batch.length > 0 && bytes > BATCH_BYTES) break;
       batch.push(next);

@@ -41,10 +41,19 @@ export async function publishLines(
       }
     } catch (error) {
       if (!(error instanceof EventLineError || error instanceof TopicError || error instanceof BusError)) throw error;
-      const before = number === 1 ? "nothing was published" : "the lines before it were published";
-      throw new CommandError(`line ${number}: ${error.message}; ${before}`, { cause: error });
+      throw new CommandError(`line ${number}: ${error.message}; ${describeOtherLines(number, error)}`, {
+        cause: error,
+      });
     }
   }
+}
+
+/** Says which lines were published besides the one that has failed. */
+function describeOtherLines(failed: number, { message }: Error): string {
+  const before = "the lines before it were published";
+  // These are the words of all backends for an event that is, or may be, stored despite its error.
+  if (!/may or may not|^published /.test(message)) return failed === 1 ? "nothing was published" : before;
+  return `${failed === 1 ? "" : `${before}, and `}the next lines may be stored, too`;
 }
 
 /**
