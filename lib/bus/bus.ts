@@ -94,7 +94,8 @@ export interface Bus extends Publisher {
 
   /**
    * Subscribes to live events by filters that change while the subscription runs. `undefined` if the bus cannot do
-   * that, or keeps events. A hub uses it to read only what its clients want.
+   * that. A hub uses it to read only what its clients want. If the bus keeps events, a selection has positions. It then
+   * also returns the live events of the bus's later subscriptions, so that it can take over their filters.
    *
    * @param options of the subscription, which begins now
    */

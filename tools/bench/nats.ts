@@ -5,8 +5,19 @@
 import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { NatsBus } from "../../lib/backends/nats/nats_bus.ts";
+import { RawWebSocket } from "../../tests/hub/raw_websocket.ts";
 import { Running } from "../../tests/support/ollie.ts";
-import { againstLibrary, againstMemory, AT_ONCE, EVENTS, PAYLOAD, publishAll, receiveAll } from "./backend.ts";
+import {
+  againstLibrary,
+  againstMemory,
+  AT_ONCE,
+  EVENTS,
+  PAYLOAD,
+  publishAll,
+  receiveAll,
+  ROUNDS,
+  startHub,
+} from "./backend.ts";
 import { sleep } from "./interrupt.ts";
 import { inTurn, perSecond, type Row, timed } from "./measure.ts";
 import { NatsServer } from "./nats_server.ts";
@@ -24,7 +35,39 @@ export async function nats(scratch: string): Promise<Row[]> {
   return [
     ...await buses(server.address),
     await againstMemory(wsload, "--stream", "HUB", "--create-stream", `nats://${server.address}/hub`),
+    ...await measureSelectiveHubs(server.address),
     await link(server.address, scratch),
+  ];
+}
+
+/** Measures the CPU time of hubs for each event of a stream with 100 first segments. No client receives these events. */
+async function measureSelectiveHubs(address: string): Promise<Row[]> {
+  await using stack = new AsyncDisposableStack();
+  const url = `nats://${address}/segments`;
+  const bus = stack.use(new NatsBus(url, { createStream: true }));
+  const start = async (filter?: string) => {
+    const hub = stack.use(await startHub("--create-stream", url));
+    if (filter === undefined) return { hub };
+    const client = stack.use(await RawWebSocket.connect(hub.port));
+    await client.subscribe(filter);
+    return { hub, client };
+  };
+  const hubs = [await start("*.end"), await start("s0.end"), await start()];
+  const publishRound = async () => {
+    for (let sent = 0; sent < EVENTS; sent += AT_ONCE) {
+      await Promise.all(Array.from({ length: AT_ONCE }, (_, i) => bus.publish(`s${i % 100}.x`, PAYLOAD)));
+    }
+    await bus.publish("s0.end", "");
+    for (const { client } of hubs) await client?.hear();
+  };
+  await publishRound();
+  const before = hubs.map(({ hub }) => hub.cpu);
+  for (let round = 0; round < ROUNDS; round++) await publishRound();
+  const [all, some, none] = hubs.map(({ hub }, i) => (hub.cpu - before[i]) * 1000 / (ROUNDS * EVENTS));
+  const against = ["it reads all", all] as const;
+  return [
+    { what: "a hub reads 1 of 100 segments: CPU an event", unit: "µs", value: some, against },
+    { what: "the same without a client", unit: "µs", value: none, against },
   ];
 }
 

@@ -17,10 +17,10 @@ import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
 import { recurrenceOf } from "../../bus/recurrence.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
+import type { LogQuery } from "../../bus/subscription/log.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog } from "../../bus/subscription/queued.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
-import { Tails } from "../../bus/subscription/tail.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
 import { waitAtMost } from "../../internal/async/timers.ts";
 import { awaitAnswer } from "../../internal/network/answer_timeout.ts";
@@ -39,8 +39,8 @@ import { ServerConnection } from "./server_connection.ts";
 import { NatsLog } from "./stream/log.ts";
 import { limitStream, purgeStream } from "./stream/retention.ts";
 import { type NoStream, searchStream } from "./stream/search.ts";
+import { type SelectionSource, type StreamSource, StreamSources } from "./stream/sources.ts";
 import { requestStreamInfo, Stream } from "./stream/stream.ts";
-import { followStream } from "./stream/tail.ts";
 import { subjectOf } from "./subject.ts";
 import { JobRecords } from "./work/job_records.ts";
 import { type GroupSource, NatsGroups } from "./work/nats_groups.ts";
@@ -62,7 +62,7 @@ interface WithStream extends GroupSource {
   readonly publisher: NatsPublisher;
   readonly retained: NatsRetainedEvents;
   readonly delayed: NatsDelayedEvents;
-  readonly tails: Tails<Offset>;
+  readonly sources: StreamSources;
 }
 
 interface WithoutStream {
@@ -167,9 +167,20 @@ export class NatsBus extends AbstractBus {
     return this.#hasStream ? this.#later : undefined;
   }
 
-  /** Subscribes to live events by filters that change; `undefined` with a stream. */
-  get select(): ((options?: SubscribeOptions) => Selection) | undefined {
-    return this.#hasStream ? undefined : this.#live.select;
+  /** Subscribes to live events by filters that change. With a stream, it returns all events with their first segments. */
+  select(options: SubscribeOptions = {}): Selection {
+    if (!this.#hasStream) return this.#live.select(options);
+    let source: SelectionSource | undefined;
+    const subscription = this.#subscribeToStream(
+      [">"],
+      options,
+      (sources, { signal }) => source = sources.select(signal),
+    );
+    if (options.signal?.aborted) subscription.return();
+    return Object.assign(subscription, {
+      add: (filter: string) => source?.add(filter),
+      delete: (filter: string) => source?.delete(filter),
+    });
   }
 
   /** That the bus keeps no events, and why; `undefined` if a stream may store them, even one that it cannot use. */
@@ -266,7 +277,7 @@ export class NatsBus extends AbstractBus {
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
     const needsStream = this.#hasStream || (options.from ?? "now") !== "now";
     const subscription = needsStream
-      ? this.#subscribeToStream(filters, options)
+      ? this.#subscribeToStream(filters, options, (sources, query) => sources.open(query))
       : this.#live.subscribe(filters, options);
     if (options.signal?.aborted) subscription.return();
     return subscription;
@@ -343,14 +354,22 @@ export class NatsBus extends AbstractBus {
     return connected;
   }
 
-  #subscribeToStream(filters: readonly string[], options: SubscribeOptions): Subscription {
+  #subscribeToStream(
+    filters: readonly string[],
+    options: SubscribeOptions,
+    openSource: (sources: StreamSources, query: LogQuery) => StreamSource | Promise<StreamSource>,
+  ): Subscription {
     const { from } = options;
     if (typeof from === "object" && "after" in from) parsePosition(from.after);
     const subscription: LogSubscription<Offset> = new LogSubscription({
       filters,
       options,
       open: (query) => {
-        const open = (parts: WithStream) => new NatsLog(query, { ...parts, published: parts.publisher.last });
+        const open = ({ stream, retained, sources, publisher: { last: published } }: WithStream) => {
+          const toLog = (source: StreamSource) => new NatsLog(query, { ...source, stream, retained, published });
+          const source = openSource(sources, query);
+          return source instanceof Promise ? source.then(toLog) : toLog(source);
+        };
         const action = from === "retained" ? "read the retained events" : "replay events";
         return this.#connected?.stream === undefined ? this.#connectToStream(action).then(open) : open(this.#connected);
       },
@@ -417,8 +436,8 @@ export class NatsBus extends AbstractBus {
     const publisher = new NatsPublisher(connection, stream, this.#backlog.maxQueueBytes);
     const retained = new NatsRetainedEvents(stream, publisher);
     const delayed = new NatsDelayedEvents(stream, retained);
-    const tails = new Tails<Offset>((...follower) => followStream(stream, ...follower), { filtersAtServer: true });
-    return { connection, stream, publisher, retained, delayed, tails, records: new JobRecords(stream) };
+    const sources = new StreamSources(stream);
+    return { connection, stream, publisher, retained, delayed, sources, records: new JobRecords(stream) };
   }
 
   #withoutStream(connection: ServerConnection, noStream: NoStream): WithoutStream {

@@ -90,7 +90,13 @@ export class FanOut {
 
   /** The position after all events that the hub has received; `undefined` if the bus keeps no events. */
   get position(): Position | undefined {
-    return this.recent.head;
+    // A selection passes unwanted events without returning any.
+    return this.#selection?.caughtUp ? this.#selection.position : this.recent.head;
+  }
+
+  /** Whether the hub reads only some events, so that the recent ones may lack those of a new filter. */
+  get isSelective(): boolean {
+    return this.#selection !== undefined;
   }
 
   /**
@@ -182,7 +188,7 @@ export class FanOut {
       this.#group = new DeliveryGroup(event.topic);
       this.#receivers = receivers;
     }
-    this.#group.events.push({ encoded, position: this.position });
+    this.#group.events.push({ encoded, position: this.recent.head });
     this.#shared.scheduler.gather();
     return encoded.plain.bytes;
   }

@@ -65,7 +65,7 @@ export class RecentEvents {
    * @returns `undefined` if the position is before these events, or ahead of them
    */
   listAfter(position: Position | undefined, firstIndex: number): RecentEvent[] | undefined {
-    if (position === undefined) return undefined;
+    if (position === undefined || firstIndex > this.count) return undefined;
     const events = [];
     while (position !== this.head) {
       const next = this.#events.get(position);

@@ -52,8 +52,10 @@ export class Replay {
   /** The filters as a tree. Most replays never need it. */
   #tree: FilterTree<string> | undefined;
   #subscription: ResumableSubscription | undefined;
-  /** Numbers of the events that the hub had received, and that the client had been sent, when the replay began. */
-  #began = { received: 0, sent: 0 };
+  /** Number of events that the client had been sent when the replay began. */
+  #sentBefore = 0;
+  /** Index of the first of the hub's recent events by which the replay may join. */
+  #firstRecent: number | undefined;
   #pollTimer: Timer | undefined;
   /** The call of `next()` that waits for the bus, if there is one. */
   #pendingRead: Promise<unknown> | undefined;
@@ -117,7 +119,9 @@ export class Replay {
     const session = this.#session;
     const { topic, ref } = this.request;
     this.#shared.scheduler.distribute();
-    this.#began = { received: this.#fanOut.recent.count, sent: session.sent?.count ?? 0 };
+    this.#sentBefore = session.sent?.count ?? 0;
+    // Events from before the replay come from the bus alone, since it may have removed them.
+    if (!this.#fanOut.isSelective) this.#firstRecent = this.#fanOut.recent.count;
     const request = { ...this.request, filters: [...this.filters] };
     const subscription: ResumableSubscription = subscribeResumably(this.#shared.bus, request, {
       onGap: (gap) => session.tellGap(gap, gap.topics, { position: subscription.position, topic, ref }),
@@ -196,9 +200,14 @@ export class Replay {
 
   /** Joins the fan-out, if the hub has every event after a position. */
   #tryToJoin(position: Position | undefined): void {
-    if (this.request.until !== undefined) return;
-    // Events from before the replay come from the bus alone, since it may have removed them.
-    const rest = this.#fanOut.recent.listAfter(position, this.#began.received);
+    if (this.request.until !== undefined || position === undefined) return;
+    if (this.#firstRecent === undefined) {
+      // The selection has the replay's filters by now, but not in the events that it has queued. And it may have passed
+      // wanted events before its next one.
+      this.#firstRecent = Infinity;
+      this.#fanOut.catchUp().then(() => this.#firstRecent = this.#fanOut.recent.count + 1);
+    }
+    const rest = this.#fanOut.recent.listAfter(position, this.#firstRecent);
     if (rest !== undefined) this.#join(rest);
   }
 
@@ -236,7 +245,7 @@ export class Replay {
   }
 
   #isNew(id: string): boolean {
-    return this.request.ref !== undefined || this.#session.sent?.add(id, "replay", this.#began.sent) !== false;
+    return this.request.ref !== undefined || this.#session.sent?.add(id, "replay", this.#sentBefore) !== false;
   }
 
   #matches({ topic }: BusEvent): boolean {

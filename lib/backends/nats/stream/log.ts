@@ -27,6 +27,7 @@ import type { NatsRetainedEvents } from "../retained_events.ts";
 import { hasOtherEvent, removedGap, replacedGap, toPage } from "./gap.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
 import { StreamReplay } from "./replay.ts";
+import type { StreamSource } from "./sources.ts";
 import type { ConsumerStart, Stream, StreamState } from "./stream.ts";
 
 /** Number of events that a search for the last few reads at first, and its growth from one attempt to the next. */
@@ -43,9 +44,8 @@ const NEAR_EVENTS = 1000;
 const CLOCK_TOLERANCE_MS = 2000;
 
 /** The parts of the bus that a log uses. */
-export interface NatsLogOptions {
+export interface NatsLogOptions extends StreamSource {
   readonly stream: Stream;
-  readonly tails: Tails<Offset>;
   readonly retained: NatsRetainedEvents;
   /** The newest event that this bus has published. A subscription with `from: "now"` begins after it. */
   readonly published: PublishedPosition | undefined;
@@ -80,14 +80,14 @@ export class NatsLog implements Log<Offset> {
   }
 
   async *scan(after: Offset, end: Offset, hasMore: boolean): AsyncGenerator<Page<Offset>> {
-    const { filters, from, signal } = this.#query;
+    const { from, signal } = this.#query;
     if (after.passed >= end.passed) return;
     const last = await this.#findEnd(end.passed);
     if (after.passed >= last) return;
     const since = typeof from === "object" && "since" in from ? from.since : "";
     const isWanted = (arrival: BusEvent | GapError) =>
       arrival instanceof Error || arrival.time >= since || parseSequence(arrival) > this.#lastStored;
-    const subjects = this.#stream.subjectsOf(filters);
+    const subjects = this.#options.listSubjects();
     const replay = new StreamReplay(this.#stream, subjects, { after: after.passed, hasMore }, { signal });
     for await (const batch of replay.batches(last)) {
       const page = toPage(after, batch.arrivals.filter(isWanted), batch.isLast ? last : batch.last);

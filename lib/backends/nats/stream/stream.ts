@@ -245,9 +245,9 @@ export class Stream {
   }
 
   /** Returns the subjects of a consumer that receives all events for some filters. */
-  subjectsOf(filters: readonly string[]): string[] {
+  subjectsOf(filters: readonly string[], atMost?: number): string[] {
     // Older servers accept only one subject for a consumer.
-    return subjectsOf(this.prefix, filters, this.hasRelease(10) ? undefined : 1);
+    return subjectsOf(this.prefix, filters, this.hasRelease(10) ? atMost : 1);
   }
 
   /**

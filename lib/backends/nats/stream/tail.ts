@@ -7,6 +7,7 @@
  */
 import { BusError, type GapError } from "../../../bus/errors.ts";
 import type { BusEvent } from "../../../bus/event/event.ts";
+import type { Page } from "../../../bus/subscription/page.ts";
 import type { TailListener } from "../../../bus/subscription/tail.ts";
 import { natsReason } from "../error_reason.ts";
 import { formatEventId, type Offset, offsetAt } from "../event_id.ts";
@@ -14,47 +15,72 @@ import { errors, type Msg, type Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { hasOtherEvent, insertGap, type Jump, replacedGap, toPage } from "./gap.ts";
+import { StreamInterest } from "./interest.ts";
 import type { Stream } from "./stream.ts";
 
 /** Maximum time between two messages from the server, in milliseconds. Without events it sends heartbeats. */
 const HEARTBEAT_MS = 2000;
 
 /**
- * Follows a stream until the signal is aborted. After a reconnect or a lost message, a new consumer continues.
+ * The same for changing filters, and the least that a server accepts. Only heartbeats move the tail past unwanted
+ * events. A replay that is ahead waits for that, and a consumer with a new subject reads its events from there.
+ */
+const SELECTIVE_HEARTBEAT_MS = 100;
+
+/**
+ * Follows a stream until the signal is aborted. After a reconnect, a lost message or a change of the filters, a new
+ * consumer continues.
  *
+ * @param wanted fixed filters, or changing ones
  * @throws {BusError} If the stream is removed or replaced, or the server refuses a request.
  */
 export async function followStream(
   stream: Stream,
   listener: TailListener<Offset>,
   signal: AbortSignal,
-  filters: readonly string[],
+  wanted: readonly string[] | StreamInterest,
 ): Promise<void> {
-  const subjects = stream.subjectsOf(filters);
+  const interest = wanted instanceof StreamInterest ? wanted : undefined;
+  let current: PushConsumer | undefined;
+  interest?.watch(() => current?.wake(), signal);
+  const append = (page: Page<Offset>) => {
+    listener.append(page);
+    return page.reached;
+  };
   let offset: Offset | undefined;
   while (!signal.aborted) {
-    using consumer = new PushConsumer(stream, subjects, signal);
+    const subjects = wanted instanceof StreamInterest ? wanted.updateSubjects() : stream.subjectsOf(wanted);
+    using consumer = current = new PushConsumer(stream, subjects, signal);
     try {
       const { after, gaps } = await consumer.ask(async () => {
         const start = await findStart(stream, offset);
-        await consumer.create(start.after.sequence);
+        await consumer.create(start.after.sequence, interest === undefined ? HEARTBEAT_MS : SELECTIVE_HEARTBEAT_MS);
         return start;
       });
       if (offset === undefined) listener.start(after);
-      let page = toPage(after, gaps, after.passed);
-      for (;;) {
-        listener.append(page);
-        offset = page.reached;
-        const { events, jumps, searched } = await consumer.receive(offset.passed);
-        const arrivals = jumps.length === 0
-          ? events
-          : insertGap(stream, events, jumps, await consumer.ask(() => stream.info()));
-        page = toPage(offset, arrivals, searched);
+      offset = append(toPage(after, gaps, after.passed));
+      if (interest !== undefined) {
+        while (consumer.isCatchingUp) offset = append(await consumer.readPage(offset, interest));
+        offset = append({ entries: [], reached: skipPassed(offset) });
+        interest.confirm();
       }
+      while (!interest?.hasChanged) offset = append(await consumer.readPage(offset));
+      // The next consumer could not tell whether removed events were wanted, so this one passes them first.
+      const { first } = await consumer.ask(() => stream.info());
+      while (offset.passed < first - 1) offset = append(await consumer.readPage(offset));
+      offset = skipPassed(offset);
     } catch (error) {
       if (!(error instanceof ConsumerLostError)) throw error;
     }
   }
+}
+
+/**
+ * Returns an offset from which a reader does not search the passed events again. With other subjects, it would find
+ * events there that are older than its subscription.
+ */
+function skipPassed(offset: Offset): Offset {
+  return offset.passed > offset.sequence ? offsetAt(offset.streamId, offset.passed) : offset;
 }
 
 /** Returns where the next consumer begins, and the gaps that have opened since the last one ended at an offset. */
@@ -100,6 +126,8 @@ class PushConsumer implements ConnectionListener, Disposable {
   #failure: Error | undefined;
   /** Number of events that it has delivered. */
   #delivered = 0;
+  /** Number of events that the stream had for it when it was created. */
+  #stored = 0;
   /** Whether the server had further events for it after the last one. */
   #hasPending = false;
   #wasHeard = true;
@@ -116,7 +144,7 @@ class PushConsumer implements ConnectionListener, Disposable {
         }
         this.#wasHeard = true;
         this.#messages.push(message);
-        this.#waiter?.receive?.();
+        this.wake();
       },
     });
     stream.connection.add(this);
@@ -124,14 +152,14 @@ class PushConsumer implements ConnectionListener, Disposable {
   }
 
   /** Creates it on the server. */
-  async create(after: number): Promise<void> {
+  async create(after: number, heartbeatMs: number): Promise<void> {
     const stream = this.#stream;
-    const { num_pending } = await stream.manager.consumers.add(stream.name, {
+    const { num_pending, delivered } = await stream.manager.consumers.add(stream.name, {
       ...stream.consumer({ after }, this.#subjects),
       name: this.#name,
       deliver_subject: `_INBOX.${this.#name}`,
       flow_control: true,
-      idle_heartbeat: HEARTBEAT_MS * 1e6,
+      idle_heartbeat: heartbeatMs * 1e6,
     }).catch((error) => {
       // A cluster may have assigned this name to a dead node. A consumer with a new name gets a new node.
       if (error instanceof errors.TimeoutError) this.#end();
@@ -139,6 +167,7 @@ class PushConsumer implements ConnectionListener, Disposable {
     });
     if (this.#failure !== undefined) return;
     this.#hasPending = num_pending > 0;
+    this.#stored = num_pending + delivered.consumer_seq;
     this.#silenceTimer = setInterval(() => {
       if (!this.#wasHeard && stream.connection.isUp) this.#end();
       this.#wasHeard = false;
@@ -154,12 +183,38 @@ class PushConsumer implements ConnectionListener, Disposable {
     });
   }
 
+  /** Whether it has yet to deliver events that were stored before it was created. */
+  get isCatchingUp(): boolean {
+    return this.#delivered < this.#stored;
+  }
+
+  /**
+   * Waits for the entries after an offset.
+   *
+   * @param interest drops the events of its new subjects
+   */
+  async readPage(offset: Offset, interest?: StreamInterest): Promise<Page<Offset>> {
+    const stream = this.#stream;
+    const { events, jumps, searched } = await this.#receive(offset.passed);
+    const arrivals = jumps.length === 0
+      ? events
+      : insertGap(stream, events, jumps, await this.ask(() => stream.info()));
+    const wanted = interest &&
+      arrivals.filter((arrival) => arrival instanceof Error || interest.wasWanted(arrival.topic));
+    return toPage(offset, wanted ?? arrivals, searched);
+  }
+
+  /** Ends the wait of {@linkcode readPage} with an empty page. */
+  wake(): void {
+    this.#waiter?.receive?.();
+  }
+
   /**
    * Waits for messages, and reads all that have come.
    *
    * @param searched the sequence up to which the server has searched so far
    */
-  async receive(searched: number): Promise<Received> {
+  async #receive(searched: number): Promise<Received> {
     if (this.#failure === undefined && this.#messages.length === 0) {
       await new Promise<void>((receive, reject) => this.#waiter = { receive, reject });
     }
@@ -199,6 +254,7 @@ class PushConsumer implements ConnectionListener, Disposable {
     received.searched = Math.max(received.searched, searched);
     // A server that waits for this client may have more events.
     this.#hasPending = stalled !== "";
+    if (!this.#hasPending) this.#stored = 0;
   }
 
   /** Records a jump in the sequence. If the consumer was up to date, a filter explains it: these were other topics. */

@@ -1,0 +1,148 @@
+/**
+ * The filter subjects of a consumer whose subscribers come and go, as the clients of a hub do. Each change takes a new
+ * consumer. So the subjects are coarse: one stands for all topics with the same first segment.
+ *
+ * @module
+ */
+import type { Timer } from "../../../bus/event/time.ts";
+import { covers, subjectOf, subjectOfFilter } from "../subject.ts";
+import type { Stream } from "./stream.ts";
+
+/** Maximum number of subjects; beyond it, the consumer reads all events. A server needs 8 ms for 100, 387 for 1,000. */
+const MAX_SUBJECTS = 128;
+
+/** Time until unwanted subjects are dropped, in milliseconds. A client that reconnects often finds its subject there. */
+const LINGER_MS = 1000;
+
+/** The events that the subscribers of one tail want. They add and delete filters, and the tail applies the changes. */
+export class StreamInterest {
+  /** Whether the tail should replace its consumer. */
+  hasChanged = false;
+  readonly #stream: Stream;
+  /** Number of filters for each coarse filter. */
+  readonly #counts = new Map<string, number>();
+  /** The coarse filters that await a consumer. */
+  readonly #pending = new Map<string, PromiseWithResolvers<void>>();
+  /** The subjects of the current consumer. */
+  #subjects: readonly string[] = [];
+  /** The subjects whose events the tail passes on while a new consumer catches up; `undefined` stands for all. */
+  #confirmed: readonly string[] | undefined;
+  /** Wakes the tail, while one runs. */
+  #onChange: (() => void) | undefined;
+  #lingerTimer: Timer | undefined;
+
+  constructor(stream: Stream) {
+    this.#stream = stream;
+    stream.connection.add({ down: this.#stopWaiting, lost: this.#stopWaiting });
+  }
+
+  /** Whether a tail follows these events. */
+  get isFollowed(): boolean {
+    return this.#onChange !== undefined;
+  }
+
+  // The subscribers' side.
+
+  /** Adds a filter. It has to be deleted as often. */
+  add(filter: string): void {
+    const coarse = toCoarseFilter(filter);
+    const count = this.#counts.get(coarse) ?? 0;
+    this.#counts.set(coarse, count + 1);
+    // After an outage, the next consumer has the filter, and begins where the last one ended.
+    const mayWait = count === 0 && this.isFollowed && this.#stream.connection.isUp;
+    if (mayWait && !this.#isDelivered(coarse)) {
+      this.#pending.set(coarse, Promise.withResolvers());
+      this.#reportChange();
+    }
+  }
+
+  /** Resolves once the tail has each new event for an added filter; `undefined` if that is so already. */
+  waitFor(filter: string): Promise<void> | undefined {
+    return this.#pending.get(toCoarseFilter(filter))?.promise;
+  }
+
+  /** Deletes an added filter. */
+  delete(filter: string): void {
+    const coarse = toCoarseFilter(filter);
+    const count = this.#counts.get(coarse) ?? 0;
+    if (count > 1) return void this.#counts.set(coarse, count - 1);
+    this.#counts.delete(coarse);
+    this.#resolve(coarse);
+    if (!this.isFollowed) return;
+    this.#lingerTimer ??= setTimeout(() => {
+      this.#lingerTimer = undefined;
+      const wanted = this.listSubjects();
+      if (this.#subjects.some((subject) => !wanted.includes(subject))) this.#reportChange();
+    }, LINGER_MS);
+  }
+
+  /** Returns subjects that include all wanted events. */
+  listSubjects(): readonly string[] {
+    const { prefix } = this.#stream;
+    // No topic has this subject. The consumer's heartbeats still report where the stream ends.
+    if (this.#counts.size === 0) return [`${prefix}.%`];
+    if (this.#counts.size > MAX_SUBJECTS) return [`${prefix}.>`];
+    return this.#stream.subjectsOf([...this.#counts.keys()], MAX_SUBJECTS);
+  }
+
+  // The tail's side.
+
+  /** Reports changes to a tail until its signal is aborted. */
+  watch(onChange: () => void, signal: AbortSignal): void {
+    this.#onChange = onChange;
+    signal.addEventListener("abort", () => {
+      clearTimeout(this.#lingerTimer);
+      this.#onChange = this.#lingerTimer = undefined;
+      this.#stopWaiting();
+    });
+  }
+
+  /** Returns the subjects of the next consumer. */
+  updateSubjects(): readonly string[] {
+    this.hasChanged = false;
+    return this.#subjects = this.listSubjects();
+  }
+
+  /** Whether a topic was wanted before the change. Stored events of other topics are older than their subscribers. */
+  wasWanted(topic: string): boolean {
+    return this.#confirmed === undefined || includes(this.#confirmed, subjectOf(this.#stream.prefix, topic));
+  }
+
+  /** Records that the consumer has caught up, so that the tail passes on all its further events. */
+  confirm(): void {
+    if (!this.#stream.connection.isUp) return;
+    this.#confirmed = this.#subjects;
+    for (const coarse of this.#pending.keys()) if (this.#isDelivered(coarse)) this.#resolve(coarse);
+  }
+
+  /** Subscribers do not wait for a server that is away. They receive all events of the next consumer. */
+  readonly #stopWaiting = () => {
+    this.#confirmed = undefined;
+    for (const coarse of this.#pending.keys()) this.#resolve(coarse);
+  };
+
+  #isDelivered(coarse: string): boolean {
+    const subject = subjectOfFilter(this.#stream.prefix, coarse);
+    return includes(this.#subjects, subject) && includes(this.#confirmed ?? this.#subjects, subject);
+  }
+
+  #resolve(coarse: string): void {
+    this.#pending.get(coarse)?.resolve();
+    this.#pending.delete(coarse);
+  }
+
+  #reportChange(): void {
+    this.hasChanged = true;
+    this.#onChange?.();
+  }
+}
+
+/** Widens a filter to all topics with its first segment. */
+function toCoarseFilter(filter: string): string {
+  const dot = filter.indexOf(".");
+  return dot < 0 ? filter : `${filter.slice(0, dot)}.>`;
+}
+
+function includes(subjects: readonly string[], subject: string): boolean {
+  return subjects.some((wide) => covers(wide, subject));
+}
