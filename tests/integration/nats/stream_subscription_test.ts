@@ -92,8 +92,9 @@ testOnNats("a replay at a hub in front of a restarted hub joins the live events"
   await take(live, 1);
   await upstream.close();
   upstream = await serveHub(bus, options);
-  const hasOneConnection = async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 1;
-  await until("the front hub", hasOneConnection);
+  // The front hub pings on a connection of its own.
+  const hasTwoConnections = async () => (await (await fetch(`${upstream.url}/connections`)).json()).length === 2;
+  await until("the front hub", hasTwoConnections);
   await client.subscribe("quiet", { from: "start" }).ready;
-  await until("the end of the replay", hasOneConnection);
+  await until("the end of the replay", hasTwoConnections);
 });
