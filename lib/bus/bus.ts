@@ -191,9 +191,8 @@ export interface PublishOptions {
   /**
    * When to publish the event: ISO 8601; without a zone, it is the local time. Until then, {@linkcode Bus.later} has
    * it, under the id that `publish` returns. If the time has come already, the event is published at once. A `mem:` bus
-   * publishes it while it is open, a directory or a database while a process subscribes to it or serves it, and a
-   * stream on NATS while a process is connected. `ollie tick` publishes it, too. Redis, and NATS without a stream,
-   * refuse it.
+   * publishes it while it is open, a directory or a database while a process subscribes to it or serves it, or when
+   * `ollie tick` runs. NATS 2.14 and later publishes it itself. Redis, older NATS, and NATS without a stream refuse it.
    */
   readonly due?: string;
   /**

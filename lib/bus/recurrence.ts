@@ -57,19 +57,6 @@ export async function scheduleOf(topic: string, { cron, timeZone }: Recurrence):
   }
 }
 
-/**
- * Refuses a recurring event, for a backend that has none.
- *
- * @param topic the event's topic, for the error
- * @param options of the event
- * @param backend such as `Redis`
- * @throws {RefusedEventError} If the event recurs.
- */
-export function refuseRecurrence(topic: string, options: PublishOptions | undefined, backend: string): void {
-  if ((options?.cron ?? options?.timeZone) === undefined) return;
-  throw cannotRepeat(topic, `a bus on ${backend} has no recurring events; use a directory, or let cron run ollie pub`);
-}
-
 /** Returns the error for a recurring event that a bus refuses. */
 export function cannotRepeat(topic: string, reason: string): RefusedEventError {
   return new RefusedEventError(`cannot publish ${JSON.stringify(topic)} repeatedly: ${reason}`);

@@ -10,6 +10,7 @@ import { BusError } from "../bus/errors.ts";
 import type { Timer } from "../bus/event/time.ts";
 import { formatPublicError } from "../bus/public_error.ts";
 import { messageOf } from "../internal/errors.ts";
+import { PUBLISH_TIMEOUT_MS } from "../internal/network/answer_timeout.ts";
 import type { HubOptions } from "./options.ts";
 
 /** Time between two pings, in milliseconds. */
@@ -42,7 +43,7 @@ export class BusMonitor {
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(bus: Bus, { log, publishTimeoutMs = 30_000 }: HubOptions) {
+  constructor(bus: Bus, { log, publishTimeoutMs = PUBLISH_TIMEOUT_MS }: HubOptions) {
     this.#bus = bus;
     this.#log = log;
     this.#publishTimeoutMs = publishTimeoutMs;

@@ -4,7 +4,7 @@
  * @see https://docs.nats.io/running-a-nats-service/configuration/clustering/jetstream_clustering
  * @module
  */
-import { errors, JetStreamApiError, type StreamInfo } from "./library.ts";
+import { errors, JetStreamApiError, type PeerInfo, type StreamInfo } from "./library.ts";
 
 /**
  * Time for which a follower's last answer confirms its leader, in nanoseconds. Heartbeats come each second, and an
@@ -14,9 +14,10 @@ const LEADER_LEASE_NS = 3e9;
 
 /** JetStream's error code for a stream that needs more nodes than are available. */
 export const TOO_FEW_NODES = 10_005;
-/** JetStream's error codes for a cluster without a leader, and for a stream whose nodes are all offline. */
-const CLUSTER_UNAVAILABLE = 10_008;
-const STREAM_OFFLINE = 10_118;
+/** JetStream's error code for a cluster without a leader. */
+export const CLUSTER_UNAVAILABLE = 10_008;
+/** JetStream's error code for a stream whose nodes are all offline. */
+export const STREAM_OFFLINE = 10_118;
 
 /** A node has answered for a stream without being its leader, so the answer may be stale. */
 class NoLeaderError extends Error {
@@ -27,10 +28,15 @@ class NoLeaderError extends Error {
 export function checkLeader({ cluster }: StreamInfo): void {
   if (cluster?.replicas === undefined) return;
   const { leader, replicas: followers } = cluster;
-  // `active` is 0 for a follower that has never answered.
-  const confirmed = followers.filter(({ active, current }) => active === 0 ? current : active < LEADER_LEASE_NS);
+  const confirmed = followers.filter(isResponsive);
   const hasQuorum = confirmed.length + 1 > (followers.length + 1) / 2;
   if (!leader || !hasQuorum) throw new NoLeaderError();
+}
+
+/** Whether a follower has recently answered its leader. */
+export function isResponsive({ active, current }: PeerInfo): boolean {
+  // `active` is 0 for a follower that has never answered.
+  return active === 0 ? current : active < LEADER_LEASE_NS;
 }
 
 /** Whether a request may succeed at another node, or after an election. */

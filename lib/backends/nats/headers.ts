@@ -26,7 +26,7 @@ import { parseVia } from "../../bus/identity.ts";
 import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 
 /** The header by which a stream recognizes a repeated event. */
-export const MESSAGE_ID = "Nats-Msg-Id";
+const MESSAGE_ID = "Nats-Msg-Id";
 /** The server stores a message only if the last one of its subject has this number. */
 export const EXPECTED = "Nats-Expected-Last-Subject-Sequence";
 /** In the copy of a retained event: the id and the time of that event. */

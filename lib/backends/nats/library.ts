@@ -30,6 +30,7 @@ export type {
   ConsumerConfig,
   ConsumerInfo,
   JetStreamManager,
+  PeerInfo,
   StoredMsg,
   StreamConfig,
   StreamInfo,

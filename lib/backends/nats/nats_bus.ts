@@ -8,7 +8,7 @@
  * @module
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Published, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
@@ -217,9 +217,7 @@ export class NatsBus extends AbstractBus {
   }
 
   /** Publishes one event of a series that must stop at its first error; `undefined` until the server's limits are known. */
-  get enqueue():
-    | ((topic: string, payload: Uint8Array | string, options?: PublishOptions) => Promise<Published>)
-    | undefined {
+  get enqueue(): Publisher["enqueue"] {
     return this.#connected && ((topic, payload, options) => this.#submit(topic, payload, options, true));
   }
 

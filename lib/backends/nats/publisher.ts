@@ -16,6 +16,8 @@ import type { QueueOptions } from "../../bus/publish_in_order.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { type Clock, formatTime, increasing, systemClock } from "../../bus/event/time.ts";
 import { unlessThrown } from "../../internal/errors.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
+import { CLUSTER_UNAVAILABLE, STREAM_OFFLINE } from "./cluster.ts";
 import { errors, type Msg } from "./library.ts";
 import { natsReason } from "./error_reason.ts";
 import type { ServerConnection } from "./server_connection.ts";
@@ -25,8 +27,6 @@ import { storedEvent } from "./message.ts";
 import { randomName } from "./subject.ts";
 import type { Stream } from "./stream/stream.ts";
 
-/** Maximum time until an event is acknowledged, in milliseconds. */
-export const PATIENCE_MS = 30_000;
 /** Time after a timeout in which new events fail at once, in milliseconds. They have waited in the caller's queue. */
 const FAIL_FAST_MS = 1000;
 /** Maximum number of events in a batch, which is NATS' default limit, and the bytes at which a batch ends. */
@@ -41,8 +41,8 @@ const LOOK_MS = 250;
 /** Approximate memory of a queued event besides its payload, in bytes. */
 const WAITING_BYTES = 256;
 
-/** JetStream's error codes for a cluster without a leader, an offline stream, and an overloaded one. */
-const UNAVAILABLE = new Set([10_008, 10_118, 10_167]);
+/** JetStream's error code for an overloaded stream. */
+const OVERLOADED = 10_167;
 
 /** JetStream's error code for a message id whose first event waits for a quorum. */
 const IN_PROCESS = 10_158;
@@ -433,9 +433,9 @@ export class NatsPublisher {
     const { isUp } = this.#connection;
     const stream = this.#stream;
     const [first] = this.#waiting.values();
-    if (performance.now() - first.queuedAt >= PATIENCE_MS) {
+    if (performance.now() - first.queuedAt >= PUBLISH_TIMEOUT_MS) {
       this.#failFastUntil = performance.now() + FAIL_FAST_MS;
-      this.#fail(this.#createTimeoutError(PATIENCE_MS));
+      this.#fail(this.#createTimeoutError(PUBLISH_TIMEOUT_MS));
     } else if (stream !== undefined && (this.#isPaused || ++this.#silentLooks * LOOK_MS >= SILENCE_MS)) {
       this.#rejectExpired(stream);
       if (isUp) this.#pause(stream);
@@ -503,7 +503,8 @@ export class NatsPublisher {
 /** Whether a retry may succeed. The status 503 means that the stream has no leader, and 429 that it is overloaded. */
 function isTemporary({ headers }: Msg, error: Answer["error"]): boolean {
   if (error === undefined) return headers?.code === 503 || headers?.code === 429;
-  return UNAVAILABLE.has(error.err_code) || STEPPING_DOWN.test(error.description);
+  return [CLUSTER_UNAVAILABLE, STREAM_OFFLINE, OVERLOADED].includes(error.err_code) ||
+    STEPPING_DOWN.test(error.description);
 }
 
 /** Adds to an error whether the event may be stored. */

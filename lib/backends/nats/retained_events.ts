@@ -17,9 +17,10 @@ import type { LogQuery } from "../../bus/subscription/log.ts";
 import type { Page } from "../../bus/subscription/page.ts";
 import { SingleFlight } from "../../internal/async/single_flight.ts";
 import { messageOf } from "../../internal/errors.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
 import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
 import { EXPECTED, headersOfStored, ORIGINAL, valueOf } from "./headers.ts";
-import { type NatsPublisher, PATIENCE_MS } from "./publisher.ts";
+import type { NatsPublisher } from "./publisher.ts";
 import { findLatest } from "./stream/latest.ts";
 import { StreamReplay } from "./stream/replay.ts";
 import { type OpenSideStream, SideStream } from "./stream/side_stream.ts";
@@ -101,7 +102,7 @@ export class NatsRetainedEvents {
 
   /** Stores the copy of an event, unless its subject has the copy of a later one. */
   async #store({ stream, publisher }: OpenSideStream, subject: string, { id, time, payload, options }: Original) {
-    const until = performance.now() + PATIENCE_MS;
+    const until = performance.now() + PUBLISH_TIMEOUT_MS;
     const ask = <Answer>(request: () => Promise<Answer>) => stream.insist(request, () => performance.now() < until);
     for (;;) {
       const last = await ask(() => stream.manager.streams.getMessage(stream.name, { last_by_subj: subject }));

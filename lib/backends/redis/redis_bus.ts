@@ -4,11 +4,11 @@
  * @module
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Published, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { BusError, RefusedEventError } from "../../bus/errors.ts";
 import { checkedPayload } from "../../bus/event/payload.ts";
 import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
-import { refuseRecurrence } from "../../bus/recurrence.ts";
+import { cannotRepeat } from "../../bus/recurrence.ts";
 import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf, newIdentity } from "../../bus/identity.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
@@ -137,9 +137,7 @@ export class RedisBus extends AbstractBus {
    * Publishes one event of a series that must stop at its first error. It is `undefined` before the first event,
    * and with channels, each of which the server may refuse.
    */
-  get enqueue():
-    | ((topic: string, payload: Uint8Array | string, options?: PublishOptions) => Promise<Published>)
-    | undefined {
+  get enqueue(): Publisher["enqueue"] {
     if (!this.#hasConnected || this.#stream?.publisher.usesChannels !== false) return undefined;
     return (topic, payload, options) => this.#submit(topic, payload, options, true);
   }
@@ -152,7 +150,9 @@ export class RedisBus extends AbstractBus {
   ): Promise<Published> {
     checkTopic(topic);
     const bytes = checkedPayload(topic, payload);
-    refuseRecurrence(topic, options, "Redis");
+    if ((options?.cron ?? options?.timeZone) !== undefined) {
+      throw cannotRepeat(topic, "a bus on Redis has no recurring events; use a directory, or let cron run ollie pub");
+    }
     const checked = options && checkedPublishOptions(topic, options);
     if (checked?.due !== undefined) {
       throw new RefusedEventError(

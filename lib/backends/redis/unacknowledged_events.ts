@@ -8,11 +8,9 @@ import type { Published } from "../../bus/bus.ts";
 import { BusError } from "../../bus/errors.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import type { Timer } from "../../bus/event/time.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
 import { ConnectionLostError } from "./errors.ts";
 import type { RedisServer } from "./redis_server.ts";
-
-/** Maximum time until an event is acknowledged, in milliseconds. */
-const PATIENCE_MS = 30_000;
 
 /** One of these events. */
 export interface UnacknowledgedEvent {
@@ -41,7 +39,7 @@ export class UnacknowledgedEvents {
    * @param maxBytes maximum bytes; each event counts as its payload and 256 bytes
    * @param patienceMs maximum time until an event is acknowledged, in milliseconds
    */
-  constructor(server: RedisServer, maxBytes: number, patienceMs = PATIENCE_MS) {
+  constructor(server: RedisServer, maxBytes: number, patienceMs = PUBLISH_TIMEOUT_MS) {
     this.#server = server;
     this.#maxBytes = maxBytes;
     this.#patienceMs = patienceMs;

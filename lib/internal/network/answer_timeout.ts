@@ -8,6 +8,9 @@ import { concatenated } from "../bytes.ts";
 /** Maximum time for a server to accept a connection, to answer a request, or to continue an answer, in milliseconds. */
 export const ANSWER_TIMEOUT_MS = 10_000;
 
+/** Maximum time until an event is acknowledged, in milliseconds. It covers a failover. */
+export const PUBLISH_TIMEOUT_MS = 30_000;
+
 /** The remedy for a silent server. */
 export const SILENCE_REMEDY = "check the address, and the log of the server";
 

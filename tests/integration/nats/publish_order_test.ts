@@ -4,7 +4,6 @@ import { jetstreamManager } from "../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
 import { publishInOrder } from "../../../lib/bus/publish_in_order.ts";
 import { sleep } from "../../../lib/internal/async/timers.ts";
-import { freePort } from "../../support/ports.ts";
 import { NatsServer } from "./nats_server.ts";
 
 /** Retries a request until the cluster has a leader. */
@@ -41,12 +40,7 @@ for (const program of ["nats-server", "nats-server-current"]) {
   Deno.test(`a publisher on three nodes of ${program}`, async (test) => {
     await using stack = new AsyncDisposableStack();
     NatsServer.program = program;
-    const ports = await Array.fromAsync({ length: 3 }, freePort);
-    const routes = JSON.stringify(ports.map((port) => `nats://127.0.0.1:${port}`));
-    const nodes = await Array.fromAsync(ports, async (port, at) => {
-      const config = `server_name: n${at}\ncluster { name: test, listen: '127.0.0.1:${port}', routes: ${routes} }`;
-      return stack.use(await NatsServer.start({ jetStream: true, config }));
-    });
+    const nodes = stack.use(await NatsServer.startJetStreamCluster());
     const nats = stack.adopt(await nodes[0].connect(), (nats) => nats.close());
     const { streams } = await jetstreamManager(nats, { checkAPI: false, timeout: 1000 });
     const atomic = program === "nats-server" ? {} : { allow_atomic: true };
@@ -54,7 +48,7 @@ for (const program of ["nats-server", "nats-server-current"]) {
       streams.add({ name: "s", subjects: ["ollie.>"], num_replicas: 3, max_msg_size: 1000, ...atomic })
     );
     const { cluster } = await retry(() => streams.info("s"));
-    const leader = nodes[Number(cluster?.leader?.slice(1))];
+    const leader = nodes[Number(cluster?.leader?.slice("node".length))];
     await using bus = await NatsBus.open(leader.url());
     const expected: string[] = [];
     const readTexts = () =>

@@ -13,6 +13,7 @@ import { millisecondsOf, timeAt } from "../../../bus/event/time.ts";
 import type { Log, LogQuery, Start } from "../../../bus/subscription/log.ts";
 import type { Page } from "../../../bus/subscription/page.ts";
 import type { Tails } from "../../../bus/subscription/tail.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../../internal/network/answer_timeout.ts";
 import {
   formatEventId,
   formatPosition,
@@ -22,7 +23,7 @@ import {
   parseEventId,
   parsePosition,
 } from "../event_id.ts";
-import { PATIENCE_MS, type PublishedPosition } from "../publisher.ts";
+import type { PublishedPosition } from "../publisher.ts";
 import type { NatsRetainedEvents } from "../retained_events.ts";
 import { hasOtherEvent, removedGap, replacedGap, toPage } from "./gap.ts";
 import { findLatest, type LatestEvents } from "./latest.ts";
@@ -184,7 +185,7 @@ export class NatsLog implements Log<Offset> {
   /** Returns a sequence up to `last` after which the subscriber wants no event, because of its `until`. */
   async #findEnd(last: number): Promise<number> {
     const { before } = this.#query;
-    const stored = before === undefined ? Infinity : millisecondsOf(before) + PATIENCE_MS + CLOCK_TOLERANCE_MS;
+    const stored = before === undefined ? Infinity : millisecondsOf(before) + PUBLISH_TIMEOUT_MS + CLOCK_TOLERANCE_MS;
     if (stored >= Date.now()) return last;
     return await this.#findSequenceBefore({ since: timeAt(Math.max(0, stored)) }, last, () => true);
   }

@@ -6,6 +6,7 @@
  * @module
  */
 import { parseNatsAddress } from "../../../backends/nats/address.ts";
+import { isResponsive } from "../../../backends/nats/cluster.ts";
 import { isForbidden } from "../../../backends/nats/error_reason.ts";
 import { StorageType, type StreamConfig, type StreamInfo } from "../../../backends/nats/library.ts";
 import type { NatsOptions } from "../../../backends/nats/options.ts";
@@ -18,9 +19,6 @@ import { explainError, type Finding, note, ok, problem } from "./finding.ts";
 
 /** The endings of the streams that a bus may have beside its own. `nats stream edit` changes each by itself. */
 const SIDE_STREAMS = ["work", "later", "retained"];
-
-/** Time since a follower's last answer from which it counts as offline, in nanoseconds. It answers each second. */
-const SILENCE_NS = 3e9;
 
 const SYNC_REMEDY = "set sync_interval: always in the jetstream block of each server (NATS 2.10 or later)";
 
@@ -111,10 +109,11 @@ function checkReplicas({ isClustered }: ServerConnection, { config, cluster }: S
       `run nats stream edit ${name} --replicas 3`,
     ),
   ];
-  for (const { name: node, offline, active, current, lag = 0 } of cluster?.replicas ?? []) {
+  for (const follower of cluster?.replicas ?? []) {
+    const { name: node, offline, current, lag = 0 } = follower;
     const replica = `the replica of ${JSON.stringify(name)} on ${node}`;
-    // NATS marks a killed node as offline only after minutes. `active` is 0 if it has never answered this leader.
-    if (offline || active > SILENCE_NS || (active === 0 && !current)) {
+    // NATS marks a killed node as offline only after minutes.
+    if (offline || !isResponsive(follower)) {
       findings.push(note("replicas", `${replica} is offline`, "start that node, or check its routes"));
     } else if (!current && lag > 0) {
       findings.push(
