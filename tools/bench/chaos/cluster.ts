@@ -1,0 +1,162 @@
+/** The cluster of docs/guides/cluster.md. Its files and commands come from that page, unchanged. */
+import assert from "node:assert/strict";
+import { sleep } from "../../../lib/internal/async/timers.ts";
+import { examplesOf } from "../../../tests/integration/docs/page.ts";
+import { until } from "../../../tests/support/deadline.ts";
+import { OLLIE_IN_SHELL, shell } from "../../../tests/support/ollie.ts";
+import { Supervised } from "../soak/supervised.ts";
+import { addMachine, createSwitch, PRIVATE_DIRECTORY } from "./network.ts";
+
+const GUIDE = "docs/guides/cluster.md";
+
+/** IP address of the proxy. */
+export const PROXY = "10.0.0.20";
+
+/** Address of the bus behind the hubs. */
+export const BUS = "nats://10.0.0.1,10.0.0.2,10.0.0.3/app";
+
+/** A machine and its one program. */
+export interface Host {
+  readonly address: string;
+  readonly process: Supervised;
+}
+
+/** The parts of a node's `/jsz` that name the leader of each stream. */
+interface JetStreamReport {
+  readonly account_details?: { stream_detail?: { name: string; cluster?: { leader?: string } }[] }[];
+}
+
+/** The nodes, the hubs, the proxy and the workers. */
+export class Cluster implements AsyncDisposable {
+  readonly nodes: Host[] = [];
+  readonly hubs: Host[] = [];
+  readonly workers: Host[] = [];
+  readonly processes: Supervised[] = [];
+  /** The token of the clients. */
+  token = "";
+  readonly #log: (text: string) => void;
+
+  /** @param log receives the standard error of all programs */
+  constructor(log: (text: string) => void) {
+    this.#log = log;
+  }
+
+  /** Follows the guide up to its first event. */
+  async start(): Promise<void> {
+    createSwitch("10.0.0.100");
+    for (const n of [1, 2, 3]) {
+      const command = findExample("nats-server").replace("nats-server", "nats-server-current");
+      this.nodes.push(this.#startHost(`node${n}`, `10.0.0.${n}`, command, { "nats.conf": findExample("server_name") }));
+    }
+    await this.waitForNodes();
+    this.token = await this.#runExample("ollie token");
+    const tokens = Deno.readTextFileSync(`${PRIVATE_DIRECTORY}/tokens`);
+    for (const n of [1, 2, 3]) {
+      this.hubs.push(this.#startHost(`hub${n}`, `10.0.0.1${n}`, findExample("ollie hub"), { tokens }));
+    }
+    await this.waitForHubs();
+    this.#startHost("proxy", PROXY, findExample("haproxy"), { "haproxy.cfg": findExample("defaults") });
+    await this.#runExample("curl");
+  }
+
+  /** Starts the guide's worker, and one that uses NATS itself. `onJob` receives the payload of each job that runs. */
+  startWorkers(onJob: (payload: string) => void): void {
+    const files = { "ship.sh": '#!/bin/sh\nread -r order\nsleep 0.2\necho "$order"\n' };
+    const command = findExample("ollie work");
+    this.workers.push(
+      this.#startHost("hub-worker", "10.0.0.31", command, files, onJob),
+      this.#startHost("nats-worker", "10.0.0.32", command.replace(/"ws:.*"/, BUS), files, onJob),
+    );
+  }
+
+  /** Waits until each node has caught up. */
+  async waitForNodes(): Promise<void> {
+    for (const { address } of this.nodes) await waitForStatus(`http://${address}:8222/healthz`, 200);
+  }
+
+  /** Waits until each hub is ready. */
+  async waitForHubs(): Promise<void> {
+    for (const { address } of this.hubs) await waitForStatus(`http://${address}:8080/readyz`, 200);
+  }
+
+  /** Returns the node that leads the stream. */
+  async findLeader(): Promise<Host> {
+    let leader: Host | undefined;
+    await until("a leader", async () => {
+      const report = await fetchReport<JetStreamReport>(this.nodes[0], "jsz?streams=true");
+      const stream = report.account_details?.flatMap((account) => account.stream_detail ?? [])
+        .find(({ name }) => name === "EVENTS");
+      leader = this.nodes.find(({ process }) => process.name === stream?.cluster?.leader);
+      return leader !== undefined;
+    });
+    return leader ?? assert.fail();
+  }
+
+  /** Returns the node to which a hub is connected. */
+  async findNode(hub: Host): Promise<Host> {
+    let found: Host | undefined;
+    await until(`a connection of ${hub.process.name}`, async () => {
+      for (const node of this.nodes) {
+        const { connections } = await fetchReport<{ connections: { ip: string }[] }>(node, "connz");
+        if (connections.some(({ ip }) => ip === hub.address)) found = node;
+      }
+      return found !== undefined;
+    });
+    return found ?? assert.fail();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.processes.map((process) => process.end()));
+  }
+
+  async #runExample(start: string): Promise<string> {
+    const options = { cwd: PRIVATE_DIRECTORY, env: { TOKEN: this.token } };
+    const { code, stdout, stderr } = await shell(findExample(start), options);
+    assert.equal(code, 0, stderr);
+    return stdout.trim();
+  }
+
+  #startHost(
+    name: string,
+    address: string,
+    command: string,
+    files: Readonly<Record<string, string>>,
+    onLine?: (line: string) => void,
+  ): Host {
+    const home = `${PRIVATE_DIRECTORY}/${name}`;
+    Deno.mkdirSync(home);
+    for (const [file, text] of Object.entries(files)) Deno.writeTextFileSync(`${home}/${file}`, text, { mode: 0o700 });
+    const under = [...addMachine(address), "env", "-C", home, `NODE=${name}`, `TOKEN=${this.token}`];
+    const process = new Supervised({
+      name,
+      command: () => [...under, "sh", "-c", `exec ${command.replace(/^ollie/, OLLIE_IN_SHELL)}`],
+      onLine,
+      onComplaint: (line) => {
+        this.#log(`${name}: ${line}`);
+        return false;
+      },
+    });
+    this.processes.push(process);
+    process.start();
+    return { address, process };
+  }
+}
+
+/** Repeats a GET until its response has a status. */
+export function waitForStatus(url: string, status: number): Promise<void> {
+  return until(`status ${status} of ${url}`, async () => {
+    const response = await fetch(url, { signal: AbortSignal.timeout(2000) }).catch(() => undefined);
+    await response?.body?.cancel();
+    if (response?.status !== status) await sleep(50);
+    return response?.status === status;
+  });
+}
+
+async function fetchReport<Report>(node: Host, path: string): Promise<Report> {
+  return await (await fetch(`http://${node.address}:8222/${path}`)).json();
+}
+
+function findExample(start: string): string {
+  const example = examplesOf(GUIDE).find(({ code }) => code.startsWith(start));
+  return example?.code ?? assert.fail(`${GUIDE} has no example that begins with ${start}`);
+}

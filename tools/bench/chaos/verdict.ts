@@ -1,0 +1,50 @@
+/** Compares the histories of a cluster's clients with the events that its stream holds at the end. */
+import { parseEventId, parsePosition } from "../../../lib/backends/nats/event_id.ts";
+import type { History, RecordedEvent } from "./clients.ts";
+
+/** All observations of one run. */
+export interface Observations {
+  readonly stored: readonly RecordedEvent[];
+  readonly publishers: readonly History[];
+  /** The publishers that give each event a key. */
+  readonly keyed: readonly History[];
+  readonly subscribers: readonly History[];
+}
+
+/** Returns the violations of each promise. */
+export function findViolations({ stored, publishers, keyed, subscribers }: Observations): Record<string, string[]> {
+  const payloads = new Map(stored.map(({ id, payload }) => [id, payload]));
+  const copies = Map.groupBy(stored, ({ payload }) => payload);
+  return {
+    "acknowledged events lost": collect(
+      publishers,
+      ({ events }) => events.filter(({ id, payload }) => payloads.get(id) !== payload),
+    ),
+    "acknowledged events reordered": collect(publishers, findOutOfOrder),
+    "keys stored twice": collect(
+      keyed,
+      ({ events }) => events.flatMap(({ payload }) => copies.get(payload)?.slice(1) ?? []),
+    ),
+    "deliveries missed": collect(subscribers, ({ events }) => {
+      const received = new Map(events.map(({ id, payload }) => [id, payload]));
+      return stored.filter(({ id, payload }) => received.get(id) !== payload);
+    }),
+    "deliveries repeated or reordered": collect(subscribers, findOutOfOrder),
+    // No event is ever removed, so each gap is false.
+    "false gaps": collect(subscribers, ({ gaps }) => gaps),
+    "cursors gone back": collect(subscribers, ({ positions }) => {
+      const offsets = positions.map((position) => parsePosition(position).passed);
+      return positions.filter((_, index) => index > 0 && offsets[index] < offsets[index - 1]);
+    }),
+  };
+}
+
+function collect(histories: readonly History[], find: (history: History) => readonly unknown[]): string[] {
+  return histories.flatMap((history) => find(history).map((found) => `${history.name}: ${JSON.stringify(found)}`));
+}
+
+/** Returns the pairs of neighbours whose second event is not later in the stream. */
+function findOutOfOrder({ events }: History): RecordedEvent[][] {
+  return events.slice(1).map((event, index) => [events[index], event])
+    .filter(([first, second]) => parseEventId(second.id).sequence <= parseEventId(first.id).sequence);
+}
