@@ -6,7 +6,7 @@
 import { BusError } from "../../../bus/errors.ts";
 import { Semaphore } from "../../../internal/async/semaphore.ts";
 import { sleep } from "../../../internal/async/timers.ts";
-import { checkLeader, TOO_FEW_NODES } from "../cluster.ts";
+import { checkLeader, isUnavailable, TOO_FEW_NODES } from "../cluster.ts";
 import { isForbidden, jetStreamReason } from "../error_reason.ts";
 import { type EventIdParts, normalTime, streamIdOf } from "../event_id.ts";
 import {
@@ -285,7 +285,8 @@ export class Stream {
       try {
         return await ask();
       } catch (error) {
-        if (error instanceof BusError) throw error;
+        // A request may first have to open a side stream.
+        if (error instanceof BusError && !(isUnavailable(error.cause) && isWanted())) throw error;
         const where = `the stream ${JSON.stringify(this.name)} at ${this.connection.address}`;
         if (isMissing(error)) throw new BusError(`${where} has been removed`, { cause: error });
         if (isFinal(error) || !isWanted()) {

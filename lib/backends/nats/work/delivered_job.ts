@@ -35,6 +35,8 @@ export interface Delivery {
   readonly subject: string;
   /** Number of deliveries so far, with this one. */
   readonly deliveries: number;
+  /** Until when no other worker can have the job, in milliseconds since 1970. */
+  readonly expires: number;
   /** The last record of the job, if it has one. */
   readonly record: JobRecord | undefined;
 }
@@ -44,8 +46,6 @@ export interface JobHolder {
   readonly options: WorkOptions;
   /** The jobs that it has. */
   readonly held: Set<DeliveredJob>;
-  /** When it last ran its timer, in milliseconds since 1970. The server has sent each new delivery after that. */
-  readonly heard: number;
 }
 
 /** A job that a worker has. It is a member of the worker's set until the worker does not have it any more. */
@@ -76,7 +76,7 @@ export class DeliveredJob implements JobOwner {
     this.#delivery = delivery;
     this.#place = place;
     this.#worker = worker;
-    this.#until = worker.heard + place.consumer.ackWaitMs;
+    this.#until = delivery.expires;
   }
 
   /** The job as an operator sees it. */
@@ -145,7 +145,7 @@ export class DeliveredJob implements JobOwner {
   async putBack(record: JobRecord): Promise<void> {
     const waitMs = record.due - (record.lease?.since ?? record.since);
     const { consumer, records } = this.#place;
-    await Promise.all([records.write(this.group, record), records.addUnhandled(this.group, 1)]);
+    await Promise.all([records.write(this.group, record, this.#until), records.addUnhandled(this.group, 1)]);
     // The record is enough: without the message below, JetStream gives the job to a worker after the ack-wait. A late
     // message would take the job from that worker.
     if (this.#since <= consumer.stream.connection.upSince && await consumer.hasLostStream().catch(() => true)) return;

@@ -10,7 +10,7 @@ import type { WorkOptions } from "../../../bus/work.ts";
 import { compileFilters } from "../../../filter/filter.ts";
 import { sleep } from "../../../internal/async/timers.ts";
 import { natsReason } from "../error_reason.ts";
-import { AckPolicy, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
+import { AckPolicy, type ApiError, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { CONSUMER_NOT_FOUND, isFinal, isMissing, type Stream } from "../stream/stream.ts";
 
@@ -117,8 +117,27 @@ export class GroupConsumer {
   }
 
   /** Returns the present state of the consumer; `undefined` if it was deleted. */
-  info(): Promise<ConsumerInfo | undefined> {
-    return consumerInfo(this.stream, this.group);
+  async info(): Promise<ConsumerInfo | undefined> {
+    const info = await consumerInfo(this.stream, this.group);
+    // A node that is starting denies the consumers that it has yet to load.
+    if (info === undefined && this.stream.connection.isClustered && await this.#isAssigned()) {
+      throw new Error("the group has no leader");
+    }
+    return info;
+  }
+
+  /** Whether the cluster's metadata has the consumer. Only the leader of the cluster answers this request. */
+  async #isAssigned(): Promise<boolean> {
+    const { connection: { nats }, manager, name } = this.stream;
+    const subject = `${manager.getOptions().apiPrefix}.CONSUMER.NAMES.${name}`;
+    for (let offset = 0;;) {
+      const answer = await nats.request(subject, JSON.stringify({ offset }), { timeout: CONFIRM_MS });
+      const { consumers, error } = answer.json<{ consumers?: string[] | null; error?: ApiError }>();
+      if (error !== undefined) throw new JetStreamApiError(error);
+      if (!consumers?.length) return false;
+      if (consumers.includes(this.name)) return true;
+      offset += consumers.length;
+    }
   }
 
   /**
@@ -188,7 +207,9 @@ export class GroupConsumer {
   }
 
   #failed(error: unknown): BusError {
-    const reason = error instanceof errors.NoRespondersError ? "the group has been deleted" : natsReason(error);
+    const reason = error instanceof errors.NoRespondersError
+      ? "the group has been deleted, or has no leader"
+      : natsReason(error);
     return new BusError(`cannot answer a job of the group ${this.group}: ${reason}`, { cause: error });
   }
 

@@ -135,9 +135,18 @@ export class JobRecords {
     }
   }
 
-  /** Writes the record of a job, in place of the last one. */
-  async write(group: string, record: JobRecord): Promise<void> {
-    const records = await this.#side.open(true);
+  /** Creates the stream of the records. A cluster may not be able to do that once a node has failed. */
+  async create(): Promise<void> {
+    await this.#side.open(true);
+  }
+
+  /**
+   * Writes the record of a job, in place of the last one.
+   *
+   * @param deadline until when to retry finding the stream, in milliseconds since 1970
+   */
+  async write(group: string, record: JobRecord, deadline = 0): Promise<void> {
+    const records = await this.#bus.insist(() => this.#side.open(true), () => Date.now() < deadline);
     const subject = this.#subject(group, parseEventId(record.id).sequence);
     await records?.publisher.publish(subject, new TextEncoder().encode(formatFiniteJson(record)));
   }

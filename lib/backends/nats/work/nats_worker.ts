@@ -46,10 +46,15 @@ export function workOnNats(connect: () => Promise<GroupSource>, request: WorkReq
     async join() {
       if (jobs.signal.aborted) return;
       const { stream, records } = await connect();
-      const consumer = await GroupConsumer.join(stream, group, filters, options);
-      if (jobs.signal.aborted) return;
-      const recorded = await records.sequences(group);
-      if (!jobs.signal.aborted) worker = new NatsWorker(jobs, { consumer, records }, recorded, options);
+      const joinGroup = async () => {
+        const consumer = await GroupConsumer.join(stream, group, filters, options);
+        if (jobs.signal.aborted) return;
+        if (stream.isReplicated) await records.create();
+        const recorded = await records.sequences(group);
+        if (!jobs.signal.aborted) worker = new NatsWorker(jobs, { consumer, records }, recorded, options);
+      };
+      // The workers of a hub join again just after a fault, when a cluster may still elect its leaders.
+      await (stream.isReplicated ? stream.insist(joinGroup, () => !jobs.signal.aborted) : joinGroup());
     },
     wanted: () => worker?.wakeup.notify(),
     async leave() {
@@ -102,7 +107,8 @@ interface JobRequest {
 class NatsWorker implements ConnectionListener, JobHolder {
   readonly options: WorkOptions;
   readonly held = new Set<DeliveredJob>();
-  heard = Date.now();
+  /** When it last ran its timer, in milliseconds since 1970. The server has sent each new delivery after that. */
+  #heard = Date.now();
   /** Notified when the worker may need another request. */
   readonly wakeup = new Wakeup();
   readonly #jobs: WorkerJobs;
@@ -224,12 +230,12 @@ class NatsWorker implements ConnectionListener, JobHolder {
   /** Tells the server at intervals that the worker still handles its jobs, and finds out which ones it has lost. */
   #startRenewals(): Timer {
     const renewalMs = (this.#place.consumer.ackWaitMs - (this.options.graceMs ?? 0)) / RENEWALS;
-    this.heard = Date.now();
+    this.#heard = Date.now();
     return setInterval(() => {
       const now = Date.now();
       // The process was stopped for long. The jobs in flight may be another worker's by now.
-      if (now - this.heard > renewalMs * RENEWALS / 2) this.#dropRequests();
-      this.heard = now;
+      if (now - this.#heard > renewalMs * RENEWALS / 2) this.#dropRequests();
+      this.#heard = now;
       for (const job of this.held) {
         if (job.mustStopBy(now + renewalMs)) job.lose();
         else job.extend().catch(() => {});
@@ -282,7 +288,7 @@ class NatsWorker implements ConnectionListener, JobHolder {
     const { consumer, records } = place;
     const read = readMessage(consumer.stream, message);
     if (read === undefined || message.reply === undefined) return;
-    const delivery = { ...read, subject: message.reply, record: undefined };
+    const delivery = { ...read, subject: message.reply, expires: this.#heard + consumer.ackWaitMs, record: undefined };
     if (!consumer.matches(read.event.topic)) {
       // A subject cannot express each filter.
       message.respond("+ACK");
@@ -291,12 +297,17 @@ class NatsWorker implements ConnectionListener, JobHolder {
     } else if (read.deliveries === 1 && !this.#recorded.has(read.sequence)) {
       this.#deliver(place, delivery);
     } else {
-      const reading = this.#redeliver(place, delivery).catch((error) => this.#jobs.fail(error)).finally(() => {
+      const reading = this.#redeliver(place, delivery).catch((error) => this.#fail(delivery, error)).finally(() => {
         this.#reading.delete(reading);
         this.wakeup.notify();
       });
       this.#reading.add(reading);
     }
+  }
+
+  /** Ends the worker, unless an outage has outlasted the delivery. The server then sends the job again. */
+  #fail({ expires }: Delivery, error: unknown): void {
+    if (Date.now() < expires) this.#jobs.fail(error);
   }
 
   /** Delivers a job that was delivered before, unless it is leased or dead. */
@@ -308,7 +319,10 @@ class NatsWorker implements ConnectionListener, JobHolder {
     const checkLease = (record: JobRecord) =>
       findLease(record) ? { ...record, deliveries } : record.lease && { ...record, lease: undefined };
     const update = () => records.update(group, sequence, checkLease);
-    let { after: record } = await stream.insist(update, () => !this.#jobs.signal.aborted);
+    let { after: record } = await stream.insist(
+      update,
+      () => !this.#jobs.signal.aborted && Date.now() < delivery.expires,
+    );
     if (record?.lease !== undefined) {
       // The lease was extended, or the server has forgotten the delay. If this message is lost, the job comes again.
       await consumer.answer(subject, notNow(record.due - Date.now())).catch(() => {});
@@ -323,7 +337,7 @@ class NatsWorker implements ConnectionListener, JobHolder {
       // JetStream does not tell which worker has vanished. A hub assumes that it was a hub, which no job can kill.
       const failures = (record?.failures ?? 0) + (this.options.proxy ? 0 : vanished);
       record = toRecord({ id, time, topic, deliveries: deliveries - 1, failures, reason: VANISHED }, 0);
-      await Promise.all([records.write(group, record), records.addUnhandled(group, vanished)]);
+      await Promise.all([records.write(group, record, delivery.expires), records.addUnhandled(group, vanished)]);
       if (!this.options.proxy && delayAfterFailure(failures, this.options) === undefined) return await bury(record);
     }
     this.#deliver(place, { ...delivery, record });
@@ -337,7 +351,7 @@ class NatsWorker implements ConnectionListener, JobHolder {
     const event = withinLimit(place.consumer.stream.connection.address, delivery.event);
     if (!(event instanceof Error)) return this.#jobs.deliver(new Job(event, job));
     // Another attempt would fail, too.
-    job.answer({ type: "fail", reason: event.message }).catch((error) => this.#jobs.fail(error));
+    job.answer({ type: "fail", reason: event.message }).catch((error) => this.#fail(delivery, error));
     this.wakeup.notify();
   }
 }
