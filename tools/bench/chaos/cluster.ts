@@ -15,6 +15,14 @@ export const PROXY = "10.0.0.20";
 /** Address of the bus behind the hubs. */
 export const BUS = "nats://10.0.0.1,10.0.0.2,10.0.0.3/app";
 
+/** The command of the workers. Each tenth job fails once, so that the faults also hit the records of retries. */
+const HANDLER = `#!/bin/sh
+read -r order
+sleep 0.2
+case $order/$OLLIE_ATTEMPT in *0/1) exit 1; esac
+echo "$order"
+`;
+
 /** A machine and its one program. */
 export interface Host {
   readonly address: string;
@@ -61,7 +69,7 @@ export class Cluster implements AsyncDisposable {
 
   /** Starts the guide's worker, and one that uses NATS itself. `onJob` receives the payload of each job that runs. */
   startWorkers(onJob: (payload: string) => void): void {
-    const files = { "ship.sh": '#!/bin/sh\nread -r order\nsleep 0.2\necho "$order"\n' };
+    const files = { "ship.sh": HANDLER };
     const command = findExample("ollie work");
     this.workers.push(
       this.#startHost("hub-worker", "10.0.0.31", command, files, onJob),
