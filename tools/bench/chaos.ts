@@ -139,9 +139,10 @@ function report(violations: Readonly<Record<string, readonly string[]>>): number
       workers: measure([jobs]),
     };
   }));
-  console.log(
-    `${publishers.flatMap(({ events }) => events).length} events acknowledged, ${jobs.events.length} jobs run`,
-  );
+  for (const { name, events, rejected } of publishers) {
+    console.log(`${name}: ${events.length} events acknowledged, ${rejected} rejected`);
+  }
+  console.log(`${jobs.events.length} jobs run`);
   for (const [promise, found] of Object.entries(violations)) {
     console.log([`${found.length} ${promise}`, ...found.slice(0, MAX_NAMED)].join("\n  "));
   }

@@ -54,3 +54,19 @@ Deno.test("a subscriber that resumes at a deposed leader gets no gap and no repe
   await Promise.all(others.map((node) => node.restart()));
   assert.deepEqual(await textsOf(events, 1), ["blue"]);
 });
+
+Deno.test("a worker that joins without a quorum waits for one, and retries a job on two nodes", async () => {
+  await using nodes = await NatsServer.startJetStreamCluster();
+  await using bus = new NatsBus(nodes[0].url(), { createStream: true });
+  await bus.publish("color", "red");
+  {
+    await using first = bus.work("paint");
+    await first.ready;
+  }
+  await Promise.all([nodes[1].kill(), nodes[2].kill()]);
+  await using jobs = bus.work("paint");
+  await nodes[1].restart();
+  await (await jobs.next()).value?.retry(0);
+  const { value: job } = await jobs.next();
+  assert.deepEqual([job?.text(), job?.attempt], ["red", 2]);
+});

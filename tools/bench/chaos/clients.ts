@@ -23,6 +23,8 @@ export class History {
   readonly events: RecordedEvent[] = [];
   readonly positions: string[] = [];
   readonly gaps: string[] = [];
+  /** Number of its publishes that have failed for good. */
+  rejected = 0;
   /** The times at which it has made progress. */
   readonly times: number[] = [];
 
@@ -79,7 +81,8 @@ export async function pipelineEvents(
     const answer = publish(payload).catch(() => undefined);
     recorded = recorded.then(async () => {
       const published = await answer;
-      if (published !== undefined) history.add({ id: published.id, payload });
+      if (published === undefined) history.rejected++;
+      else history.add({ id: published.id, payload });
     });
     if (count % BATCH === 0) await sleep(INTERVAL_MS);
   }
