@@ -13,7 +13,6 @@ import { millisecondsOf, timeAt } from "../../../bus/event/time.ts";
 import type { Log, LogQuery, Start } from "../../../bus/subscription/log.ts";
 import type { Page } from "../../../bus/subscription/page.ts";
 import type { Tails } from "../../../bus/subscription/tail.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../../internal/network/answer_timeout.ts";
 import {
   formatEventId,
   formatPosition,
@@ -40,6 +39,9 @@ const WINDOW_GROWTH = 4;
  * events later than NATS stored them. NATS sends the headers of these events in some 10 ms.
  */
 const NEAR_EVENTS = 1000;
+
+/** Assumed maximum time until NATS stores an event, in milliseconds. A cluster may do so after the publish timed out. */
+const MAX_STORE_DELAY_MS = 120_000;
 
 /** Assumed maximum difference between the clocks of a publisher and the server, in milliseconds. */
 const CLOCK_TOLERANCE_MS = 2000;
@@ -185,7 +187,7 @@ export class NatsLog implements Log<Offset> {
   /** Returns a sequence up to `last` after which the subscriber wants no event, because of its `until`. */
   async #findEnd(last: number): Promise<number> {
     const { before } = this.#query;
-    const stored = before === undefined ? Infinity : millisecondsOf(before) + PUBLISH_TIMEOUT_MS + CLOCK_TOLERANCE_MS;
+    const stored = before === undefined ? Infinity : millisecondsOf(before) + MAX_STORE_DELAY_MS + CLOCK_TOLERANCE_MS;
     if (stored >= Date.now()) return last;
     return await this.#findSequenceBefore({ since: timeAt(Math.max(0, stored)) }, last, () => true);
   }
