@@ -123,7 +123,8 @@ function overlap(one: string, other: string): boolean {
 
 function encoded(text: string): string {
   if (PLAIN.test(text)) return text;
-  return text.replace(
+  // The server reads each lone surrogate as U+FFFD, and refuses a consumer whose subjects are then equal.
+  return text.toWellFormed().replace(
     NOT_IN_SUBJECT,
     (character) =>
       Array.from(utf8.encode(character), (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join(""),

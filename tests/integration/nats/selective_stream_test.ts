@@ -140,3 +140,11 @@ testHub("a client that subscribes while the server is away misses nothing", asyn
   await publisher.publish("a.x", "1");
   assert.equal((await client.hear()).payload, 1);
 });
+
+testHub("filters with halves of surrogate pairs do not disconnect other clients", async ({ publisher, connect }) => {
+  const client = await connect();
+  await client.subscribe("a.x");
+  await (await connect()).subscribe("\ud800.x", "\ud801.x");
+  await publisher.publish("a.x", "1");
+  assert.equal((await client.hear()).payload, 1);
+});
