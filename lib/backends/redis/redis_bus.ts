@@ -207,11 +207,13 @@ export class RedisBus extends AbstractBus {
     });
   }
 
-  /** Pings the server, on the connection that publishes. */
+  /** Checks that the server accepts writes, on the connection that publishes. It stores nothing. */
   override async ping(): Promise<void> {
     await this.#connect();
-    await this.#server.request((connection) => connection.send(["PING"])).catch((error) => {
-      // A login may lack the right to ping. The server has answered all the same.
+    // A server that refuses writes still answers PING. Unlike SET, DEL passes if only the memory is full.
+    const probe = this.#stream === undefined ? ["PING"] : ["DEL", this.#stream.keys.probe];
+    await this.#server.request((connection) => connection.send(probe)).catch((error) => {
+      // A login may lack the right, as one that only subscribes does. The server has answered all the same.
       if (!isRefusal(error, FORBIDDEN)) throw error;
     });
   }

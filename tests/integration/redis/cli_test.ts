@@ -94,3 +94,22 @@ Deno.test("each subcommand for jobs or delayed events names NATS and a directory
   }
   assert.equal(await server.run("DBSIZE"), "0");
 });
+
+Deno.test("pub --json on Redis stops at a failed line", async () => {
+  await using server = await TestRedis.start();
+  const bus = server.url("app");
+  const lines = ["n", "n", "n", "n..n", "n"].map((topic, index) => JSON.stringify({ topic, payload: index + 1 }));
+  const { code, stderr } = await shell(`echo '${lines.join("\n")}' | ollie pub --json ${bus}`);
+  assert.equal(code, 1);
+  assert.match(stderr, /line 4: .*the lines before it were published/);
+  assert.equal((await ollie(["events", "-f", "text", bus])).stdout, "n 1\nn 2\nn 3\n");
+});
+
+Deno.test("pub -l on Redis stops at a failed line", async () => {
+  await using server = await TestRedis.start();
+  const bus = server.url("app");
+  const { code, stderr } = await shell(`(seq 3; head -c 11000000 /dev/zero; echo; echo 5) | ollie pub -l ${bus} n`);
+  assert.equal(code, 1);
+  assert.match(stderr, /line 4\b/);
+  assert.equal((await ollie(["events", "-f", "text", bus])).stdout, "n 1\nn 2\nn 3\n");
+});

@@ -16,6 +16,8 @@ export class StreamKeys {
   readonly names: string;
   /** The identity of the bus. */
   readonly identity: string;
+  /** A key that never exists, for checking that the server accepts writes. */
+  readonly probe: string;
 
   /** @param stream the key of the stream */
   constructor(stream: string) {
@@ -23,6 +25,7 @@ export class StreamKeys {
     this.latest = `{${stream}}:latest`;
     this.retained = `{${stream}}:retained`;
     this.identity = `{${stream}}:identity`;
+    this.probe = `{${stream}}:probe`;
     this.names = `{${stream}}:name:`;
   }
 
