@@ -167,7 +167,7 @@ async function general(name: string | undefined, rest: readonly string[]): Promi
     }
     case "-V":
     case "--version": {
-      const { VERSION } = await import("./lib/internal/version.ts");
+      const { VERSION } = await import("./lib/runtime/version.ts");
       return await answer(`ollie ${VERSION}`);
     }
     default: {

@@ -65,18 +65,12 @@ export {
   type EventKey,
   type EventParts,
   MAX_PAYLOAD_BYTES,
-} from "./lib/bus/event/event.ts";
-export {
-  BusError,
-  GapError,
-  OversizedEventError,
-  RefusedEventError,
-  SlowConsumerError,
-  UnreadableEventError,
-} from "./lib/bus/errors.ts";
+} from "./lib/event/event.ts";
+export { BusError, RefusedEventError, SlowConsumerError } from "./lib/errors/bus_error.ts";
+export { GapError, OversizedEventError, UnreadableEventError } from "./lib/event/errors.ts";
 export { reply, REPLY_ERROR, REPLY_TO, RequestError } from "./lib/bus/request.ts";
-export { Job, JobCancelledError } from "./lib/bus/job.ts";
-export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner, JobStanding, LeaseAction } from "./lib/bus/job.ts";
+export { Job, JobCancelledError } from "./lib/work/job.ts";
+export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner, JobStanding, LeaseAction } from "./lib/work/job.ts";
 export type {
   Attempt,
   GroupSettings,
@@ -90,7 +84,7 @@ export type {
   WorkGroups,
   WorkOptions,
   WorkOrder,
-} from "./lib/bus/work.ts";
+} from "./lib/work/work.ts";
 export type { Position, StartPosition } from "./lib/bus/position/position.ts";
-export { type Clock, formatTime, systemClock } from "./lib/bus/event/time.ts";
-export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX, TopicError } from "./lib/bus/event/topic.ts";
+export { type Clock, formatTime, systemClock } from "./lib/time/clock.ts";
+export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX, TopicError } from "./lib/event/topic.ts";

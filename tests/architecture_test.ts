@@ -5,23 +5,25 @@ const ROOT = new URL("../", import.meta.url);
 
 /** The parts of lib, from the bottom up. A part imports only those of earlier layers. */
 const LAYERS = [
-  ["internal"],
-  ["filter"],
+  ["runtime"],
+  ["async", "encoding", "errors", "time"],
+  ["files", "network", "filter"],
+  ["event"],
+  ["work"],
   ["bus"],
-  ["work", "link"],
-  ["auth", "store"],
-  ["serving"],
+  ["auth", "store", "link", "hub/protocol", "ninep/protocol"],
   [
     "backends/directory",
+    "backends/hub",
     "backends/memory",
     "backends/nats",
+    "backends/ninep",
     "backends/redis",
     "backends/sqlite",
-    "hub",
-    "ninep",
-    "mqtt",
-    "ntfy",
   ],
+  ["server", "spoke"],
+  ["http"],
+  ["hub", "ninep", "mqtt", "ntfy"],
   ["iroh", "pubsub"],
   ["backends"],
   ["cli"],
@@ -53,7 +55,7 @@ const IMPORTS: ReadonlyMap<string, readonly string[]> = new Map(
 
 /** Returns the part of lib that a module is in. */
 function partOf(path: string): string {
-  return /^lib\/((?:backends\/)?[^/]+)\//.exec(path)?.[1] ?? path;
+  return /^lib\/((?:hub|ninep)\/protocol|(?:backends\/)?[^/]+)\//.exec(path)?.[1] ?? path;
 }
 
 function layerOf(path: string): number {
@@ -103,19 +105,19 @@ Deno.test("one module creates the files of a bus and of a cursor", () => {
   const creates =
     /\bDeno\.(?:mkdir|create|write\w*File|copyFile|makeTemp|link|symlink|chmod|chown)|\bcreate(?:New)?: true/;
   const modules = [...IMPORTS.keys()].filter((path) =>
-    /^lib\/(?:backends\/(?:directory|sqlite)|store|bus|work|internal\/files)\//.test(path)
+    /^lib\/(?:backends\/(?:directory|sqlite)|store|bus|work|files)\//.test(path)
   );
   const found = modules.filter((path) => creates.test(readCode(path)));
-  assert.deepEqual(found, ["lib/internal/files/writer.ts"]);
+  assert.deepEqual(found, ["lib/files/writer.ts"]);
 });
 
 Deno.test("a server takes the message of a bus's error only for its log", () => {
-  const isServer = /^lib\/(hub\/(session|routes|delivery)|ninep\/(tree|protocol)|mqtt|ntfy|serving)\//;
+  const isServer = /^lib\/(hub\/(session|routes|delivery)|ninep\/(tree|protocol)|mqtt|ntfy|server|http)\//;
   const takesMessage =
     /messageOf\(error\)|instanceof (Bus|RefusedEvent|UnreadableEvent|Gap|SlowConsumer)Error\b[^:]*error\.message/;
   const isAllowed = /\b(log|report|warn)\b/;
   // The errors of these decoders are about the client's own input.
-  const decoders = ["lib/mqtt/protocol/codec.ts", "lib/serving/http_event.ts"];
+  const decoders = ["lib/hub/routes/cloud_event.ts", "lib/mqtt/protocol/codec.ts", "lib/http/event_message.ts"];
   const found = [...IMPORTS.keys()].filter((path) => isServer.test(path) && !decoders.includes(path)).flatMap((path) =>
     readCode(path).split("\n").filter((line) => takesMessage.test(line) && !isAllowed.test(line))
       .map((line) => `${path}: ${line.trim()}`)

@@ -1,11 +1,27 @@
 /** Each module that the package exports loads only the modules that it needs. */
 import assert from "node:assert/strict";
-import { VERSION } from "../lib/internal/version.ts";
+import { VERSION } from "../lib/runtime/version.ts";
 
 const ROOT = new URL("../", import.meta.url);
 
 /** The folders in lib/ that every module may load. None of them is a backend or an interface. */
-const SHARED = ["auth", "bus", "filter", "internal", "serving", "work", "store"];
+const SHARED = [
+  "async",
+  "auth",
+  "bus",
+  "encoding",
+  "errors",
+  "event",
+  "files",
+  "filter",
+  "http",
+  "network",
+  "runtime",
+  "server",
+  "store",
+  "time",
+  "work",
+];
 
 /** A module, as `deno info --json` reports it. */
 interface ModuleInfo {
@@ -57,8 +73,9 @@ for (const [name, file] of Object.entries(exports)) {
       // The main module loads the description of each backend, and the backend itself when a bus is opened.
       if (path.endsWith("/backend.ts")) return false;
       const folder = folderOf(path);
-      // Over Iroh, clients speak the protocol of a hub.
-      const isOwn = own?.includes(folder) || (folder === "hub" && name === "./iroh");
+      // A spoke and Iroh speak the protocol of a hub.
+      const usesHub = ["./spoke", "./iroh"].includes(name) && (folder === "hub" || folder === "backends/hub");
+      const isOwn = own?.includes(folder) || usesHub;
       return folder !== undefined && !SHARED.includes(folder) && !isOwn;
     });
     assert.deepEqual(foreign, []);
@@ -74,9 +91,9 @@ Deno.test("the exports for directories, 9P and browsers load no package", () => 
 });
 
 Deno.test("the export ./spoke loads no server", () => {
-  const loaded = loadedWith("lib/hub/spoke/mod.ts", importsOf("lib/hub/spoke/mod.ts"));
+  const loaded = loadedWith("lib/spoke/mod.ts", importsOf("lib/spoke/mod.ts"));
   assert.deepEqual(
-    [...loaded].filter((path) => /^lib\/(serving\/transports|hub\/(hub|serve|routes\/.*)\.ts)/.test(path)),
+    [...loaded].filter((path) => /^lib\/(http\/transports|hub\/(hub|serve|routes\/.*)\.ts)/.test(path)),
     [],
   );
 });

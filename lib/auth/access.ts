@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { DIRECT_TOPIC, PRESENCE_TOPIC } from "../bus/event/topic.ts";
-import { topicOf } from "../bus/event/type_and_id.ts";
+import { DIRECT_TOPIC, PRESENCE_TOPIC } from "../event/topic.ts";
+import { topicOf } from "../event/type_and_id.ts";
 import { compileFilters, filterCovers, filterList } from "../filter/filter.ts";
 import { findAnnouncedTopic, isAnnouncement } from "../work/end_events.ts";
 

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { MAX_TIMER_MS, type Timer } from "../bus/event/time.ts";
-import { HttpError } from "../internal/network/http_error.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { HttpError } from "../network/http_error.ts";
+import { MAX_TIMER_MS, type Timer } from "../time/clock.ts";
 import { Access, type TokenVerifier } from "./access.ts";
 import { cookieOf, tokenOf, urlTokenOf } from "./credentials.ts";
 

@@ -7,10 +7,10 @@
  * @see https://www.rfc-editor.org/rfc/rfc7519
  * @module
  */
-import { BusError } from "../bus/errors.ts";
-import { detailOf, messageOf } from "../internal/errors.ts";
-import { certificateProblem, isAnsweredWithoutTls } from "../internal/network/certificates.ts";
-import { fetchByRule, proxyProblem } from "../internal/network/proxy.ts";
+import { BusError } from "../errors/bus_error.ts";
+import { certificateProblem, isAnsweredWithoutTls } from "../network/certificates.ts";
+import { fetchByRule, proxyProblem } from "../network/proxy.ts";
+import { detailOf, messageOf } from "../runtime/errors.ts";
 import { Access, type TokenVerifier } from "./access.ts";
 import {
   createLocalJWKSet,

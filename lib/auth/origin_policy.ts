@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { isLoopback } from "../internal/network/address.ts";
+import { isLoopback } from "../network/address.ts";
 
 /** Options of {@linkcode OriginPolicy}. */
 export interface OriginPolicyOptions {

@@ -4,8 +4,8 @@
  * @module
  */
 import type { Bus } from "../bus/bus.ts";
-import type { EventHeaders } from "../bus/event/event.ts";
-import { PUBLISHED_BY } from "../bus/event/headers.ts";
+import type { EventHeaders } from "../event/event.ts";
+import { PUBLISHED_BY } from "../event/headers.ts";
 import type { Access } from "./access.ts";
 
 /**

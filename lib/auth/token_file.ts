@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { openLocked, readLocked, writeLocked } from "../internal/files/locked_file.ts";
-import { followOwnLink } from "../internal/files/own_link.ts";
-import { PRIVATE_FILE } from "../internal/files/writer.ts";
+import { openLocked, readLocked, writeLocked } from "../files/locked_file.ts";
+import { followOwnLink } from "../files/own_link.ts";
+import { PRIVATE_FILE } from "../files/writer.ts";
 import { hashOf, parseTokenLine, parseTokenLines, type TokenLine, TokensError } from "./tokens.ts";
 
 /** Random bytes in a token: 192 bits, and 32 characters. */

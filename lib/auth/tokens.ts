@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { BusError } from "../bus/errors.ts";
-import { canonicalTime } from "../bus/event/parse_time.ts";
-import { millisecondsOf } from "../bus/event/time.ts";
-import { checkGroupName } from "../bus/work.ts";
+import { BusError } from "../errors/bus_error.ts";
 import { checkFilter, FilterError } from "../filter/filter.ts";
-import { unlessThrown } from "../internal/errors.ts";
+import { unlessThrown } from "../runtime/errors.ts";
+import { millisecondsOf } from "../time/clock.ts";
+import { canonicalTime } from "../time/parse.ts";
+import { checkGroupName } from "../work/work.ts";
 import { Access, type AccessOptions, type TokenVerifier } from "./access.ts";
 import { STANDARD_PREFIX, standardKeyOf } from "./webhook_signature.ts";
 

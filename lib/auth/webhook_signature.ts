@@ -5,8 +5,8 @@
  * @see https://www.standardwebhooks.com
  * @module
  */
-import { HttpError } from "../internal/network/http_error.ts";
-import { unlessThrown } from "../internal/errors.ts";
+import { HttpError } from "../network/http_error.ts";
+import { unlessThrown } from "../runtime/errors.ts";
 
 /** Begins a secret of Standard Webhooks. The key follows in base64. */
 export const STANDARD_PREFIX = "whsec_";

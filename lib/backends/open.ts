@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { BACKENDS, type BusOptions, findBackend, prefixesOf } from "./registry.ts";
 import { withoutSecrets } from "../bus/address.ts";
 import type { Bus } from "../bus/bus.ts";
-import { BusError } from "../bus/errors.ts";
-import { caProblem } from "../internal/network/certificates.ts";
+import { BusError } from "../errors/bus_error.ts";
+import { caProblem } from "../network/certificates.ts";
+import { BACKENDS, type BusOptions, findBackend, prefixesOf } from "./registry.ts";
 
 /**
  * Opens the bus at an address.

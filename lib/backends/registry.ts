@@ -5,14 +5,14 @@
  */
 import { quoteAddress } from "../bus/address.ts";
 import type { Backend } from "../bus/backend.ts";
-import { BusError } from "../bus/errors.ts";
-import { hub } from "../hub/backend.ts";
+import { BusError } from "../errors/bus_error.ts";
 import { iroh } from "../iroh/backend.ts";
-import { ninep } from "../ninep/backend.ts";
 import { directory, type DirectoryOptions, directoryPath } from "./directory/backend.ts";
+import { hub } from "./hub/backend.ts";
 import { memory } from "./memory/backend.ts";
 import { nats } from "./nats/backend.ts";
 import type { NatsOptions } from "./nats/options.ts";
+import { ninep } from "./ninep/backend.ts";
 import { redis } from "./redis/backend.ts";
 import type { RedisOptions } from "./redis/options.ts";
 import { parseDatabasePath, sqlite } from "./sqlite/backend.ts";

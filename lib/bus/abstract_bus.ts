@@ -3,14 +3,15 @@
  *
  * @module
  */
+import { BusError } from "../errors/bus_error.ts";
+import type { BusEvent } from "../event/event.ts";
 import { filterList } from "../filter/filter.ts";
+import { canonicalTime } from "../time/parse.ts";
+import { NO_WORK_GROUPS } from "../work/errors.ts";
+import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "../work/work.ts";
 import type { Bus, Published, PublishOptions, RequestOptions, SubscribeOptions, Subscription } from "./bus.ts";
-import { DurableSubscription } from "./subscription/durable.ts";
-import { BusError, NO_WORK_GROUPS } from "./errors.ts";
-import type { BusEvent } from "./event/event.ts";
-import { canonicalTime } from "./event/parse_time.ts";
 import { request } from "./request.ts";
-import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "./work.ts";
+import { DurableSubscription } from "./subscription/durable.ts";
 
 /**
  * Maximum number of filters of a work group. A group can outlive its workers, and each of its filters takes about a

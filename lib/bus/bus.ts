@@ -3,13 +3,13 @@
  *
  * @module
  */
+import type { GapError, UnreadableEventError } from "../event/errors.ts";
+import type { BusEvent, EventHeaders, EventKey } from "../event/event.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../work/work.ts";
 import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
-import type { GapError, UnreadableEventError } from "./errors.ts";
-import type { BusEvent, EventHeaders, EventKey } from "./event/event.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
 import type { Position, StartPosition } from "./position/position.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "./work.ts";
 
 /** Where events are published. */
 export interface Publisher extends AsyncDisposable {

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { BusEvent, EventHead } from "./event/event.ts";
+import type { BusEvent, EventHead } from "../event/event.ts";
 
 /** A stored event without its payload. */
 export interface CatalogEntry extends EventHead {

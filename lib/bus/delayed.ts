@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { formatPortableJson } from "../internal/text/json.ts";
-import type { EventHead, EventParts } from "./event/event.ts";
-import { increasing, systemClock } from "./event/time.ts";
+import { formatPortableJson } from "../encoding/json.ts";
+import type { EventHead, EventParts } from "../event/event.ts";
+import { increasing, systemClock } from "../time/clock.ts";
 
 /** An event that waits. Its `time` is when it is due next. The published event gets another id and time. */
 export interface DelayedEvent extends EventHead {

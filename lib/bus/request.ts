@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { waitAtMost } from "../internal/async/timers.ts";
+import { waitAtMost } from "../async/timers.ts";
+import { BusError } from "../errors/bus_error.ts";
+import type { BusEvent, EventParts } from "../event/event.ts";
+import { MAX_TIMER_MS } from "../time/clock.ts";
 import type { Bus, RequestOptions } from "./bus.ts";
-import { BusError } from "./errors.ts";
-import type { BusEvent, EventParts } from "./event/event.ts";
-import { MAX_TIMER_MS } from "./event/time.ts";
 import { REJECT } from "./subscription/subscription.ts";
 
 /** Header of a request: the topic where its answer is published. It begins with `reply.`. */

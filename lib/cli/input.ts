@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { concatenated } from "../internal/bytes.ts";
-import { reasonOf } from "../internal/errors.ts";
+import { concatenated } from "../encoding/bytes.ts";
+import { reasonOf } from "../runtime/errors.ts";
 import { CommandError } from "./errors.ts";
 
 const NEWLINE = 10;

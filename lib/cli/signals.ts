@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LIBRARY } from "../internal/libc.ts";
+import { LIBRARY } from "../runtime/libc.ts";
 
 /** Exit status after an interrupt, as in shells. */
 export const INTERRUPTED = 130;

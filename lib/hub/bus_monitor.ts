@@ -6,11 +6,11 @@
  * @module
  */
 import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
-import { BusError } from "../bus/errors.ts";
-import type { Timer } from "../bus/event/time.ts";
-import { formatPublicError } from "../bus/public_error.ts";
-import { messageOf } from "../internal/errors.ts";
-import { PUBLISH_TIMEOUT_MS } from "../internal/network/answer_timeout.ts";
+import { BusError } from "../errors/bus_error.ts";
+import { formatPublicError } from "../errors/public_error.ts";
+import { PUBLISH_TIMEOUT_MS } from "../network/answer_timeout.ts";
+import { messageOf } from "../runtime/errors.ts";
+import type { Timer } from "../time/clock.ts";
 import type { HubOptions } from "./options.ts";
 
 /** Time between two pings, in milliseconds. */

@@ -3,12 +3,12 @@
  *
  * @module
  */
+import type { LongWork } from "../async/event_loop.ts";
 import type { Bus } from "../bus/bus.ts";
-import type { LongWork } from "../internal/async/event_loop.ts";
-import type { Quota, WriteBudget } from "../internal/memory.ts";
-import type { DropLog } from "../internal/network/drop_log.ts";
-import type { FilterQuota } from "../serving/filter_quota.ts";
-import type { LatencyHistogram } from "../serving/latency_histogram.ts";
+import type { DropLog } from "../network/drop_log.ts";
+import type { Quota, WriteBudget } from "../runtime/memory_budget.ts";
+import type { FilterQuota } from "../server/filter_quota.ts";
+import type { LatencyHistogram } from "../server/latency_histogram.ts";
 import type { BusMonitor } from "./bus_monitor.ts";
 import type { FrameCache } from "./delivery/frames.ts";
 import type { Scheduler } from "./delivery/scheduler.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { stackOf } from "../internal/errors.ts";
+import { stackOf } from "../runtime/errors.ts";
 import type { HubOptions } from "./options.ts";
 
 /**

@@ -3,12 +3,12 @@
  *
  * @module
  */
+import { waitAtMost } from "../async/timers.ts";
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import type { Bus } from "../bus/bus.ts";
-import { waitAtMost } from "../internal/async/timers.ts";
-import { isLoopback } from "../internal/network/address.ts";
-import { denoPeer } from "../serving/transports/deno.ts";
+import { denoPeer } from "../http/transports/deno.ts";
+import { isLoopback } from "../network/address.ts";
 import type { Hub } from "./hub.ts";
 import { DRAIN_MS, type HubHandlerOptions } from "./options.ts";
 import type { HubServer } from "./routes/server.ts";

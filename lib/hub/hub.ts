@@ -22,18 +22,18 @@
  *
  * @module
  */
+import { LongWork } from "../async/event_loop.ts";
+import { retryDelay, waitAtMost } from "../async/timers.ts";
 import type { Access } from "../auth/access.ts";
 import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
-import type { GapError, UnreadableEventError } from "../bus/errors.ts";
-import { PRESENCE_TOPIC } from "../bus/event/topic.ts";
 import type { Position } from "../bus/position/position.ts";
-import { LongWork } from "../internal/async/event_loop.ts";
-import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
-import { Quota, WriteBudget } from "../internal/memory.ts";
-import { createDropLog } from "../internal/network/drop_log.ts";
-import type { ConnectionStatus, PresenceChange } from "../serving/connection_status.ts";
-import { FilterQuota, MAX_FILTERS } from "../serving/filter_quota.ts";
-import { LatencyHistogram } from "../serving/latency_histogram.ts";
+import type { GapError, UnreadableEventError } from "../event/errors.ts";
+import { PRESENCE_TOPIC } from "../event/topic.ts";
+import { createDropLog } from "../network/drop_log.ts";
+import { Quota, WriteBudget } from "../runtime/memory_budget.ts";
+import type { ConnectionStatus, PresenceChange } from "../server/connection_status.ts";
+import { FilterQuota, MAX_FILTERS } from "../server/filter_quota.ts";
+import { LatencyHistogram } from "../server/latency_histogram.ts";
 import { BusMonitor } from "./bus_monitor.ts";
 import type { HubContext } from "./context.ts";
 import { FanOut } from "./delivery/fan_out.ts";

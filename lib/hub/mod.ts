@@ -16,17 +16,17 @@
  */
 export { createHubHandler, type HubControls, type HubHandler } from "./handler.ts";
 export { type ServedHub, serveHub, type ServeHubOptions } from "./serve.ts";
-export type { Certificate } from "../internal/network/listener.ts";
+export type { Certificate } from "../network/listener.ts";
 export { Tokens, TokensError } from "../auth/tokens.ts";
 export { Access, type AccessOptions, type TokenVerifier } from "../auth/access.ts";
 export { Hub } from "./hub.ts";
 export type { AddConnectionOptions, HubConnection, HubHandlerOptions, HubOptions, HubTransport } from "./options.ts";
 export type { HubStats } from "./stats.ts";
-export type { LatencyStats } from "../serving/latency_histogram.ts";
-export type { ConnectionKind, ConnectionStatus, PresenceChange } from "../serving/connection_status.ts";
+export type { LatencyStats } from "../server/latency_histogram.ts";
+export type { ConnectionKind, ConnectionStatus, PresenceChange } from "../server/connection_status.ts";
 export type { HubSocket, MessagePortSocket, TellsEvents, TextSocket } from "./transports/socket.ts";
 export { BATCH_PROTOCOL } from "./protocol/subprotocols.ts";
-export { HubBus, type HubBusOptions } from "./client/hub_bus.ts";
-export type { ClientSocket, OtherWebSocket, Transport } from "./client/transport.ts";
-export type { HubResponse } from "./client/http_request.ts";
-export type { ByteStream, DuplexStream } from "../internal/network/input.ts";
+export { HubBus, type HubBusOptions } from "../backends/hub/hub_bus.ts";
+export type { ClientSocket, OtherWebSocket, Transport } from "../backends/hub/transport.ts";
+export type { HubResponse } from "../backends/hub/http_request.ts";
+export type { ByteStream, DuplexStream } from "../network/input.ts";

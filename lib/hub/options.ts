@@ -4,8 +4,8 @@
  * @module
  */
 import type { Access, TokenVerifier } from "../auth/access.ts";
+import { isLoopback } from "../network/address.ts";
 import type { HubSocket } from "./transports/socket.ts";
-import { isLoopback } from "../internal/network/address.ts";
 
 /** Default maximum number of WebSockets and event streams. */
 export const MAX_CONNECTIONS = 10_000;

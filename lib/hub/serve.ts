@@ -3,15 +3,15 @@
  *
  * @module
  */
+import { waitAtMost } from "../async/timers.ts";
 import type { Bus } from "../bus/bus.ts";
-import { waitAtMost } from "../internal/async/timers.ts";
-import { hostAndPort } from "../internal/network/address.ts";
-import { closeStream, type DuplexStream } from "../internal/network/input.ts";
-import type { Certificate } from "../internal/network/listener.ts";
-import { changeCertificate, originPolicyOf, startListening } from "../serving/listening.ts";
-import { serveOnDeno } from "../serving/transports/deno.ts";
-import type { HttpServer } from "../serving/transports/transport.ts";
-import type { WsConnections } from "../serving/transports/ws.ts";
+import { serveOnDeno } from "../http/transports/deno.ts";
+import type { HttpServer } from "../http/transports/transport.ts";
+import type { WsConnections } from "../http/transports/ws.ts";
+import { hostAndPort } from "../network/address.ts";
+import { closeStream, type DuplexStream } from "../network/input.ts";
+import type { Certificate } from "../network/listener.ts";
+import { changeCertificate, originPolicyOf, startListening } from "../server/listening.ts";
 import { type HubControls, startServer } from "./handler.ts";
 import {
   defaultTransport,
@@ -170,5 +170,5 @@ export async function serveHub(bus: Bus, options: ServeHubOptions = {}): Promise
 
 /** The transport `ws` takes a tenth of a second to load. */
 function loadWs() {
-  return import("../serving/transports/ws.ts");
+  return import("../http/transports/ws.ts");
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { LatencyStats } from "../serving/latency_histogram.ts";
+import type { LatencyStats } from "../server/latency_histogram.ts";
 
 /** Counters of a {@linkcode Hub}, from its start unless they say "now". */
 export interface HubStats {

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { BusError } from "../bus/errors.ts";
+import { BusError } from "../errors/bus_error.ts";
 
 /** The parts of an address. */
 export interface IrohAddress {

@@ -3,8 +3,8 @@
  *
  * @module
  */
+import { HubBus } from "../backends/hub/hub_bus.ts";
 import type { Bus } from "../bus/bus.ts";
-import { HubBus } from "../hub/client/hub_bus.ts";
 import { endpointsClosed, irohTransport } from "./client.ts";
 import { loadIroh } from "./library.ts";
 

@@ -6,14 +6,14 @@
  */
 import { type IncomingMessage, request } from "node:http";
 import type { Duplex } from "node:stream";
-import { refusalReason } from "../hub/client/connect_error.ts";
-import type { HubResponse } from "../hub/client/http_request.ts";
-import type { OtherWebSocket, Transport } from "../hub/client/transport.ts";
+import { refusalReason } from "../backends/hub/connect_error.ts";
+import type { HubResponse } from "../backends/hub/http_request.ts";
+import type { OtherWebSocket, Transport } from "../backends/hub/transport.ts";
 import { BATCH_PROTOCOL } from "../hub/protocol/subprotocols.ts";
-import { awaitAnswer, readAnswer } from "../internal/network/answer_timeout.ts";
-import type { DuplexStream } from "../internal/network/input.ts";
-import { NodeStream } from "../internal/network/node_stream.ts";
-import { ws } from "../internal/network/ws.ts";
+import { awaitAnswer, readAnswer } from "../network/answer_timeout.ts";
+import type { DuplexStream } from "../network/input.ts";
+import { NodeStream } from "../network/node_stream.ts";
+import { ws } from "../network/ws.ts";
 import { type IrohAddress, parseIrohAddress } from "./address.ts";
 import { bindEndpoint, irohReason, IrohStream, isLocal, PROTOCOL } from "./endpoint.ts";
 import { type Endpoint, type IrohLibrary, loadIroh } from "./library.ts";

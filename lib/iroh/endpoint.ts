@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { messageOf } from "../internal/errors.ts";
-import { hostAndPort, isLoopback } from "../internal/network/address.ts";
-import type { DuplexStream } from "../internal/network/input.ts";
+import { hostAndPort, isLoopback } from "../network/address.ts";
+import type { DuplexStream } from "../network/input.ts";
+import { messageOf } from "../runtime/errors.ts";
 import type { BidirectionalStream, Connection, Endpoint, IrohLibrary } from "./library.ts";
 
 /**

@@ -7,8 +7,8 @@
  * @module
  */
 import process from "node:process";
-import { BusError } from "../bus/errors.ts";
-import { reasonOf, withoutPermission } from "../internal/errors.ts";
+import { BusError } from "../errors/bus_error.ts";
+import { reasonOf, withoutPermission } from "../runtime/errors.ts";
 
 /** The builds of the library. The keys are the names that compilers have for the machines. */
 const BUILDS: Readonly<Record<string, string>> = {

@@ -26,4 +26,4 @@ import "./package.ts";
 export { irohTransport } from "./client.ts";
 export { type ServedIroh, serveIroh, type ServeIrohOptions } from "./serve.ts";
 export type { ServedHub } from "../hub/serve.ts";
-export type { Transport } from "../hub/client/transport.ts";
+export type { Transport } from "../backends/hub/transport.ts";

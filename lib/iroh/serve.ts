@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { BusError } from "../bus/errors.ts";
+import { waitAtMost } from "../async/timers.ts";
+import { BusError } from "../errors/bus_error.ts";
 import type { ServedHub } from "../hub/serve.ts";
-import { waitAtMost } from "../internal/async/timers.ts";
-import { reasonOf } from "../internal/errors.ts";
+import { reasonOf } from "../runtime/errors.ts";
 import { SECRET_LENGTH, secretOf } from "./address.ts";
 import { bindEndpoint, irohReason, IrohStream } from "./endpoint.ts";
 import { type Endpoint, type Incoming, loadIroh } from "./library.ts";

@@ -7,13 +7,13 @@
  *
  * @module
  */
+import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../async/event_loop.ts";
+import { retryDelay, waitAtMost } from "../async/timers.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
-import { BusError, RefusedEventError } from "../bus/errors.ts";
-import type { BusEvent } from "../bus/event/event.ts";
-import { wordOfTopic } from "../bus/event/topic.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
-import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { retryDelay, waitAtMost } from "../internal/async/timers.ts";
+import { BusError, RefusedEventError } from "../errors/bus_error.ts";
+import type { BusEvent } from "../event/event.ts";
+import { wordOfTopic } from "../event/topic.ts";
 import { Transfers } from "./transfers.ts";
 
 /** A bus, and its name in the messages of {@linkcode link}. */

@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { BusError, RefusedEventError } from "../bus/errors.ts";
-import type { BusEvent } from "../bus/event/event.ts";
-import { retryDelay } from "../internal/async/timers.ts";
-import { TopicError } from "../bus/event/topic.ts";
+import { retryDelay } from "../async/timers.ts";
 import { queuedBytes } from "../bus/subscription/subscription.ts";
-import type { Timer } from "../bus/event/time.ts";
+import { BusError, RefusedEventError } from "../errors/bus_error.ts";
+import type { BusEvent } from "../event/event.ts";
+import { TopicError } from "../event/topic.ts";
+import type { Timer } from "../time/clock.ts";
 
 /** Maximum number of events in flight, and maximum bytes, of which each event takes its payload and some more. */
 const MAX_EVENTS = 1000;

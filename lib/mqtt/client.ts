@@ -5,16 +5,16 @@
  * @module
  */
 import type { Duplex } from "node:stream";
+import { Queue } from "../async/queue.ts";
 import { protocolsOf } from "../auth/credentials.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
-import { Queue } from "../internal/async/queue.ts";
-import { HttpError } from "../internal/network/http_error.ts";
-import { type ByteStream, closeStream, type DuplexStream } from "../internal/network/input.ts";
-import type { FilterOwner } from "../serving/filter_quota.ts";
-import { type App, createApp } from "../serving/http_app.ts";
-import { checkHandshake, wantsWebSocket } from "../serving/transports/transport.ts";
-import type { WsConnections } from "../serving/transports/ws.ts";
-import type { WsSocket } from "../serving/transports/ws_socket.ts";
+import { type App, createApp } from "../http/app.ts";
+import { checkHandshake, wantsWebSocket } from "../http/transports/transport.ts";
+import type { WsConnections } from "../http/transports/ws.ts";
+import type { WsSocket } from "../http/transports/ws_socket.ts";
+import { HttpError } from "../network/http_error.ts";
+import { type ByteStream, closeStream, type DuplexStream } from "../network/input.ts";
+import type { FilterOwner } from "../server/filter_quota.ts";
 import { type ConnectionHost, MqttConnection, NO_CONNECT } from "./connection.ts";
 import { CONNECT } from "./protocol/codec.ts";
 

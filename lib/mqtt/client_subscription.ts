@@ -4,12 +4,12 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Subscription } from "../bus/bus.ts";
-import type { BusEvent } from "../bus/event/event.ts";
-import { millisecondsOf } from "../bus/event/time.ts";
 import type { Position, StartPosition } from "../bus/position/position.ts";
-import { isRetained } from "../bus/retained.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import type { BusEvent } from "../event/event.ts";
+import { isRetained } from "../event/retained.ts";
+import { millisecondsOf } from "../time/clock.ts";
 import type { ConnectedClient } from "./connected_client.ts";
 import type { Answer, Receiver } from "./feed.ts";
 import type { Outbox, Sender } from "./outbox.ts";

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Bus } from "../bus/bus.ts";
-import type { MemoryBudget } from "../internal/memory.ts";
-import type { FilterQuota } from "../serving/filter_quota.ts";
 import type { Access } from "../auth/access.ts";
+import type { Bus } from "../bus/bus.ts";
+import type { MemoryBudget } from "../runtime/memory_budget.ts";
+import type { FilterQuota } from "../server/filter_quota.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { SharedFeeds } from "./feed.ts";
 import type { PacketStream } from "./protocol/packet_stream.ts";

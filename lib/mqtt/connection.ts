@@ -3,14 +3,14 @@
  *
  * @module
  */
+import { waitAtMost } from "../async/timers.ts";
 import { Access } from "../auth/access.ts";
 import type { AccessListener } from "../auth/client_access.ts";
-import { waitAtMost } from "../internal/async/timers.ts";
-import { messageOf } from "../internal/errors.ts";
-import type { MemoryBudget } from "../internal/memory.ts";
-import { formatDrop } from "../internal/network/drop_log.ts";
-import type { ByteStream } from "../internal/network/input.ts";
-import type { FilterOwner } from "../serving/filter_quota.ts";
+import { formatDrop } from "../network/drop_log.ts";
+import type { ByteStream } from "../network/input.ts";
+import { messageOf } from "../runtime/errors.ts";
+import type { MemoryBudget } from "../runtime/memory_budget.ts";
+import type { FilterOwner } from "../server/filter_quota.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Outbox } from "./outbox.ts";
 import type { Mqtt } from "./protocol/codec.ts";

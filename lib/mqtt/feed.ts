@@ -5,11 +5,11 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Bus, Subscription } from "../bus/bus.ts";
-import { type BusError, SlowConsumerError } from "../bus/errors.ts";
-import type { BusEvent } from "../bus/event/event.ts";
 import type { Position } from "../bus/position/position.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { type BusError, SlowConsumerError } from "../errors/bus_error.ts";
+import type { BusEvent } from "../event/event.ts";
 import type { BusFilters } from "./protocol/topic.ts";
 
 /** The answer to an offered event. After `"busy"`, the receiver calls {@linkcode Feed.offer} once it has room. */

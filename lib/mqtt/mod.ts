@@ -14,6 +14,6 @@
  */
 export { type ServedMqtt, serveMqtt, type ServeMqttOptions } from "./serve.ts";
 export { Tokens, TokensError } from "../auth/tokens.ts";
-export type { Served, ServeOptions } from "../serving/listening.ts";
+export type { Served, ServeOptions } from "../server/listening.ts";
 export type { Access, TokenVerifier } from "../auth/access.ts";
-export type { Certificate } from "../internal/network/listener.ts";
+export type { Certificate } from "../network/listener.ts";

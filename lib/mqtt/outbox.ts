@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { BusError } from "../bus/errors.ts";
-import type { BusEvent } from "../bus/event/event.ts";
+import { BusError } from "../errors/bus_error.ts";
+import type { BusEvent } from "../event/event.ts";
 import type { ConnectedClient } from "./connected_client.ts";
 import type { Mqtt } from "./protocol/codec.ts";
 import { messageOfEvent } from "./protocol/message.ts";

@@ -6,9 +6,9 @@
 import type { Access } from "../auth/access.ts";
 import { withPublisher } from "../auth/publisher_header.ts";
 import type { Published } from "../bus/bus.ts";
-import { checkTopic } from "../bus/event/topic.ts";
-import { messageOf } from "../internal/errors.ts";
 import { EVENT_BYTES } from "../bus/subscription/subscription.ts";
+import { checkTopic } from "../event/topic.ts";
+import { messageOf } from "../runtime/errors.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import type { Mqtt } from "./protocol/codec.ts";
 import { flagHeaders, type Message, propertyHeaders } from "./protocol/message.ts";

@@ -5,22 +5,22 @@
  */
 import { ClientAccess } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
-import { createDropLog, type DropLog, formatDrop } from "../internal/network/drop_log.ts";
-import { HttpError } from "../internal/network/http_error.ts";
-import { MemoryBudget } from "../internal/memory.ts";
-import { acceptAll, EVICTED, oncePerMinute } from "../internal/network/accept.ts";
-import { hostAndPort } from "../internal/network/address.ts";
-import { closeStream, type DuplexStream } from "../internal/network/input.ts";
-import { ServerListener } from "../internal/network/listener.ts";
-import { FilterQuota } from "../serving/filter_quota.ts";
+import { WsConnections } from "../http/transports/ws.ts";
+import { acceptAll, EVICTED, oncePerMinute } from "../network/accept.ts";
+import { hostAndPort } from "../network/address.ts";
+import { createDropLog, type DropLog, formatDrop } from "../network/drop_log.ts";
+import { HttpError } from "../network/http_error.ts";
+import { closeStream, type DuplexStream } from "../network/input.ts";
+import { ServerListener } from "../network/listener.ts";
+import { MemoryBudget } from "../runtime/memory_budget.ts";
+import { FilterQuota } from "../server/filter_quota.ts";
 import {
   changeCertificate,
   originPolicyOf,
   type Served,
   type ServeOptions,
   startListening,
-} from "../serving/listening.ts";
-import { WsConnections } from "../serving/transports/ws.ts";
+} from "../server/listening.ts";
 import { capabilitiesOf } from "./capabilities.ts";
 import { MqttClient, type ProtocolHosts, webSocketApp } from "./client.ts";
 import type { Login } from "./connection.ts";

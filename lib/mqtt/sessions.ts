@@ -5,10 +5,10 @@
  * @module
  */
 import type { Published } from "../bus/bus.ts";
-import type { BusEvent } from "../bus/event/event.ts";
 import type { StartPosition } from "../bus/position/position.ts";
 import { queuedBytes } from "../bus/subscription/subscription.ts";
-import type { MemoryBudget, MemoryOwner } from "../internal/memory.ts";
+import type { BusEvent } from "../event/event.ts";
+import type { MemoryBudget, MemoryOwner } from "../runtime/memory_budget.ts";
 import type { Feed, FeedOptions } from "./feed.ts";
 import type { Mqtt } from "./protocol/codec.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { ClientSubscription } from "./client_subscription.ts";
 import type { ClientHost, ConnectedClient } from "./connected_client.ts";
 import { Feed, type FeedOptions } from "./feed.ts";

@@ -13,5 +13,5 @@
  *
  * @module
  */
-export { NinepBus } from "./client/ninep_bus.ts";
+export { NinepBus } from "../backends/ninep/ninep_bus.ts";
 export { type ServedNinep, serveNinep, type ServeNinepOptions } from "./serve.ts";

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { acceptAll } from "../internal/network/accept.ts";
 import type { Bus } from "../bus/bus.ts";
-import { formatNinepAddress, parseNinepAddress } from "./address.ts";
+import { acceptAll } from "../network/accept.ts";
+import { formatNinepAddress, parseNinepAddress } from "./protocol/address.ts";
 import { listenAt, type Listening } from "./server/listen.ts";
 import { NinepServer, type NinepServerOptions } from "./server/server.ts";
 import { EventTree } from "./tree/event_tree.ts";

@@ -5,7 +5,7 @@
  * @see https://docs.ntfy.sh/publish/#action-buttons
  * @module
  */
-import { unlessThrown } from "../internal/errors.ts";
+import { unlessThrown } from "../runtime/errors.ts";
 import { booleanOf } from "./parameters.ts";
 import { Refusal } from "./refusal.ts";
 

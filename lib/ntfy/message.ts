@@ -4,10 +4,10 @@
  * @see https://docs.ntfy.sh/subscribe/api/#json-message-format
  * @module
  */
-import type { EventParts } from "../bus/event/event.ts";
-import { millisecondsOf } from "../bus/event/time.ts";
-import { strictTextOf } from "../internal/bytes.ts";
-import { percentDecoded } from "../internal/network/address.ts";
+import { strictTextOf } from "../encoding/bytes.ts";
+import type { EventParts } from "../event/event.ts";
+import { percentDecoded } from "../network/address.ts";
+import { millisecondsOf } from "../time/clock.ts";
 import { type Action, parseActions } from "./actions.ts";
 import { Refusal } from "./refusal.ts";
 

@@ -4,7 +4,7 @@
  * @see https://docs.ntfy.sh/publish/#list-of-all-parameters
  * @module
  */
-import { decodeHeader, withoutHttpPriority } from "../serving/http_event.ts";
+import { decodeHeader, withoutHttpPriority } from "../http/event_message.ts";
 import { Refusal } from "./refusal.ts";
 
 /** The names of each parameter, in lower case. The first one that a request has counts. */

@@ -5,19 +5,19 @@
  * @see https://docs.ntfy.sh/publish/
  * @module
  */
-import type { EventHeaders } from "../bus/event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS } from "../bus/event/headers.ts";
-import { payloadBytes } from "../bus/event/payload.ts";
-import { strictTextOf } from "../internal/bytes.ts";
-import { HttpError } from "../internal/network/http_error.ts";
-import { parsePlainJson } from "../internal/text/json.ts";
-import { eventHeadersOf, withPlus } from "../serving/http_event.ts";
+import { strictTextOf } from "../encoding/bytes.ts";
+import { parsePlainJson } from "../encoding/json.ts";
+import type { EventHeaders } from "../event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../event/headers.ts";
+import { payloadBytes } from "../event/payload.ts";
+import { eventHeadersOf, withPlus } from "../http/event_message.ts";
+import { HttpError } from "../network/http_error.ts";
+import { unlessThrown } from "../runtime/errors.ts";
 import { parseActions } from "./actions.ts";
 import { fileNameOf, MARKDOWN, MAX_TEXT_BYTES, type Removal, REMOVAL_HEADER, SEQUENCE_HEADER } from "./message.ts";
 import { booleanOf, type ParameterName, Parameters, type ParameterValues, parsePriority } from "./parameters.ts";
 import { Refusal } from "./refusal.ts";
 import { parseDelay } from "./time.ts";
-import { unlessThrown } from "../internal/errors.ts";
 
 /** An event that is to be published. */
 export interface NtfyEvent {

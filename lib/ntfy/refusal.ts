@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { checkTopic, TopicError } from "../bus/event/topic.ts";
-import { HttpError } from "../internal/network/http_error.ts";
+import { checkTopic, TopicError } from "../event/topic.ts";
+import { HttpError } from "../network/http_error.ts";
 
 /** The codes, by the part of the request that is refused. Their first three digits are the status. */
 const CODES = {

@@ -5,15 +5,15 @@
  * @see https://docs.ntfy.sh/publish/#scheduled-delivery
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Access } from "../auth/access.ts";
 import { nameOf } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
 import type { DelayedEvent } from "../bus/delayed.ts";
-import { UnreadableEventError } from "../bus/errors.ts";
-import type { EventParts } from "../bus/event/event.ts";
-import { PUBLISHED_BY } from "../bus/event/headers.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { HttpError } from "../internal/network/http_error.ts";
+import { UnreadableEventError } from "../event/errors.ts";
+import type { EventParts } from "../event/event.ts";
+import { PUBLISHED_BY } from "../event/headers.ts";
+import { HttpError } from "../network/http_error.ts";
 import { SEQUENCE_HEADER } from "./message.ts";
 
 /**

@@ -4,15 +4,15 @@
  * @module
  */
 import type { Bus } from "../bus/bus.ts";
-import { hostAndPort } from "../internal/network/address.ts";
+import { serveOnWs } from "../http/transports/ws.ts";
+import { hostAndPort } from "../network/address.ts";
 import {
   changeCertificate,
   originPolicyOf,
   type Served,
   type ServeOptions,
   startListening,
-} from "../serving/listening.ts";
-import { serveOnWs } from "../serving/transports/ws.ts";
+} from "../server/listening.ts";
 import { NtfyServer } from "./server.ts";
 
 /** Options of {@linkcode serveNtfy}. */

@@ -3,23 +3,23 @@
  *
  * @module
  */
+import { Semaphore } from "../async/semaphore.ts";
 import type { Access, TokenVerifier } from "../auth/access.ts";
 import { checkMayPublish, checkMaySubscribe, ClientAccess } from "../auth/client_access.ts";
 import type { OriginPolicy } from "../auth/origin_policy.ts";
 import { withPublisher } from "../auth/publisher_header.ts";
 import type { Bus, Published } from "../bus/bus.ts";
+import { formatPortableJson } from "../encoding/json.ts";
 import { compileFilters, filterList } from "../filter/filter.ts";
-import { Semaphore } from "../internal/async/semaphore.ts";
-import { MemoryBudget } from "../internal/memory.ts";
-import { oncePerMinute } from "../internal/network/accept.ts";
-import { HttpError } from "../internal/network/http_error.ts";
-import { formatPortableJson } from "../internal/text/json.ts";
-import { ActiveResponses } from "../serving/active_responses.ts";
-import { openEventStream } from "../serving/event_stream.ts";
-import { type App, createApp, sizedResponse } from "../serving/http_app.ts";
-import { readBody } from "../serving/http_event.ts";
-import { checkHandshake, type Handler, type Peer, wantsWebSocket } from "../serving/transports/transport.ts";
-import type { WsSocket } from "../serving/transports/ws_socket.ts";
+import { ActiveResponses } from "../http/active_responses.ts";
+import { type App, createApp, sizedResponse } from "../http/app.ts";
+import { readBody } from "../http/event_message.ts";
+import { openEventStream } from "../http/event_stream.ts";
+import { checkHandshake, type Handler, type Peer, wantsWebSocket } from "../http/transports/transport.ts";
+import type { WsSocket } from "../http/transports/ws_socket.ts";
+import { oncePerMinute } from "../network/accept.ts";
+import { HttpError } from "../network/http_error.ts";
+import { MemoryBudget } from "../runtime/memory_budget.ts";
 import { messageOf, REMOVAL_HEADER, SEQUENCE_HEADER } from "./message.ts";
 import { Parameters } from "./parameters.ts";
 import { isUnifiedPush, type NtfyEvent, readJsonMessage, readMessage, removalEvent } from "./publish.ts";

@@ -5,17 +5,17 @@
  * @module
  */
 import type { Bus } from "../bus/bus.ts";
-import type { BusError } from "../bus/errors.ts";
-import type { EventParts } from "../bus/event/event.ts";
-import { millisecondsOf, timeAt } from "../bus/event/time.ts";
 import type { StartPosition } from "../bus/position/position.ts";
-import { formatPublicError } from "../bus/public_error.ts";
 import { trySubscribe } from "../bus/subscription/trial.ts";
-import { HttpError } from "../internal/network/http_error.ts";
-import { formatPortableJson } from "../internal/text/json.ts";
-import type { StreamFormat } from "../serving/event_stream.ts";
-import { withPlus } from "../serving/http_event.ts";
-import type { WsSocket } from "../serving/transports/ws_socket.ts";
+import { formatPortableJson } from "../encoding/json.ts";
+import type { BusError } from "../errors/bus_error.ts";
+import { formatPublicError } from "../errors/public_error.ts";
+import type { EventParts } from "../event/event.ts";
+import { withPlus } from "../http/event_message.ts";
+import type { StreamFormat } from "../http/event_stream.ts";
+import type { WsSocket } from "../http/transports/ws_socket.ts";
+import { HttpError } from "../network/http_error.ts";
+import { millisecondsOf, timeAt } from "../time/clock.ts";
 import { controlMessage, type Message, messageOf } from "./message.ts";
 import { Parameters, parsePriority } from "./parameters.ts";
 import { Refusal } from "./refusal.ts";

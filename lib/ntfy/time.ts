@@ -5,9 +5,9 @@
  * @see https://docs.ntfy.sh/publish/#scheduled-delivery
  * @module
  */
-import { canonicalTime, localTimeZone } from "../bus/event/parse_time.ts";
-import { timeAt } from "../bus/event/time.ts";
-import { parseDuration } from "../internal/text/duration.ts";
+import { timeAt } from "../time/clock.ts";
+import { parseDuration } from "../time/duration.ts";
+import { canonicalTime, localTimeZone } from "../time/parse.ts";
 import { Refusal } from "./refusal.ts";
 
 /** The start of the year 10000, in milliseconds since 1970. An event cannot have a later time. */

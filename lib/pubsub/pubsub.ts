@@ -8,8 +8,9 @@
  * @module
  */
 import type { Bus, Published } from "../bus/bus.ts";
-import type { BusError } from "../bus/errors.ts";
-import { payloadOfJson, readPayload } from "../bus/event/readable_payload.ts";
+import type { BusError } from "../errors/bus_error.ts";
+import type { BusEvent } from "../event/event.ts";
+import { payloadOfJson, readPayload } from "../event/readable_payload.ts";
 import {
   type AnyEvents,
   type EventArguments,
@@ -18,11 +19,10 @@ import {
   type PayloadIn,
   type SubscribeArguments,
   subscribeRequest,
-} from "../bus/event/typed_events.ts";
-import type { BusEvent } from "../bus/event/event.ts";
-import type { SpokeEvent } from "../hub/spoke/event.ts";
-import type { Spoke } from "../hub/spoke/spoke.ts";
-import type { SpokeSubscribeOptions } from "../hub/spoke/subscription.ts";
+} from "../event/typed_events.ts";
+import type { SpokeEvent } from "../spoke/event.ts";
+import type { Spoke } from "../spoke/spoke.ts";
+import type { SpokeSubscribeOptions } from "../spoke/subscription.ts";
 import { Repeater } from "./library.ts";
 
 /**

@@ -3,10 +3,10 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { CatalogEntry, EventCatalog } from "../bus/catalog.ts";
-import type { BusError } from "../bus/errors.ts";
-import type { BusEvent, EventHead } from "../bus/event/event.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
+import type { BusError } from "../errors/bus_error.ts";
+import type { BusEvent, EventHead } from "../event/event.ts";
 import type { EventTable, Row } from "./event_table.ts";
 
 const DAY_LENGTH = "2026-12-07".length;

@@ -14,13 +14,13 @@
  */
 import type { SQLInputValue } from "node:sqlite";
 import type { BusSummary, TopicCount } from "../bus/catalog.ts";
-import type { EventParts } from "../bus/event/event.ts";
-import { isHeaders } from "../bus/event/headers.ts";
-import { decodeTopic, encodeTopic } from "../bus/event/topic.ts";
 import { isVia } from "../bus/identity.ts";
+import type { EventParts } from "../event/event.ts";
+import { isHeaders } from "../event/headers.ts";
+import { decodeTopic, encodeTopic } from "../event/topic.ts";
+import { CorruptDatabaseError, type Sqlite } from "../files/sqlite.ts";
 import { isLiteral } from "../filter/filter.ts";
-import { unlessThrown } from "../internal/errors.ts";
-import { CorruptDatabaseError, type Sqlite } from "../internal/sqlite.ts";
+import { unlessThrown } from "../runtime/errors.ts";
 
 /**
  * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last number that

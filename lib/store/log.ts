@@ -4,15 +4,15 @@
  *
  * @module
  */
-import { GapError } from "../bus/errors.ts";
-import type { BusEvent } from "../bus/event/event.ts";
-import { formatTime, systemClock } from "../bus/event/time.ts";
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Position } from "../bus/position/position.ts";
 import type { Log, LogQuery, Start } from "../bus/subscription/log.ts";
 import type { Entry, EventReference, Page } from "../bus/subscription/page.ts";
 import type { Tails } from "../bus/subscription/tail.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { isOutOfFiles } from "../internal/errors.ts";
+import { GapError } from "../event/errors.ts";
+import type { BusEvent } from "../event/event.ts";
+import { isOutOfFiles } from "../runtime/errors.ts";
+import { formatTime, systemClock } from "../time/clock.ts";
 import { type EventTable, type Head, type IdFormat, PAGE, type Row } from "./event_table.ts";
 import {
   formatPosition,

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { BusError } from "../bus/errors.ts";
 import type { Position } from "../bus/position/position.ts";
+import { BusError } from "../errors/bus_error.ts";
 import type { EventTable, Head, IdFormat } from "./event_table.ts";
 
 /** The stored events with which a subscription begins. */

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { BusEvent } from "../bus/event/event.ts";
 import { queuedBytes } from "../bus/subscription/subscription.ts";
+import type { BusEvent } from "../event/event.ts";
 import type { Row } from "./event_table.ts";
 import type { LoadEvent } from "./log.ts";
 

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { BusEvent } from "../bus/event/event.ts";
-import { DIRECT_TOPIC } from "../bus/event/topic.ts";
-import type { JobStatus } from "../bus/work.ts";
+import { formatPortableJson } from "../encoding/json.ts";
+import type { BusEvent } from "../event/event.ts";
+import { DIRECT_TOPIC } from "../event/topic.ts";
 import { compileFilters } from "../filter/filter.ts";
-import { formatPortableJson } from "../internal/text/json.ts";
 import type { GroupPlace } from "./group_host.ts";
+import type { JobStatus } from "./work.ts";
 
 const PREFIX = "ollie.job.";
 

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { type JobAction, shortenReason } from "../bus/job.ts";
-import { MAX_WORKER_NAME, type Rate, type WorkOptions } from "../bus/work.ts";
-import { parseDuration } from "../internal/text/duration.ts";
+import { parseDuration } from "../time/duration.ts";
+import { type JobAction, shortenReason } from "./job.ts";
+import { MAX_WORKER_NAME, type Rate, type WorkOptions } from "./work.ts";
 
 /** Maximum time of a lease, in milliseconds. */
 const MAX_LEASE_MS = 24 * 3_600_000;

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { BusError } from "../bus/errors.ts";
-import type { BusEvent, EventHead } from "../bus/event/event.ts";
-import { reasonOf } from "../internal/errors.ts";
-import type { Sqlite } from "../internal/sqlite.ts";
+import { BusError } from "../errors/bus_error.ts";
+import type { BusEvent, EventHead } from "../event/event.ts";
+import type { Sqlite } from "../files/sqlite.ts";
+import { reasonOf } from "../runtime/errors.ts";
 
 /** The database of the groups. */
 export interface GroupDatabase {

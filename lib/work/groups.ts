@@ -5,10 +5,14 @@
  *
  * @module
  */
-import { groupInUse, missingGroup } from "../bus/errors.ts";
-import type { EventHead } from "../bus/event/event.ts";
-import { timeAt } from "../bus/event/time.ts";
-import { isAnswer, type JobLease, type JobStanding, type LeaseAction } from "../bus/job.ts";
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { waitAtMost } from "../async/timers.ts";
+import type { EventHead } from "../event/event.ts";
+import { timeAt } from "../time/clock.ts";
+import { groupInUse, missingGroup } from "./errors.ts";
+import { type GroupHost, toGroupError } from "./group_host.ts";
+import { isAnswer, type JobLease, type JobStanding, type LeaseAction } from "./job.ts";
+import { type Group, type JobRow, JobStore, type StoredState, toJobStatus, toPublicState } from "./job_store.ts";
 import {
   type Attempt,
   compareJobs,
@@ -18,11 +22,7 @@ import {
   type JobStatus,
   OPEN_JOB_STATES,
   type WorkGroups,
-} from "../bus/work.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { waitAtMost } from "../internal/async/timers.ts";
-import { type GroupHost, toGroupError } from "./group_host.ts";
-import { type Group, type JobRow, JobStore, type StoredState, toJobStatus, toPublicState } from "./job_store.ts";
+} from "./work.ts";
 
 /** Number of jobs that are read or changed at once. */
 const PAGE = 256;

@@ -14,10 +14,16 @@
  *
  * @module
  */
-import { BusError, checkGroupFilters, checkGroupOrder, missingGroup } from "../bus/errors.ts";
-import type { EventHead } from "../bus/event/event.ts";
-import { MAX_SKEW_MS, timeAt } from "../bus/event/time.ts";
-import { decodeTopic, encodeTopic } from "../bus/event/topic.ts";
+import { SingleFlight } from "../async/single_flight.ts";
+import { BusError } from "../errors/bus_error.ts";
+import type { EventHead } from "../event/event.ts";
+import { decodeTopic, encodeTopic } from "../event/topic.ts";
+import type { Sqlite } from "../files/sqlite.ts";
+import { warn } from "../runtime/errors.ts";
+import { MAX_SKEW_MS, timeAt } from "../time/clock.ts";
+import { compileSelector, endEvent } from "./end_events.ts";
+import { checkGroupFilters, checkGroupOrder, missingGroup } from "./errors.ts";
+import type { GroupDatabase, GroupHost, GroupPlace } from "./group_host.ts";
 import {
   isAnswer,
   type JobAnswer,
@@ -28,8 +34,8 @@ import {
   joinOutput,
   type LeaseAction,
   NO_OUTPUT,
-} from "../bus/job.ts";
-import { warn } from "../bus/subscription/subscription.ts";
+} from "./job.ts";
+import { findDelay, formatFiniteJson, toExpiry, VANISHED } from "./outcomes.ts";
 import {
   type Attempt,
   type GroupSettings,
@@ -39,12 +45,7 @@ import {
   MAX_WORKER_NAME,
   type WorkOptions,
   type WorkOrder,
-} from "../bus/work.ts";
-import { SingleFlight } from "../internal/async/single_flight.ts";
-import type { Sqlite } from "../internal/sqlite.ts";
-import { compileSelector, endEvent } from "./end_events.ts";
-import type { GroupDatabase, GroupHost, GroupPlace } from "./group_host.ts";
-import { findDelay, formatFiniteJson, toExpiry, VANISHED } from "./outcomes.ts";
+} from "./work.ts";
 
 const GROUP = "name TEXT NOT NULL REFERENCES groups ON DELETE CASCADE";
 

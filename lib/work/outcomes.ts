@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { JobOutcome } from "../bus/job.ts";
-import { delayAfterFailure, type WorkOptions } from "../bus/work.ts";
+import type { JobOutcome } from "./job.ts";
+import { delayAfterFailure, type WorkOptions } from "./work.ts";
 
 /** The reason that is recorded for an attempt whose worker has vanished. */
 export const VANISHED = "the worker vanished";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { Job } from "../bus/job.ts";
-import type { Jobs } from "../bus/work.ts";
+import type { Job } from "./job.ts";
+import type { Jobs } from "./work.ts";
 
 /** Maximum time to give back the jobs of a worker that leaves, in milliseconds. Then it counts as vanished. */
 export const LEAVE_MS = 5000;

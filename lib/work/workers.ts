@@ -4,18 +4,17 @@
  *
  * @module
  */
-import { BusError } from "../bus/errors.ts";
-import type { BusEvent } from "../bus/event/event.ts";
-import { Job, type JobAnswer, JobCancelledError } from "../bus/job.ts";
-import { formatPublicError } from "../bus/public_error.ts";
-import { warn } from "../bus/subscription/subscription.ts";
-import type { Jobs, WorkOptions } from "../bus/work.ts";
-import { isTurnOver, yieldToEventLoop } from "../internal/async/event_loop.ts";
-import { sleep, waitAtMost, Wakeup } from "../internal/async/timers.ts";
-import { isOutOfFiles, messageOf } from "../internal/errors.ts";
-import { isLocked } from "../internal/sqlite.ts";
+import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
+import { sleep, waitAtMost, Wakeup } from "../async/timers.ts";
+import { BusError } from "../errors/bus_error.ts";
+import { formatPublicError } from "../errors/public_error.ts";
+import type { BusEvent } from "../event/event.ts";
+import { isLocked } from "../files/sqlite.ts";
+import { isOutOfFiles, messageOf, warn } from "../runtime/errors.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
+import { Job, type JobAnswer, JobCancelledError } from "./job.ts";
 import { type JobRow, JobStore, type Member, type Refusal } from "./job_store.ts";
+import type { Jobs, WorkOptions } from "./work.ts";
 import { LEAVE_MS, WorkerJobs } from "./worker_jobs.ts";
 
 /** Time between two polls for the changes of other processes, in milliseconds. New events are reported at once. */

@@ -1,6 +1,7 @@
 /** Access to a hub: tokens, pages of other sites, host names that resolve to this machine, TLS. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { Tokens } from "../../lib/hub/mod.ts";
 import { BytesReader, writeAll } from "../hub/bytes_reader.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { HubProcess } from "../hub/hub_process.ts";
@@ -8,7 +9,6 @@ import { handshakeText, RawWebSocket } from "../hub/raw_websocket.ts";
 import { until } from "../support/deadline.ts";
 import { ollie } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
-import { Tokens } from "../../lib/hub/mod.ts";
 
 const TOKENS = `# who may do what
 

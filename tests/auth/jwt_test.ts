@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
 import { JwtTokens } from "../../lib/auth/jwt_tokens.ts";
-import { ollie } from "../support/ollie.ts";
-import { until } from "../support/deadline.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
+import { until } from "../support/deadline.ts";
+import { ollie } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 const AUDIENCE = "https://bus.example";
 const ISSUER = "https://login.example";

@@ -1,9 +1,9 @@
 /// <reference lib="dom" />
 /** `POST /login`: browsers keep a token in a cookie, for requests to which a page cannot add headers. */
 import assert from "node:assert/strict";
+import { hubWithTokens } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
-import { hubWithTokens } from "../hub/hub_process.ts";
 
 /** Logs in. Returns the cookie and its attributes. */
 async function login(url: string, headers: Record<string, string>, method = "POST"): Promise<string | null> {

@@ -1,6 +1,6 @@
 /** Servers name the token of a publisher in `published-by`, and no client can set that header. */
 import assert from "node:assert/strict";
-import { MAX_HEADER_CHARACTERS } from "../../lib/bus/event/headers.ts";
+import { MAX_HEADER_CHARACTERS } from "../../lib/event/headers.ts";
 import { HubBus, serveHub, Tokens } from "../../lib/hub/mod.ts";
 import { serveMqtt } from "../../lib/mqtt/mod.ts";
 import { serveNtfy } from "../../lib/ntfy/mod.ts";

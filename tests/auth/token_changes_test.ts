@@ -1,7 +1,7 @@
 /** `ServedHub.changeTokens`: what clients lose when the tokens change, also while some cannot be checked. */
 import assert from "node:assert/strict";
-import { MemoryBus } from "../../mod.ts";
 import { Access, serveHub, type TokenVerifier } from "../../lib/hub/mod.ts";
+import { MemoryBus } from "../../mod.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 
 /** Returns a verifier that knows these tokens, with the permissions of each. */

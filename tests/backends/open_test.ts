@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { BusError, MemoryBus, openBus } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { NinepBus } from "../../lib/ninep/mod.ts";
+import { BusError, MemoryBus, openBus } from "../../mod.ts";
 
 Deno.test("an address selects its backend", async () => {
   assert(await openBus("mem:") instanceof MemoryBus);

@@ -1,8 +1,8 @@
 /** The command line as a whole: help, versions, mistakes, permissions. */
 import assert from "node:assert/strict";
 import { startHub } from "../hub/running_hub.ts";
-import { exists, temporaryDirectory } from "../support/temporary.ts";
 import { OLLIE, ollie, Running, shell, subcommandNames } from "../support/ollie.ts";
+import { exists, temporaryDirectory } from "../support/temporary.ts";
 
 const { version } = JSON.parse(Deno.readTextFileSync(new URL("../../deno.json", import.meta.url)));
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { openBus } from "../../mod.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
 import { ollie, type RunOptions, succeed } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 /** A command line, the text that its error has, and its variables. BUS stands for the path of a bus. */
 type Mistake = readonly [typed: string, error: string, env?: RunOptions["env"]];

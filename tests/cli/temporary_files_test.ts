@@ -1,7 +1,7 @@
 /** Ollie's temporary files: it creates none where another user could have placed a file before. */
 import assert from "node:assert/strict";
-import { temporaryDirectory } from "../support/temporary.ts";
 import { ollie } from "../support/ollie.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
 
 Deno.test("ollie creates no file in the shared directory for temporary files", async () => {
   using bus = temporaryDirectory();

@@ -1,8 +1,8 @@
 /** Live events, and the input that every bus refuses. */
 import assert from "node:assert/strict";
 import { type Bus, MAX_PAYLOAD_BYTES, RefusedEventError, reply, TopicError } from "../../mod.ts";
-import { payloadsOf, take, textsOf } from "../support/reading.ts";
 import { within } from "../support/deadline.ts";
+import { payloadsOf, take, textsOf } from "../support/reading.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */

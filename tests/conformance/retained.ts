@@ -1,6 +1,6 @@
 /** Retained events: which ones a bus returns, and that they outlast the removal of old events. */
 import assert from "node:assert/strict";
-import { subscribeResumably } from "../../lib/serving/resumable_subscription.ts";
+import { subscribeResumably } from "../../lib/server/resumable_subscription.ts";
 import type { Bus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { REJECT, take, textsOf } from "../support/reading.ts";

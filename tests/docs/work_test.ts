@@ -1,8 +1,8 @@
 /** The examples of docs/reference/work.md that a shell runs. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { OLLIE_IN_SHELL, Running, shell } from "../support/ollie.ts";
 import { until } from "../support/deadline.ts";
+import { OLLIE_IN_SHELL, Running, shell } from "../support/ollie.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 const DOCUMENT = Deno.readTextFileSync(new URL("../../docs/reference/work.md", import.meta.url));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { BusEvent } from "../../lib/bus/event/event.ts";
+import { BusEvent } from "../../lib/event/event.ts";
 import {
   EnvelopeError,
   envelopeOf,

@@ -1,7 +1,7 @@
 /** createHubHandler, with which a program mounts a hub in a server of its own. */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { Hono } from "../../lib/serving/hono.ts";
+import { Hono } from "../../lib/http/hono.ts";
 import { createHubHandler, Tokens } from "../../lib/hub/mod.ts";
 import { MemoryBus, openBus } from "../../mod.ts";
 import { Running } from "../support/ollie.ts";

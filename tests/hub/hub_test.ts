@@ -1,15 +1,15 @@
 /** The hub alone: with sockets that the test controls, with a server, and on a bus that fails. */
 import assert from "node:assert/strict";
-import { AbstractBus, BusError, type BusEvent, MemoryBus, type Subscription } from "../../mod.ts";
-import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
+import { yieldToEventLoop } from "../../lib/async/event_loop.ts";
 import { QueuedEvent } from "../../lib/bus/subscription/queued.ts";
 import { Hub } from "../../lib/hub/hub.ts";
+import { serveHub } from "../../lib/hub/mod.ts";
 import type { HubOptions } from "../../lib/hub/options.ts";
+import { AbstractBus, BusError, type BusEvent, MemoryBus, type Subscription } from "../../mod.ts";
 import { until, within } from "../support/deadline.ts";
 import { measuredBy } from "../support/garbage.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { type Heard, OPCODE, RawWebSocket } from "./raw_websocket.ts";
-import { serveHub } from "../../lib/hub/mod.ts";
 
 /** A socket that holds its frames, and reports them as buffered, until the test lets it send. */
 class HeldSocket extends EventTarget {

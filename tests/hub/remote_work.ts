@@ -1,8 +1,8 @@
 /** Tests of what a server must carry between a worker or an operator and the groups of its directory. */
 import assert from "node:assert/strict";
-import type { Bus, Job, WorkGroups } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { isLost, JobCancelledError, MAX_OUTPUT } from "../../lib/bus/job.ts";
+import { isLost, JobCancelledError, MAX_OUTPUT } from "../../lib/work/job.ts";
+import type { Bus, Job, WorkGroups } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
 import { takeJob } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import type { StartPosition } from "../../lib/bus/position/position.ts";
 import { HubBus, type ServedHub, serveHub } from "../../lib/hub/mod.ts";
-import { Spoke } from "../../lib/hub/spoke/mod.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 import { until, within } from "../support/deadline.ts";
 import { REJECT, textsOf } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

@@ -3,9 +3,9 @@
  * messages.
  */
 import assert from "node:assert/strict";
+import { Queue } from "../../lib/async/queue.ts";
 import { membersOf } from "../../lib/hub/protocol/envelope.ts";
 import { BATCH_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
-import { Queue } from "../../lib/internal/async/queue.ts";
 import { within } from "../support/deadline.ts";
 
 /** A message from a client. */

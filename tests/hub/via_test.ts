@@ -1,7 +1,7 @@
 /** The identity of a hub's bus, and the `via` of events for clients that ask for it. */
 import assert from "node:assert/strict";
-import { newIdentity } from "../../lib/bus/identity.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { newIdentity } from "../../lib/bus/identity.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { HubProcess } from "./hub_process.ts";
 import { RawWebSocket } from "./raw_websocket.ts";

@@ -1,9 +1,9 @@
 /** Clients whose messages of 1 MB need much work, and the other clients of their hub. */
 import assert from "node:assert/strict";
 import process from "node:process";
-import { MemoryBus } from "../../mod.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { Hub, type HubSocket } from "../../lib/hub/mod.ts";
+import { MemoryBus } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 

@@ -1,10 +1,10 @@
 /** Links within one process: which events they copy to which bus. */
 import assert from "node:assert/strict";
+import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { MAX_HOPS, newIdentity } from "../../lib/bus/identity.ts";
 import { type Bus, BusError, type BusEvent, link, MemoryBus } from "../../mod.ts";
-import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { take, textsOf } from "../support/reading.ts";
 import { until, within } from "../support/deadline.ts";
+import { take, textsOf } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 
 /** Links two buses until the end of the block. */

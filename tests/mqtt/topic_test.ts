@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { compileFilters } from "../../lib/filter/filter.ts";
-import { checkTopic } from "../../mod.ts";
 import { MqttError } from "../../lib/mqtt/protocol/reason.ts";
 import { busFiltersOf, nameOfTopic, topicOfName } from "../../lib/mqtt/protocol/topic.ts";
+import { checkTopic } from "../../mod.ts";
 
 const NAMES: readonly (readonly [name: string, topic: string])[] = [
   ["home/kitchen/temperature", "home.kitchen.temperature"],

@@ -1,4 +1,5 @@
 /** A bus that a test controls, so that it can fail at any moment. */
+import { PulledSubscription, type ReaderOptions } from "../../lib/bus/subscription/subscription.ts";
 import {
   AbstractBus,
   BusEvent,
@@ -7,7 +8,6 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from "../../mod.ts";
-import { PulledSubscription, type ReaderOptions } from "../../lib/bus/subscription/subscription.ts";
 
 /** Returns an event of the topic `n`. */
 export function event(id: string, payload: Uint8Array | string = id): BusEvent {

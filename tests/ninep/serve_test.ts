@@ -1,7 +1,7 @@
 /** serveNinep, with which a program serves a bus. */
 import assert from "node:assert/strict";
-import { BusError, MemoryBus, openBus } from "../../mod.ts";
 import { serveNinep } from "../../lib/ninep/mod.ts";
+import { BusError, MemoryBus, openBus } from "../../mod.ts";
 import { take } from "../support/reading.ts";
 import { exists, temporaryDirectory } from "../support/temporary.ts";
 

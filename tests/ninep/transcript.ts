@@ -17,13 +17,11 @@
  * Twstat is not changed, and any other missing number is 0. The entries of an Rreaddir are `QID OFFSET TYPE NAME`.
  */
 import assert from "node:assert/strict";
-import { type Bus, MemoryBus } from "../../mod.ts";
+import { yieldToEventLoop } from "../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
-import { yieldToEventLoop } from "../../lib/internal/async/event_loop.ts";
-import { connectTo } from "../../lib/ninep/address.ts";
-import { FrameReader } from "../../lib/ninep/protocol/frames.ts";
-import { listen } from "../../lib/ninep/server/listen.ts";
+import { connectTo } from "../../lib/ninep/protocol/address.ts";
 import { decodeMessage } from "../../lib/ninep/protocol/codec.ts";
+import { FrameReader } from "../../lib/ninep/protocol/frames.ts";
 import {
   type Dialect,
   dialectFor,
@@ -35,9 +33,11 @@ import {
   NOTAG,
   QTDIR,
 } from "../../lib/ninep/protocol/message.ts";
-import { NinepServer, type NinepServerOptions } from "../../lib/ninep/server/server.ts";
 import { formatMessage } from "../../lib/ninep/protocol/text.ts";
+import { listen } from "../../lib/ninep/server/listen.ts";
+import { NinepServer, type NinepServerOptions } from "../../lib/ninep/server/server.ts";
 import { EventTree } from "../../lib/ninep/tree/event_tree.ts";
+import { type Bus, MemoryBus } from "../../mod.ts";
 import { within } from "../support/deadline.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { encodeMessage } from "./encode_message.ts";

@@ -3,18 +3,18 @@
  * clients.
  */
 import assert from "node:assert/strict";
-import { BusError, MemoryBus, type Published } from "../../mod.ts";
-import { steppedClock } from "../support/turns.ts";
-import { event, ScriptedBus } from "./scripted.ts";
-import { formatEventText } from "../../lib/bus/event/text.ts";
-import type { OpenMode } from "../../lib/ninep/tree/file.ts";
+import { formatEventText } from "../../lib/event/text.ts";
 import { ORDWR, OREAD, OWRITE } from "../../lib/ninep/protocol/message.ts";
 import { formatMessage } from "../../lib/ninep/protocol/text.ts";
 import { EventStream } from "../../lib/ninep/tree/event.ts";
+import type { OpenMode } from "../../lib/ninep/tree/file.ts";
 import { LinePublisher } from "../../lib/ninep/tree/pub.ts";
-import { MemoryBudget } from "../../lib/internal/memory.ts";
-import { textsOf } from "../support/reading.ts";
+import { MemoryBudget } from "../../lib/runtime/memory_budget.ts";
+import { BusError, MemoryBus, type Published } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
+import { textsOf } from "../support/reading.ts";
+import { steppedClock } from "../support/turns.ts";
+import { event, ScriptedBus } from "./scripted.ts";
 import { Conversation, parseMessage, serve, type Served } from "./transcript.ts";
 
 async function attached(path: string, msize = 8192, version = "9P2000.u"): Promise<Conversation> {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { prune } from "../../lib/backends/directory/mod.ts";
 import { HubBus, Tokens } from "../../lib/hub/mod.ts";
-import { Spoke } from "../../lib/hub/spoke/mod.ts";
 import { createPubSub, filter, map, pipe, Repeater } from "../../lib/pubsub/mod.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../mod.ts";
 import { ServedDirectory } from "../hub/served_directory.ts";
 import { until, within } from "../support/deadline.ts";

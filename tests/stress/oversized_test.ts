@@ -2,11 +2,11 @@
 import { connectAsync } from "mqtt";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { formatName } from "../../lib/backends/directory/name.ts";
+import { NinepClient } from "../../lib/backends/ninep/client.ts";
 import { HubBus } from "../../lib/hub/mod.ts";
-import { Spoke } from "../../lib/hub/spoke/mod.ts";
-import { NinepClient } from "../../lib/ninep/client/client.ts";
 import { NinepBus } from "../../lib/ninep/mod.ts";
 import { NinepError } from "../../lib/ninep/protocol/error.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 import {
   type Bus,
   link,
@@ -16,13 +16,13 @@ import {
   type Subscription,
   UnreadableEventError,
 } from "../../mod.ts";
-import { REJECT, take, textsOf } from "../support/reading.ts";
-import { OLLIE, ollie, shell, startListening } from "../support/ollie.ts";
-import { within } from "../support/deadline.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";
 import { serve } from "../ninep/transcript.ts";
+import { within } from "../support/deadline.ts";
+import { OLLIE, ollie, shell, startListening } from "../support/ollie.ts";
+import { REJECT, take, textsOf } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import assert from "node:assert/strict";
 

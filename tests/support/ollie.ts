@@ -1,6 +1,6 @@
 /** Runs ollie as a process: the bundle of `deno task bundle`, with the permissions of the executable. */
 import assert from "node:assert/strict";
-import { Queue } from "../../lib/internal/async/queue.ts";
+import { Queue } from "../../lib/async/queue.ts";
 import { BUNDLE, bundleArguments } from "../../tools/release/program.ts";
 import { within } from "./deadline.ts";
 

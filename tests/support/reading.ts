@@ -1,7 +1,7 @@
 /** Reading subscriptions in tests. */
 import assert from "node:assert/strict";
-import type { Job } from "../../lib/bus/job.ts";
-import type { Jobs } from "../../lib/bus/work.ts";
+import type { Job } from "../../lib/work/job.ts";
+import type { Jobs } from "../../lib/work/work.ts";
 import type { Bus, BusEvent, Subscription } from "../../mod.ts";
 import { within } from "./deadline.ts";
 

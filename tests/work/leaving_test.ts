@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { within } from "../support/deadline.ts";
-import { runSql } from "./database.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
+import { runSql } from "./database.ts";
 
 Deno.test("a worker that is cancelled while it joins leaves no record behind", async () => {
   using directory = temporaryDirectory();

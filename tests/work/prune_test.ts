@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
-import { databasePath } from "./database.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
+import { databasePath } from "./database.ts";
 
 Deno.test("prune keeps the events that a work group has not finished", async () => {
   using directory = temporaryDirectory();

@@ -10,7 +10,7 @@
  * ```
  */
 import { parseArgs } from "node:util";
-import { Spoke } from "../../lib/hub/spoke/mod.ts";
+import { Spoke } from "../../lib/spoke/mod.ts";
 import { openBus } from "../../mod.ts";
 import { until, within } from "../../tests/support/deadline.ts";
 import { followEventStream, followSpoke, History, pipelineEvents, postEvents } from "./chaos/clients.ts";

@@ -6,9 +6,9 @@ import { connectAsync } from "mqtt";
 import { TOKEN_PROTOCOL_PREFIX } from "../../lib/auth/credentials.ts";
 import { PLAIN_PROTOCOL } from "../../lib/hub/protocol/subprotocols.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
+import { freePort } from "../../tests/support/ports.ts";
 import { execute, inTurn, perSecond, type Row, temporaryDirectory } from "./measure.ts";
 import { Server } from "./server.ts";
-import { freePort } from "../../tests/support/ports.ts";
 
 /** A directory that is on a disk, also where `/tmp` is in memory. See file-hierarchy(7). */
 export const DISK = "/var/tmp";

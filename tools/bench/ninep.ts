@@ -1,6 +1,6 @@
 /** 9P: reads, compared with those of a server in Go, and the cost of events. The same program loads both servers. */
+import { NinepClient, type RemoteFile } from "../../lib/backends/ninep/client.ts";
 import { NinepBus } from "../../lib/ninep/mod.ts";
-import { NinepClient, type RemoteFile } from "../../lib/ninep/client/client.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { execute, inTurn, median, type Row, RUN } from "./measure.ts";
 import { need } from "./peers.ts";

@@ -3,9 +3,9 @@
  * prints two lines: how long all took to connect, and when all had returned, in milliseconds since 1970.
  * With a TOPIC, a client has returned only when it has also received an event of that topic.
  */
-import { parseHubAddress } from "../../lib/hub/client/address.ts";
-import { HubClient } from "../../lib/hub/client/hub_client.ts";
-import { transportTo } from "../../lib/hub/client/transport.ts";
+import { parseHubAddress } from "../../lib/backends/hub/address.ts";
+import { HubClient } from "../../lib/backends/hub/hub_client.ts";
+import { transportTo } from "../../lib/backends/hub/transport.ts";
 import { timed } from "./measure.ts";
 
 /** Maximum number of clients that connect for the first time at once. */

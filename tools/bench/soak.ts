@@ -17,9 +17,9 @@
  */
 import { parseArgs } from "node:util";
 import { freePort } from "../../tests/support/ports.ts";
-import { OldEvents } from "./old_events.ts";
 import { runInterruptibly, sleep } from "./interrupt.ts";
 import { temporaryDirectory, thousands } from "./measure.ts";
+import { OldEvents } from "./old_events.ts";
 import { Faults } from "./soak/faults.ts";
 import type { KnownEvent } from "./soak/ledger.ts";
 import { Random } from "./soak/random.ts";

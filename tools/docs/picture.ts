@@ -4,9 +4,9 @@
  * `deno run -A tools/docs/picture.ts [FILE]`. It runs the commands in the picture, in a temporary directory, and shows their
  * real output. What is kept as `picture.png` has been through `pngquant`.
  */
-import { ollie, OLLIE_IN_SHELL, Running, startListening } from "../../tests/support/ollie.ts";
-import { until } from "../../tests/support/deadline.ts";
 import { connected, startBrowser } from "../../tests/integration/browser/browser.ts";
+import { until } from "../../tests/support/deadline.ts";
+import { ollie, OLLIE_IN_SHELL, Running, startListening } from "../../tests/support/ollie.ts";
 import { temporaryDirectory } from "../../tests/support/temporary.ts";
 
 const [file = new URL("../../docs/picture.png", import.meta.url).pathname] = Deno.args;

@@ -3,9 +3,9 @@
  * two minutes, so that the chart is full of recent events. What is kept as `dashboard.png` has been through
  * `pngquant`, which takes three quarters off it.
  */
-import { perform } from "../demo/services.ts";
 import { connected, startBrowser, startHub } from "../../tests/integration/browser/browser.ts";
 import { temporaryDirectory } from "../../tests/support/temporary.ts";
+import { perform } from "../demo/services.ts";
 
 const [
   file = new URL("../../docs/dashboard.png", import.meta.url).pathname,

@@ -54,7 +54,7 @@ export async function servedFiles(): Promise<Record<string, string[]>> {
     "icon.svg": await file("icon.svg"),
     "page.css": licenseOf("uplot") + await page("static/page.css"),
     "page.js": PACKAGES.map(licenseOf).join("") + await page("page.tsx"),
-    "spoke.js": await script("lib/hub/spoke/mod.ts"),
+    "spoke.js": await script("lib/spoke/mod.ts"),
   };
   return Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, text.split("\n")]));
 }

@@ -21,7 +21,7 @@ const CLIENT_NAME = `${ABOUT.name.split("/")[0]}/client`;
 export const CLIENT_FILE = "ollie-client.tgz";
 
 /** The modules, by the names under which the package exports them. */
-const EXPORTS = { ".": "lib/hub/spoke/mod.ts", "./pubsub": "lib/pubsub/mod.ts" };
+const EXPORTS = { ".": "lib/spoke/mod.ts", "./pubsub": "lib/pubsub/mod.ts" };
 
 /** Deno's name for a package: its name on npm, and a range of versions. */
 const PACKAGE = /npm:(@?[^@"]+)@([^"]+)/;

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Backend } from "../../bus/backend.ts";
-import { BusError } from "../../bus/errors.ts";
+import { BusError } from "../../errors/bus_error.ts";
 
 /** Options of a directory that are not in its address. */
 export interface DirectoryOptions {

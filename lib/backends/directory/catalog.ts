@@ -4,10 +4,10 @@
  * @module
  */
 import type { CatalogEntry } from "../../bus/catalog.ts";
-import { BusError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { unlessMissing } from "../../internal/files/paths.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import type { BusEvent, EventHead } from "../../event/event.ts";
+import { unlessMissing } from "../../files/paths.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 import { TableCatalog } from "../../store/catalog.ts";
 import type { Row } from "../../store/event_table.ts";
 import type { EventFiles } from "./event_files.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
-import type { Sqlite } from "../../internal/sqlite.ts";
+import { directoryOf, unlessMissing } from "../../files/paths.ts";
+import type { Sqlite } from "../../files/sqlite.ts";
 
 /** The endings of a database and of the files that SQLite keeps beside it. */
 export const DATABASE_ENDINGS = ["", "-wal", "-shm"] as const;

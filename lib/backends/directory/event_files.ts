@@ -7,12 +7,12 @@
  *
  * @module
  */
-import { BusError, OversizedEventError, UnreadableEventError } from "../../bus/errors.ts";
-import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../bus/event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
 import { isVia, MAX_HOPS } from "../../bus/identity.ts";
-import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
-import { unlessMissing } from "../../internal/files/paths.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
+import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
+import { unlessMissing } from "../../files/paths.ts";
 import {
   isSharedDirectory,
   NotPlainError,
@@ -21,7 +21,8 @@ import {
   readPlain,
   readPlainText,
   TooLargeError,
-} from "../../internal/files/plain_file.ts";
+} from "../../files/plain_file.ts";
+import { isOutOfFiles, reasonOf } from "../../runtime/errors.ts";
 import type { Content } from "../../store/event_table.ts";
 import { checkPart } from "./layout.ts";
 import { isLinked, mayHaveHeaders, parseName } from "./name.ts";

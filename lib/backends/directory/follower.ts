@@ -10,20 +10,20 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import type { BusEvent } from "../../bus/event/event.ts";
-import type { Timer } from "../../bus/event/time.ts";
-import { queuedBytes, warn } from "../../bus/subscription/subscription.ts";
+import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../async/event_loop.ts";
+import { queuedBytes } from "../../bus/subscription/subscription.ts";
 import type { TailListener } from "../../bus/subscription/tail.ts";
-import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { isOutOfFiles, reasonOf } from "../../internal/errors.ts";
-import { isOnNetwork } from "../../internal/files/network_file_system.ts";
-import { unlessMissing } from "../../internal/files/paths.ts";
-import { isSame } from "../../internal/files/plain_file.ts";
-import { isCorrupt, isLocked, lacksRoom } from "../../internal/sqlite.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import type { BusEvent } from "../../event/event.ts";
+import { isOnNetwork } from "../../files/network_file_system.ts";
+import { unlessMissing } from "../../files/paths.ts";
+import { isSame } from "../../files/plain_file.ts";
+import { isCorrupt, isLocked, lacksRoom } from "../../files/sqlite.ts";
+import { isOutOfFiles, reasonOf, warn } from "../../runtime/errors.ts";
 import { type Head, PAGE } from "../../store/event_table.ts";
 import { readNewRows } from "../../store/log.ts";
 import type { Offset } from "../../store/position.ts";
+import type { Timer } from "../../time/clock.ts";
 import { PlantedFileError } from "./database_file.ts";
 import { LOCKED } from "./index/database.ts";
 import type { EventIndex } from "./index/event_index.ts";

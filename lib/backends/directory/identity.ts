@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
 import { isIdentity, newIdentity } from "../../bus/identity.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { unlessMissing } from "../../internal/files/paths.ts";
-import { readPlainText, TooLargeError } from "../../internal/files/plain_file.ts";
-import { createPath, inheritPermissions, putFile } from "../../internal/files/writer.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { unlessMissing } from "../../files/paths.ts";
+import { readPlainText, TooLargeError } from "../../files/plain_file.ts";
+import { createPath, inheritPermissions, putFile } from "../../files/writer.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 
 /** Maximum bytes of the file. Another user may have written any number. */
 const MAX_BYTES = 1000;

@@ -7,13 +7,13 @@
  *
  * @module
  */
-import { hashesOf } from "../../internal/text/hash.ts";
-import { timeAt } from "../../bus/event/time.ts";
-import { unlessMissing } from "../../internal/files/paths.ts";
-import { readPlainText } from "../../internal/files/plain_file.ts";
-import { createFile, inheritPermissions, isGranted } from "../../internal/files/writer.ts";
+import { hashesOf } from "../../encoding/hash.ts";
+import { unlessMissing } from "../../files/paths.ts";
+import { readPlainText } from "../../files/plain_file.ts";
+import { createFile, inheritPermissions, isGranted } from "../../files/writer.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
+import { timeAt } from "../../time/clock.ts";
 import { checkPart, fewFilesIn, makePart } from "./layout.ts";
-import { unlessThrown } from "../../internal/errors.ts";
 
 /** Maximum bytes of a file: the length of the longest path that Linux takes. */
 const MAX_PATH_BYTES = 4096;

@@ -7,8 +7,8 @@
  *
  * @module
  */
-import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
-import { createDirectory, createPath, inheritPermissions } from "../../internal/files/writer.ts";
+import { directoryOf, unlessMissing } from "../../files/paths.ts";
+import { createDirectory, createPath, inheritPermissions } from "../../files/writer.ts";
 
 /** A directory within a bus's directory. Check `work` before a directory in it. `.` is the bus's own. */
 export type Part =

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { formatTime } from "../../bus/event/time.ts";
-import { decodeTopic, encodeTopic } from "../../bus/event/topic.ts";
+import { decodeTopic, encodeTopic } from "../../event/topic.ts";
 import type { IdFormat } from "../../store/event_table.ts";
+import { formatTime } from "../../time/clock.ts";
 
 /** The parts of a name. */
 export interface EventName {

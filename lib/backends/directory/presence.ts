@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { unlessMissing } from "../../internal/files/paths.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { unlessMissing } from "../../files/paths.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 import { makePart } from "./layout.ts";
 
 /**

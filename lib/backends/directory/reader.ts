@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
+import { RETRY_MS, sleep } from "../../async/timers.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
-import { RETRY_MS, sleep } from "../../internal/async/timers.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { isCorrupt } from "../../internal/sqlite.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { isCorrupt } from "../../files/sqlite.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 import type { Head } from "../../store/event_table.ts";
 import type { TableReader } from "../../store/log.ts";
 import type { Offset } from "../../store/position.ts";

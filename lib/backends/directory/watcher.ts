@@ -6,10 +6,10 @@
  *
  * @module
  */
-import { waitAtMost } from "../../internal/async/timers.ts";
-import { watchDirectory } from "../../internal/files/watch_directory.ts";
-import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../internal/files/writer.ts";
-import { ownText } from "../../internal/text/own_text.ts";
+import { waitAtMost } from "../../async/timers.ts";
+import { ownText } from "../../encoding/own_text.ts";
+import { watchDirectory } from "../../files/watch_directory.ts";
+import { createDirectory, createFile, inheritPermissions, PRIVATE_FILE } from "../../files/writer.ts";
 import { parseName } from "./name.ts";
 
 /** Time after which a barrier counts as dropped, in milliseconds. */

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Backend } from "../../bus/backend.ts";
-import { BusError } from "../../bus/errors.ts";
+import { BusError } from "../../errors/bus_error.ts";
 
 /** A bus within one process. */
 export const memory: Backend = {

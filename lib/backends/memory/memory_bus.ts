@@ -4,14 +4,22 @@
  *
  * @module
  */
+import { notifyInTurns, yieldToEventLoop } from "../../async/event_loop.ts";
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { type DelayedEvent, type DelayedEvents, newDelayedId } from "../../bus/delayed.ts";
-import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import { BusEvent, type EventParts } from "../../bus/event/event.ts";
-import { checkedHeaders } from "../../bus/event/headers.ts";
-import { dueTime } from "../../bus/event/parse_time.ts";
-import { checkedPayload } from "../../bus/event/payload.ts";
+import { newIdentity } from "../../bus/identity.ts";
+import { dueTime } from "../../bus/publish/options.ts";
+import { cannotRepeat, recurrenceOf, recurringIdOf, scheduleOf } from "../../bus/publish/recurrence.ts";
+import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
+import { EVENT_BYTES, queuedBytes } from "../../bus/subscription/subscription.ts";
+import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { BusEvent, type EventParts } from "../../event/event.ts";
+import { checkedHeaders } from "../../event/headers.ts";
+import { checkedPayload } from "../../event/payload.ts";
+import { isRetained } from "../../event/retained.ts";
+import { checkTopic } from "../../event/topic.ts";
+import { compileFilters, FilterTree } from "../../filter/filter.ts";
 import {
   type Clock,
   formatTime,
@@ -21,17 +29,9 @@ import {
   systemClock,
   timeAt,
   type Timer,
-} from "../../bus/event/time.ts";
-import { checkTopic } from "../../bus/event/topic.ts";
-import { newIdentity } from "../../bus/identity.ts";
-import { cannotRepeat, recurrenceOf, recurringIdOf, scheduleOf } from "../../bus/recurrence.ts";
-import { isRetained } from "../../bus/retained.ts";
-import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
-import { EVENT_BYTES, queuedBytes } from "../../bus/subscription/subscription.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
-import { compileFilters, FilterTree } from "../../filter/filter.ts";
-import { notifyInTurns, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+} from "../../time/clock.ts";
 import { StoredGroups } from "../../work/groups.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { Workers } from "../../work/workers.ts";
 import { MemoryHost } from "./memory_host.ts";
 

@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { BusError, SlowConsumerError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import type { Backlog, QueuedEvent } from "../../bus/subscription/queued.ts";
+import { BusError, SlowConsumerError } from "../../errors/bus_error.ts";
+import type { BusEvent, EventHead } from "../../event/event.ts";
+import { Sqlite } from "../../files/sqlite.ts";
 import { FilterTree } from "../../filter/filter.ts";
-import type { BudgetedQueue } from "../../internal/memory.ts";
-import { Sqlite } from "../../internal/sqlite.ts";
+import type { BudgetedQueue } from "../../runtime/memory_budget.ts";
 import { compileSelector } from "../../work/end_events.ts";
 import {
   type EventPage,

@@ -4,8 +4,8 @@
  * @module
  */
 import { quoteAddress } from "../../bus/address.ts";
-import { BusError } from "../../bus/errors.ts";
-import { percentDecoded } from "../../internal/network/address.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { percentDecoded } from "../../network/address.ts";
 
 /** The parts of a NATS bus's address. */
 export interface NatsAddress {

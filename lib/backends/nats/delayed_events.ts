@@ -16,10 +16,16 @@
  */
 import type { Published, PublishOptions } from "../../bus/bus.ts";
 import { byDueTime, type DelayedEvent, type DelayedEvents, newDelayedId, parseDueTime } from "../../bus/delayed.ts";
-import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
-import { cannotRepeat, isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../bus/recurrence.ts";
-import { isRetained } from "../../bus/retained.ts";
+import {
+  cannotRepeat,
+  isRecurringId,
+  type Recurrence,
+  recurringIdOf,
+  scheduleOf,
+} from "../../bus/publish/recurrence.ts";
+import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { isRetained } from "../../event/retained.ts";
+import { millisecondsOf, timeAt } from "../../time/clock.ts";
 import { encodeHeaders, type HeaderLine, headersOfStored, valueOf } from "./headers.ts";
 import { RetentionPolicy, type StreamConfig } from "./library.ts";
 import type { NatsRetainedEvents } from "./retained_events.ts";

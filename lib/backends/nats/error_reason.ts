@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { reasonOf } from "../../internal/errors.ts";
-import { NO_ANSWER } from "../../internal/network/answer_timeout.ts";
-import { certificateProblem } from "../../internal/network/certificates.ts";
+import { NO_ANSWER } from "../../network/answer_timeout.ts";
+import { certificateProblem } from "../../network/certificates.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 import { errors } from "./library.ts";
 
 /**

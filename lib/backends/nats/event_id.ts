@@ -8,10 +8,10 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import type { EventKey } from "../../bus/event/event.ts";
-import { formatTime } from "../../bus/event/time.ts";
 import type { Position } from "../../bus/position/position.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import type { EventKey } from "../../event/event.ts";
+import { formatTime } from "../../time/clock.ts";
 
 const EVENT_ID = /^(\d{1,16})-([0-9a-z]{1,16})$/;
 

@@ -18,11 +18,11 @@
  *
  * @module
  */
-import { RefusedEventError } from "../../bus/errors.ts";
-import type { EventHeaders } from "../../bus/event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
-import { millisecondsOf } from "../../bus/event/time.ts";
 import { parseVia } from "../../bus/identity.ts";
+import { RefusedEventError } from "../../errors/bus_error.ts";
+import type { EventHeaders } from "../../event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
+import { millisecondsOf } from "../../time/clock.ts";
 import { type Msg, type MsgHdrs, MsgImpl, type StoredMsg } from "./library.ts";
 
 /** The header by which a stream recognizes a repeated event. */

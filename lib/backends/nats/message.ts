@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { BusEvent, unmarkedId } from "../../bus/event/event.ts";
-import { type Clock, formatTime } from "../../bus/event/time.ts";
+import { BusEvent, unmarkedId } from "../../event/event.ts";
+import { type Clock, formatTime } from "../../time/clock.ts";
 import { formatEventId, normalTime } from "./event_id.ts";
 import { type HeaderLine, headersOf, headersOfStored, ORIGINAL, readHeaders, valueOf } from "./headers.ts";
 import type { Msg } from "./library.ts";

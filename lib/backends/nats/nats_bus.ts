@@ -7,25 +7,25 @@
  *
  * @module
  */
+import { waitAtMost } from "../../async/timers.ts";
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
-import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import { checkedPayload } from "../../bus/event/payload.ts";
-import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
-import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf } from "../../bus/identity.ts";
-import { recurrenceOf } from "../../bus/recurrence.ts";
+import { checkedPublishOptions } from "../../bus/publish/options.ts";
+import { recurrenceOf } from "../../bus/publish/recurrence.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog } from "../../bus/subscription/queued.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
-import type { Jobs, WorkGroups, WorkOptions } from "../../bus/work.ts";
-import { waitAtMost } from "../../internal/async/timers.ts";
-import { awaitAnswer } from "../../internal/network/answer_timeout.ts";
+import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { checkedPayload } from "../../event/payload.ts";
+import { checkTopic } from "../../event/topic.ts";
+import { awaitAnswer } from "../../network/answer_timeout.ts";
 import type { Pruned, PruneOptions } from "../../store/retention/pruning.ts";
 import type { RetainOptions } from "../../store/retention/retention.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
 import { natsReason } from "./error_reason.ts";

@@ -12,20 +12,20 @@
  * @module
  */
 import type { Published } from "../../bus/bus.ts";
-import type { QueueOptions } from "../../bus/publish_in_order.ts";
-import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import { type Clock, formatTime, increasing, systemClock } from "../../bus/event/time.ts";
-import { unlessThrown } from "../../internal/errors.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
+import type { QueueOptions } from "../../bus/publish/in_order.ts";
+import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../network/answer_timeout.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
+import { type Clock, formatTime, increasing, systemClock } from "../../time/clock.ts";
 import { CLUSTER_UNAVAILABLE, STREAM_OFFLINE } from "./cluster.ts";
-import { errors, type Msg } from "./library.ts";
 import { natsReason } from "./error_reason.ts";
-import type { ServerConnection } from "./server_connection.ts";
 import { formatEventId } from "./event_id.ts";
 import { appendHeaders, asHeaders, encodeHeaders, type HeaderLine, repeatableMessageId } from "./headers.ts";
+import { errors, type Msg } from "./library.ts";
 import { storedEvent } from "./message.ts";
-import { randomName } from "./subject.ts";
+import type { ServerConnection } from "./server_connection.ts";
 import type { Stream } from "./stream/stream.ts";
+import { randomName } from "./subject.ts";
 
 /** Time after a timeout in which new events fail at once, in milliseconds. They have waited in the caller's queue. */
 const FAIL_FAST_MS = 1000;

@@ -7,17 +7,17 @@
  *
  * @module
  */
+import { SingleFlight } from "../../async/single_flight.ts";
 import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
-import { BusEvent } from "../../bus/event/event.ts";
-import { millisecondsOf, timeAt } from "../../bus/event/time.ts";
-import type { QueueOptions } from "../../bus/publish_in_order.ts";
-import { isRetained } from "../../bus/retained.ts";
+import type { QueueOptions } from "../../bus/publish/in_order.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import type { Page } from "../../bus/subscription/page.ts";
-import { SingleFlight } from "../../internal/async/single_flight.ts";
-import { messageOf } from "../../internal/errors.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { BusEvent } from "../../event/event.ts";
+import { isRetained } from "../../event/retained.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../network/answer_timeout.ts";
+import { messageOf } from "../../runtime/errors.ts";
+import { millisecondsOf, timeAt } from "../../time/clock.ts";
 import { formatEventId, isEventId, parseEventId } from "./event_id.ts";
 import { EXPECTED, headersOfStored, ORIGINAL, valueOf } from "./headers.ts";
 import type { NatsPublisher } from "./publisher.ts";

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import { sleep, waitAtMost } from "../../internal/async/timers.ts";
-import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
+import { sleep, waitAtMost } from "../../async/timers.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../network/answer_timeout.ts";
 import type { NatsAddress } from "./address.ts";
 import { isUnavailable } from "./cluster.ts";
 import { natsReason } from "./error_reason.ts";

@@ -7,9 +7,9 @@
  *
  * @module
  */
-import { waitAtMost } from "../../internal/async/timers.ts";
-import { concatenated } from "../../internal/bytes.ts";
-import { closeStream } from "../../internal/network/input.ts";
+import { waitAtMost } from "../../async/timers.ts";
+import { concatenated } from "../../encoding/bytes.ts";
+import { closeStream } from "../../network/input.ts";
 import {
   checkOptions,
   type ConnectionOptions,

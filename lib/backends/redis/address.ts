@@ -13,8 +13,8 @@
  * @module
  */
 import { quoteAddress } from "../../bus/address.ts";
-import { BusError } from "../../bus/errors.ts";
-import { hostAndPort, percentDecoded } from "../../internal/network/address.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { hostAndPort, percentDecoded } from "../../network/address.ts";
 
 /** A server on the network. An IPv6 address has no brackets. */
 export interface Host {

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import { causesOf, messageOf, reasonOf, withoutPermission } from "../../internal/errors.ts";
-import { SILENCE_REMEDY } from "../../internal/network/answer_timeout.ts";
-import { certificateProblem, isAnsweredWithoutTls } from "../../internal/network/certificates.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { SILENCE_REMEDY } from "../../network/answer_timeout.ts";
+import { certificateProblem, isAnsweredWithoutTls } from "../../network/certificates.ts";
+import { causesOf, messageOf, reasonOf, withoutPermission } from "../../runtime/errors.ts";
 import type { RedisAddress } from "./address.ts";
 import { ErrorReply } from "./library.ts";
 

@@ -3,20 +3,20 @@
  *
  * @module
  */
+import { waitAtMost } from "../../async/timers.ts";
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import { checkedPayload } from "../../bus/event/payload.ts";
-import { checkedPublishOptions } from "../../bus/event/publish_options.ts";
-import { cannotRepeat } from "../../bus/recurrence.ts";
-import { checkTopic } from "../../bus/event/topic.ts";
 import { identityOf, newIdentity } from "../../bus/identity.ts";
+import { checkedPublishOptions } from "../../bus/publish/options.ts";
+import { cannotRepeat } from "../../bus/publish/recurrence.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog } from "../../bus/subscription/queued.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
 import { Tails } from "../../bus/subscription/tail.ts";
-import { waitAtMost } from "../../internal/async/timers.ts";
+import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { checkedPayload } from "../../event/payload.ts";
+import { checkTopic } from "../../event/topic.ts";
 import { formOf, parseRedisAddress, type RedisAddress } from "./address.ts";
 import { ChannelPublisher } from "./channels/publisher.ts";
 import { ChannelReader } from "./channels/reader.ts";

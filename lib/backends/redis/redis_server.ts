@@ -6,8 +6,8 @@
  */
 import { Buffer } from "node:buffer";
 import { once } from "node:events";
-import { BusError } from "../../bus/errors.ts";
-import { RETRY_MS, retryDelay, sleep } from "../../internal/async/timers.ts";
+import { RETRY_MS, retryDelay, sleep } from "../../async/timers.ts";
+import { BusError } from "../../errors/bus_error.ts";
 import type { RedisAddress } from "./address.ts";
 import { ConnectionLostError, failureOf, isRefusal, suggestRemedy } from "./errors.ts";
 import type { Reply } from "./reply.ts";

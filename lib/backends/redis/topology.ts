@@ -9,9 +9,9 @@
  */
 import { Buffer } from "node:buffer";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
-import { BusError } from "../../bus/errors.ts";
-import { isIpAddress } from "../../internal/network/address.ts";
-import { ANSWER_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { isIpAddress } from "../../network/address.ts";
+import { ANSWER_TIMEOUT_MS } from "../../network/answer_timeout.ts";
 import { type Endpoint, FORMS, type Host, nameOfServer, type RedisAddress } from "./address.ts";
 import { ConnectionLostError, failureOf, isRefusal } from "./errors.ts";
 import {

@@ -5,10 +5,10 @@
  * @module
  */
 import type { Published } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
-import type { Timer } from "../../bus/event/time.ts";
-import { PUBLISH_TIMEOUT_MS } from "../../internal/network/answer_timeout.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { PUBLISH_TIMEOUT_MS } from "../../network/answer_timeout.ts";
+import type { Timer } from "../../time/clock.ts";
 import { ConnectionLostError } from "./errors.ts";
 import type { RedisServer } from "./redis_server.ts";
 

@@ -5,7 +5,7 @@
  */
 import { quoteAddress } from "../../bus/address.ts";
 import type { Backend } from "../../bus/backend.ts";
-import { BusError } from "../../bus/errors.ts";
+import { BusError } from "../../errors/bus_error.ts";
 
 /** A SQLite database as a bus. */
 export const sqlite: Backend<{ readonly sync?: boolean }> = {

@@ -8,13 +8,12 @@
  *
  * @module
  */
-import { warn } from "../../bus/subscription/subscription.ts";
-import { SingleFlight } from "../../internal/async/single_flight.ts";
-import { sleep } from "../../internal/async/timers.ts";
-import { writeAllSync } from "../../internal/bytes.ts";
-import { hasCode, reasonOf, unlessThrown } from "../../internal/errors.ts";
-import { isSame, openPlain } from "../../internal/files/plain_file.ts";
-import { isCorrupt, isLocked, lacksRoom, Sqlite } from "../../internal/sqlite.ts";
+import { SingleFlight } from "../../async/single_flight.ts";
+import { sleep } from "../../async/timers.ts";
+import { writeAllSync } from "../../encoding/bytes.ts";
+import { isSame, openPlain } from "../../files/plain_file.ts";
+import { isCorrupt, isLocked, lacksRoom, Sqlite } from "../../files/sqlite.ts";
+import { hasCode, reasonOf, unlessThrown, warn } from "../../runtime/errors.ts";
 import type { GroupDatabase } from "../../work/group_host.ts";
 import { Checkpointer, MAX_WAL_BYTES, WRITER_PRAGMAS } from "./checkpointer.ts";
 import { checkSchema, describeError, findFile, prepareFiles, prepareRunDirectory } from "./files.ts";

@@ -4,16 +4,15 @@
  *
  * @module
  */
+import { Wakeup } from "../../async/timers.ts";
 import type { Published, PublishOptions } from "../../bus/bus.ts";
 import { type DelayedEvent, type DelayedEvents, newDelayedId } from "../../bus/delayed.ts";
-import type { EventParts } from "../../bus/event/event.ts";
-import { formatTime, MAX_SKEW_MS, millisecondsOf, systemClock, timeAt } from "../../bus/event/time.ts";
-import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../bus/recurrence.ts";
-import { warn } from "../../bus/subscription/subscription.ts";
-import { Wakeup } from "../../internal/async/timers.ts";
-import { messageOf } from "../../internal/errors.ts";
-import type { Sqlite } from "../../internal/sqlite.ts";
+import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../bus/publish/recurrence.ts";
+import type { EventParts } from "../../event/event.ts";
+import type { Sqlite } from "../../files/sqlite.ts";
+import { messageOf, warn } from "../../runtime/errors.ts";
 import { formatMetadata, parseMetadata } from "../../store/event_table.ts";
+import { formatTime, MAX_SKEW_MS, millisecondsOf, systemClock, timeAt } from "../../time/clock.ts";
 import type { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";
 import type { Batch, NewEvent, Writer } from "./writer.ts";

@@ -15,12 +15,12 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
 import { newIdentity } from "../../bus/identity.ts";
-import { messageOf, reasonOf } from "../../internal/errors.ts";
-import { isOnNetwork } from "../../internal/files/network_file_system.ts";
-import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
-import { NotPlainError, openPlain } from "../../internal/files/plain_file.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { isOnNetwork } from "../../files/network_file_system.ts";
+import { directoryOf, unlessMissing } from "../../files/paths.ts";
+import { NotPlainError, openPlain } from "../../files/plain_file.ts";
+import { CorruptDatabaseError, isCorrupt, isLocked, lacksRoom, Sqlite } from "../../files/sqlite.ts";
 import {
   copyPermissions,
   createDirectory,
@@ -35,8 +35,8 @@ import {
   syncParent,
   temporaryPath,
   tryLinkFile,
-} from "../../internal/files/writer.ts";
-import { CorruptDatabaseError, isCorrupt, isLocked, lacksRoom, Sqlite } from "../../internal/sqlite.ts";
+} from "../../files/writer.ts";
+import { messageOf, reasonOf } from "../../runtime/errors.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
 /** The start of the file, and the place of the application id. See https://sqlite.org/fileformat.html, section 1.3. */

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { sleep } from "../../internal/async/timers.ts";
-import { lacksRoom } from "../../internal/sqlite.ts";
+import { sleep } from "../../async/timers.ts";
+import { lacksRoom } from "../../files/sqlite.ts";
 import type { EventTable, Row } from "../../store/event_table.ts";
 import {
   type Pruned,

@@ -4,17 +4,18 @@
  *
  * @module
  */
+import { yieldToEventLoop } from "../../async/event_loop.ts";
+import { sleep, Wakeup } from "../../async/timers.ts";
 import type { CatalogEntry } from "../../bus/catalog.ts";
-import { type BusError, UnreadableEventError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
-import { encodeTopic } from "../../bus/event/topic.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
-import { yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { sleep, Wakeup } from "../../internal/async/timers.ts";
-import { unlessThrown } from "../../internal/errors.ts";
-import { watchDirectory } from "../../internal/files/watch_directory.ts";
-import { isLocked } from "../../internal/sqlite.ts";
+import type { BusError } from "../../errors/bus_error.ts";
+import { UnreadableEventError } from "../../event/errors.ts";
+import type { BusEvent, EventHead } from "../../event/event.ts";
+import { encodeTopic } from "../../event/topic.ts";
+import { isLocked } from "../../files/sqlite.ts";
+import { watchDirectory } from "../../files/watch_directory.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
 import { TableCatalog } from "../../store/catalog.ts";
 import type { EventTable, Head, Row } from "../../store/event_table.ts";
 import { type LoadEvent, readNewRows, type TableReader } from "../../store/log.ts";

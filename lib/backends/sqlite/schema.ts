@@ -3,9 +3,8 @@
  *
  * @module
  */
-import { BusEvent } from "../../bus/event/event.ts";
-import { MAX_SKEW_MS, millisecondsOf, timeAt } from "../../bus/event/time.ts";
-import type { Sqlite } from "../../internal/sqlite.ts";
+import { BusEvent } from "../../event/event.ts";
+import type { Sqlite } from "../../files/sqlite.ts";
 import {
   type Content,
   EventTable,
@@ -14,6 +13,7 @@ import {
   parseMetadata,
   type Row,
 } from "../../store/event_table.ts";
+import { MAX_SKEW_MS, millisecondsOf, timeAt } from "../../time/clock.ts";
 import { JOB_SCHEMA } from "../../work/job_store.ts";
 
 /** `Olli` in ASCII, in the header of the file. See https://sqlite.org/pragma.html#pragma_application_id. */

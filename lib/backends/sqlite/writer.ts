@@ -4,16 +4,16 @@
  *
  * @module
  */
+import { queueMacrotask } from "../../async/event_loop.ts";
+import { Queue } from "../../async/queue.ts";
 import type { Published, PublishOptions } from "../../bus/bus.ts";
-import { momentOf } from "../../bus/event/parse_time.ts";
-import { WINDOW_SECONDS } from "../../bus/event/publish_options.ts";
-import { formatTime, MAX_SKEW_MS, systemClock } from "../../bus/event/time.ts";
-import { encodeTopic } from "../../bus/event/topic.ts";
-import { isRetained } from "../../bus/retained.ts";
-import { queueMacrotask } from "../../internal/async/event_loop.ts";
-import { Queue } from "../../internal/async/queue.ts";
-import type { Sqlite } from "../../internal/sqlite.ts";
+import { WINDOW_SECONDS } from "../../bus/publish/options.ts";
+import { isRetained } from "../../event/retained.ts";
+import { encodeTopic } from "../../event/topic.ts";
+import type { Sqlite } from "../../files/sqlite.ts";
 import { formatMetadata, type Metadata, type NewRow } from "../../store/event_table.ts";
+import { formatTime, MAX_SKEW_MS, systemClock } from "../../time/clock.ts";
+import { momentOf } from "../../time/parse.ts";
 import type { Connection } from "./connection.ts";
 import { toBusError } from "./files.ts";
 import { type DatabaseTable, formatCopyId, formatId, IDS, isCopyId } from "./schema.ts";

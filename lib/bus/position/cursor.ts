@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { EventKey } from "../event/event.ts";
+import type { EventKey } from "../../event/event.ts";
 import type { Position } from "./position.ts";
 
 /** A position up to which all events are handled. */

@@ -15,11 +15,11 @@
  *
  * @module
  */
-import { writeAllSync } from "../../internal/bytes.ts";
-import { openLocked, readLocked, writeLocked } from "../../internal/files/locked_file.ts";
-import { followOwnLink } from "../../internal/files/own_link.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
+import { writeAllSync } from "../../encoding/bytes.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { openLocked, readLocked, writeLocked } from "../../files/locked_file.ts";
+import { followOwnLink } from "../../files/own_link.ts";
+import { directoryOf, unlessMissing } from "../../files/paths.ts";
 import {
   copyPermissions,
   inheritPermissions,
@@ -27,9 +27,9 @@ import {
   type Permissions,
   PRIVATE_FILE,
   STICKY,
-} from "../../internal/files/writer.ts";
+} from "../../files/writer.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
-import { BusError } from "../errors.ts";
 
 const HEADER = "ollie cursor 2";
 

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { SingleFlight } from "../../internal/async/single_flight.ts";
+import { SingleFlight } from "../../async/single_flight.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { messageOf } from "../../runtime/errors.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
-import { BusError } from "../errors.ts";
-import { messageOf } from "../../internal/errors.ts";
 
 /**
  * Where a subscription keeps its cursor: a text that is replaced whole. It has about 100 bytes, and as many for each

@@ -7,15 +7,17 @@
  *
  * @module
  */
-import { Queue } from "../../internal/async/queue.ts";
+import { Queue } from "../../async/queue.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { GapError, OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
+import { BusEvent, type EventKey } from "../../event/event.ts";
+import { warn } from "../../runtime/errors.ts";
+import { MAX_TIMER_MS, millisecondsOf, type Timer } from "../../time/clock.ts";
 import type { SubscribeOptions, Subscription } from "../bus.ts";
 import type { Cursor, CursorRecord } from "../position/cursor.ts";
 import type { CursorStore } from "../position/cursor_store.ts";
-import { BusError, GapError, OversizedEventError, UnreadableEventError } from "../errors.ts";
-import { BusEvent, type EventKey } from "../event/event.ts";
 import type { Position } from "../position/position.ts";
-import { MAX_TIMER_MS, millisecondsOf, type Timer } from "../event/time.ts";
-import { REJECT, warn } from "./subscription.ts";
+import { REJECT } from "./subscription.ts";
 
 /**
  * Number of later events after which a cursor passes an unreadable event. Until then, the cursor names each of them,

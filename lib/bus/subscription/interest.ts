@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Timer } from "../event/time.ts";
+import type { Timer } from "../../time/clock.ts";
 
 /**
  * How long the bus keeps a name that no reader wants any more, in milliseconds. Clients that reconnect want the same

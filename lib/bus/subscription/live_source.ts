@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { notifyInTurns } from "../../internal/async/event_loop.ts";
+import { notifyInTurns } from "../../async/event_loop.ts";
+import { GapError, type UnreadableEventError } from "../../event/errors.ts";
+import { type BusEvent, unmarkedId } from "../../event/event.ts";
+import { withinLimit } from "../../event/payload.ts";
+import { formatTime, systemClock } from "../../time/clock.ts";
 import type { Selection, SubscribeOptions, Subscription } from "../bus.ts";
-import { GapError, type UnreadableEventError } from "../errors.ts";
-import { type BusEvent, unmarkedId } from "../event/event.ts";
-import { withinLimit } from "../event/payload.ts";
-import { formatTime, systemClock } from "../event/time.ts";
 import { type Backlog, QueuedEvent, QueuedSubscription } from "./queued.ts";
 import { SharedReaders } from "./shared_readers.ts";
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BusEvent } from "../event/event.ts";
+import type { BusEvent } from "../../event/event.ts";
 import type { Position, StartPosition } from "../position/position.ts";
 import type { EventReference, Page } from "./page.ts";
 import type { OffsetOrder, Tails } from "./tail.ts";

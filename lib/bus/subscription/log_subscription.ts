@@ -4,14 +4,14 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { Queue } from "../../async/queue.ts";
+import { RETRY_MS, sleep } from "../../async/timers.ts";
+import { GapError, UnreadableEventError } from "../../event/errors.ts";
+import { BusEvent } from "../../event/event.ts";
+import { withinLimit } from "../../event/payload.ts";
 import { compileFilters } from "../../filter/filter.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { Queue } from "../../internal/async/queue.ts";
-import { RETRY_MS, sleep } from "../../internal/async/timers.ts";
 import type { SubscribeOptions } from "../bus.ts";
-import { GapError, UnreadableEventError } from "../errors.ts";
-import { BusEvent } from "../event/event.ts";
-import { withinLimit } from "../event/payload.ts";
 import type { Position } from "../position/position.ts";
 import type { Log, LogQuery, Snapshot } from "./log.ts";
 import type { EventReference, Page } from "./page.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { GapError } from "../errors.ts";
-import type { BusEvent, EventKey } from "../event/event.ts";
+import type { GapError } from "../../event/errors.ts";
+import type { BusEvent, EventKey } from "../../event/event.ts";
 
 /** Consecutive entries of a log. */
 export interface Page<Offset> {

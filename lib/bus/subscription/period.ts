@@ -4,8 +4,8 @@
  *
  * @module
  */
+import { parseTime } from "../../time/parse.ts";
 import type { SubscribeOptions } from "../bus.ts";
-import { parseTime } from "../event/parse_time.ts";
 import type { StartPosition } from "../position/position.ts";
 
 /** The options that say where a subscription begins. A request has one of them at most. */

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { Queue } from "../../internal/async/queue.ts";
-import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../internal/memory.ts";
-import { SlowConsumerError } from "../errors.ts";
-import { BusEvent } from "../event/event.ts";
+import { Queue } from "../../async/queue.ts";
+import { SlowConsumerError } from "../../errors/bus_error.ts";
+import { BusEvent } from "../../event/event.ts";
+import { type BudgetedQueue, QueueBudget, type SharedItem } from "../../runtime/memory_budget.ts";
 import { type Arrival, EVENT_BYTES, PulledSubscription, queuedBytes, type ReaderOptions } from "./subscription.ts";
 
 /** Default maximum of the bytes queued for one subscriber. */

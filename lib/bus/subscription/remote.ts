@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { Queue } from "../../internal/async/queue.ts";
-import type { BusEvent } from "../event/event.ts";
+import { Queue } from "../../async/queue.ts";
+import type { BusEvent } from "../../event/event.ts";
 import type { Position } from "../position/position.ts";
 import { type Arrival, PulledSubscription, queuedBytes } from "./subscription.ts";
 

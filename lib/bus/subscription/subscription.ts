@@ -4,11 +4,13 @@
  *
  * @module
  */
+import type { BusError } from "../../errors/bus_error.ts";
+import { GapError, UnreadableEventError } from "../../event/errors.ts";
+import type { BusEvent, EventKey } from "../../event/event.ts";
+import { warn } from "../../runtime/errors.ts";
+import { formatTime, MAX_TIMER_MS, millisecondsOf, systemClock, type Timer } from "../../time/clock.ts";
 import type { SubscribeOptions, Subscription } from "../bus.ts";
-import { type BusError, GapError, UnreadableEventError } from "../errors.ts";
 import type { Position } from "../position/position.ts";
-import type { BusEvent, EventKey } from "../event/event.ts";
-import { formatTime, MAX_TIMER_MS, millisecondsOf, systemClock, type Timer } from "../event/time.ts";
 
 /** An event, or the error that is reported in its place. */
 export type Arrival = BusEvent | UnreadableEventError | GapError;
@@ -41,19 +43,6 @@ export const REJECT: Required<Pick<ReaderOptions, "onGap" | "onUnreadable">> = {
 
 function rethrow(error: BusError): never {
   throw error;
-}
-
-/**
- * Reports a problem on the console, where the caller has no callback for it.
- *
- * @param problem an error, or only its message
- */
-export function warn({ message }: { readonly message: string }): void {
-  try {
-    console.warn(message);
-  } catch {
-    // Deno throws if standard error is a file on a full disk. The subscription or the worker must continue.
-  }
 }
 
 /** A subscription that is read by pulling: it takes an event from the backend when a subscriber asks for one. */

@@ -5,11 +5,11 @@
  *
  * @module
  */
-import { notifyInTurns } from "../../internal/async/event_loop.ts";
-import { Queue } from "../../internal/async/queue.ts";
-import type { BudgetedQueue, SharedItem } from "../../internal/memory.ts";
-import { GapError } from "../errors.ts";
-import { BusEvent } from "../event/event.ts";
+import { notifyInTurns } from "../../async/event_loop.ts";
+import { Queue } from "../../async/queue.ts";
+import { GapError } from "../../event/errors.ts";
+import { BusEvent } from "../../event/event.ts";
+import type { BudgetedQueue, SharedItem } from "../../runtime/memory_budget.ts";
 import type { Entry, Page } from "./page.ts";
 import { Backlog } from "./queued.ts";
 import { MAX_COMPARED_FILTERS, SharedReaders } from "./shared_readers.ts";

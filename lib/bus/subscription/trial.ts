@@ -4,8 +4,8 @@
  *
  * @module
  */
+import { BusError } from "../../errors/bus_error.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus.ts";
-import { BusError } from "../errors.ts";
 import type { Position } from "../position/position.ts";
 import { REJECT } from "./subscription.ts";
 

@@ -3,16 +3,16 @@
  *
  * @module
  */
+import { type HubAddress, parseHubAddress } from "../../backends/hub/address.ts";
+import { requestFailureReason } from "../../backends/hub/connect_error.ts";
+import { type HubResponse, refusalOf, requestTo } from "../../backends/hub/http_request.ts";
 import { findBackend } from "../../backends/registry.ts";
 import { withoutSecrets } from "../../bus/address.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
-import { BusError } from "../../bus/errors.ts";
-import { type HubAddress, parseHubAddress } from "../../hub/client/address.ts";
-import { requestFailureReason } from "../../hub/client/connect_error.ts";
-import { type HubResponse, refusalOf, requestTo } from "../../hub/client/http_request.ts";
-import { formatDuration } from "../../internal/text/duration.ts";
-import { formatPortableJson } from "../../internal/text/json.ts";
-import type { ConnectionStatus } from "../../serving/connection_status.ts";
+import { formatPortableJson } from "../../encoding/json.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import type { ConnectionStatus } from "../../server/connection_status.ts";
+import { formatDuration } from "../../time/duration.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";

@@ -3,20 +3,20 @@
  *
  * @module
  */
-import { type DelayedEvent, type DelayedEvents, jsonOfDelayed } from "../../bus/delayed.ts";
-import { keyedIdOf } from "../../bus/recurrence.ts";
-import { wordOfTopic } from "../../bus/event/topic.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
+import { type DelayedEvent, type DelayedEvents, jsonOfDelayed } from "../../bus/delayed.ts";
+import { keyedIdOf } from "../../bus/publish/recurrence.ts";
+import { wordOfTopic } from "../../event/topic.ts";
+import { UsageError } from "../errors.ts";
 import { splitAction } from "../options/action.ts";
 import { formatOptions, HELP_OPTION } from "../options/args.ts";
 import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { UsageError } from "../errors.ts";
-import { logLine } from "../output/failure.ts";
 import { requireBus } from "../options/missing_bus.ts";
+import { logLine } from "../output/failure.ts";
 import { printAnswer } from "../output/stdout.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
 import { type Columns, tableInColumns, tableWithTabs } from "../output/terminal.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
 
 const options = {
   ...formatOptions("an object for each event, on a line, with id, time and topic, and cron and tz if it recurs"),

@@ -5,10 +5,10 @@
  */
 import { hasIdentity } from "../../backends/directory/identity.ts";
 import { isBus } from "../../backends/directory/presence.ts";
-import { unlessThrown } from "../../internal/errors.ts";
 import { openBus } from "../../backends/open.ts";
 import { findBackend, locateBus } from "../../backends/registry.ts";
 import { link } from "../../link/link.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
 import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { backendOptionsOf, checkShared, readLinkOptions } from "../options/backend.ts";

@@ -3,24 +3,24 @@
  *
  * @module
  */
-import { FILE_NAMES } from "../../ninep/tree/file_names.ts";
-import { BusError } from "../../bus/errors.ts";
-import { NinepClient, type RemoteFile } from "../../ninep/client/client.ts";
+import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
+import { printable, printablePieces } from "../../encoding/printable.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { parseGap, UNREADABLE } from "../../ninep/protocol/bus_error.ts";
 import { NinepError } from "../../ninep/protocol/error.ts";
 import { DMDIR, type Stat } from "../../ninep/protocol/message.ts";
-import { parseGap, UNREADABLE } from "../../ninep/protocol/bus_error.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../options/args.ts";
+import { FILE_NAMES } from "../../ninep/tree/file_names.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
+import { inputLines, inputPieces, readInput } from "../input.ts";
+import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../options/args.ts";
 import type { Command } from "../options/command.ts";
 import { wildcardHint } from "../options/filters.ts";
+import { parseServerAddress } from "../options/network.ts";
 import { logLine } from "../output/failure.ts";
-import { inputLines, inputPieces, readInput } from "../input.ts";
-import { printable, printablePieces } from "../../internal/text/printable.ts";
+import { readerGone } from "../output/reader_gone.ts";
 import { print } from "../output/stdout.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
-import { readerGone } from "../output/reader_gone.ts";
-import { parseServerAddress } from "../options/network.ts";
 import { INTERRUPTED, onSignal } from "../signals.ts";
 
 const options = {

@@ -3,20 +3,20 @@
  *
  * @module
  */
-import { RequestError } from "../../bus/request.ts";
-import { checkTopic } from "../../bus/event/topic.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
+import { RequestError } from "../../bus/request.ts";
+import { checkTopic } from "../../event/topic.ts";
+import { UsageError } from "../errors.ts";
+import { readInput } from "../input.ts";
 import { HELP_OPTION } from "../options/args.ts";
 import { findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { UsageError } from "../errors.ts";
+import { parseTimeout } from "../options/quantity.ts";
 import { logLine } from "../output/failure.ts";
-import { readInput } from "../input.ts";
 import { printAnswer } from "../output/stdout.ts";
 import { TerminalNote } from "../output/terminal.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 import { headersOf, noteInput, targetOf } from "./pub/mod.ts";
-import { parseTimeout } from "../options/quantity.ts";
 
 const options = {
   topic: { short: "t", value: "TOPIC", help: "publish under TOPIC; with it, BUS can be left out" },

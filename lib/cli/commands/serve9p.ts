@@ -8,9 +8,9 @@ import { HELP_OPTION, parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS } from "../options/backend.ts";
 import type { Command } from "../options/command.ts";
 import { RETENTION_OPTION } from "../options/limits.ts";
-import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { parseListen, parseMode } from "../options/network.ts";
 import { parseCount } from "../options/quantity.ts";
+import { NO_SYNC_OPTION } from "../options/sync.ts";
 import { LOG_OPTION, useLogFormat } from "../output/log.ts";
 import { prepareServer, runServer } from "../sandbox/server.ts";
 

@@ -7,9 +7,9 @@ import { directoryIdentity, hasIdentity } from "../../backends/directory/identit
 import { type KnownCursor, knownCursors } from "../../backends/directory/known_cursors.ts";
 import { findBackend } from "../../backends/registry.ts";
 import { withoutSecrets } from "../../bus/address.ts";
-import { BusError } from "../../bus/errors.ts";
-import { formatPortableJson } from "../../internal/text/json.ts";
-import { printable } from "../../internal/text/printable.ts";
+import { formatPortableJson } from "../../encoding/json.ts";
+import { printable } from "../../encoding/printable.ts";
+import { BusError } from "../../errors/bus_error.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../options/args.ts";
 import { BACKEND_OPTIONS, findAnyBus, type FoundBus } from "../options/backend.ts";
 import { busAddress } from "../options/bus.ts";

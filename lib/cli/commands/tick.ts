@@ -4,13 +4,13 @@
  * @module
  */
 import { DuePublisher } from "../../backends/directory/delayed/due_publisher.ts";
-import { messageOf } from "../../internal/errors.ts";
+import { messageOf } from "../../runtime/errors.ts";
+import { UsageError } from "../errors.ts";
 import { checkOperands, HELP_OPTION } from "../options/args.ts";
 import { busAddress, findBus, parseBusArgs } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
-import { UsageError } from "../errors.ts";
-import { logLine } from "../output/failure.ts";
 import { requireBus } from "../options/missing_bus.ts";
+import { logLine } from "../output/failure.ts";
 import { printAnswer } from "../output/stdout.ts";
 import { keepPermissions } from "../sandbox/permissions.ts";
 

@@ -3,22 +3,22 @@
  *
  * @module
  */
-import { millisecondsOf } from "../../bus/event/time.ts";
 import { addToken, listTokens, revokeTokens } from "../../auth/token_file.ts";
 import { type TokenLine, TokensError } from "../../auth/tokens.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { resolveParents } from "../../internal/files/paths.ts";
+import { resolveParents } from "../../files/paths.ts";
+import { reasonOf } from "../../runtime/errors.ts";
+import { millisecondsOf } from "../../time/clock.ts";
+import { CommandError, UsageError } from "../errors.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs, parseWord } from "../options/args.ts";
 import type { Command, OptionValues } from "../options/command.ts";
-import { parseFilter, TOPIC_NAMES } from "../options/filters.ts";
-import { CommandError, UsageError } from "../errors.ts";
-import { logLine } from "../output/failure.ts";
 import { readOptionFile } from "../options/file.ts";
+import { parseFilter, TOPIC_NAMES } from "../options/filters.ts";
 import { parseAge } from "../options/quantity.ts";
 import { parseMoment } from "../options/time.ts";
+import { logLine } from "../output/failure.ts";
 import { printAnswer } from "../output/stdout.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
 import { type Columns, tableInColumns, tableWithTabs } from "../output/terminal.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
 
 const ACTIONS = {
   add: "create a token for NAME, and print it",

@@ -5,11 +5,11 @@
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../bus/bus.ts";
-import type { BusError } from "../../bus/errors.ts";
-import { momentOf } from "../../bus/event/parse_time.ts";
-import { formatTime } from "../../bus/event/time.ts";
-import { wordOfTopic } from "../../bus/event/topic.ts";
+import type { BusError } from "../../errors/bus_error.ts";
+import { wordOfTopic } from "../../event/topic.ts";
 import { compileFilters } from "../../filter/filter.ts";
+import { formatTime } from "../../time/clock.ts";
+import { momentOf } from "../../time/parse.ts";
 import { UsageError } from "../errors.ts";
 import { formatOptions, HELP_OPTION } from "../options/args.ts";
 import type { FoundBus } from "../options/backend.ts";

@@ -6,9 +6,9 @@
  *
  * @module
  */
-import { resolveParents } from "../../internal/files/paths.ts";
-import type { Command, Option, OptionTable, OptionValues, Words } from "./command.ts";
+import { resolveParents } from "../../files/paths.ts";
 import { HelpRequest, UsageError } from "../errors.ts";
+import type { Command, Option, OptionTable, OptionValues, Words } from "./command.ts";
 
 /** The option of every subcommand. */
 export const HELP_OPTION = { help: { short: "h", help: "show this help" } } as const satisfies OptionTable;

@@ -8,8 +8,8 @@ import { BACKENDS, type BusFiles, type BusOptions, findBackend, locateBus } from
 import type { BackendOption } from "../../bus/backend.ts";
 import type { Bus } from "../../bus/bus.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
-import { caProblem } from "../../internal/network/certificates.ts";
-import { settleProxy } from "../../internal/network/proxy.ts";
+import { caProblem } from "../../network/certificates.ts";
+import { settleProxy } from "../../network/proxy.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { type PermissionKind, permissionsFor } from "../sandbox/permissions.ts";
 import type { GivenOptions } from "./args.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { isPath, quoteAddress } from "../../bus/address.ts";
-import { resolveParents, unlessMissing } from "../../internal/files/paths.ts";
+import { resolveParents, unlessMissing } from "../../files/paths.ts";
 import { UsageError } from "../errors.ts";
 import { findOption, type GivenOptions, parseArgs, type ParsedArgs } from "./args.ts";
 import type { BusUse, FoundBus } from "./backend.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
-import { formatTime, systemClock } from "../../bus/event/time.ts";
+import { formatTime, systemClock } from "../../time/clock.ts";
 import { UsageError } from "../errors.ts";
 import { parseCount } from "./quantity.ts";
 import { parsePast } from "./time.ts";

@@ -5,9 +5,9 @@
  */
 import { isBus } from "../../backends/directory/presence.ts";
 import type { BusFiles } from "../../backends/registry.ts";
-import { BusError } from "../../bus/errors.ts";
-import { reasonOf, unlessThrown } from "../../internal/errors.ts";
-import { unlessMissing } from "../../internal/files/paths.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { unlessMissing } from "../../files/paths.ts";
+import { reasonOf, unlessThrown } from "../../runtime/errors.ts";
 import { logLine } from "../output/failure.ts";
 
 /**

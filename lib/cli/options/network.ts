@@ -3,9 +3,9 @@
  *
  * @module
  */
+import { type NinepAddress, parseNinepAddress } from "../../ninep/protocol/address.ts";
+import { messageOf } from "../../runtime/errors.ts";
 import { UsageError } from "../errors.ts";
-import { type NinepAddress, parseNinepAddress } from "../../ninep/address.ts";
-import { messageOf } from "../../internal/errors.ts";
 
 /** A host and a port. An IPv6 address has no brackets. */
 export type TcpAddress = Extract<NinepAddress, { transport: "tcp" }>;

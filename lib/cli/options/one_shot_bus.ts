@@ -7,10 +7,10 @@
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import { withoutSecrets } from "../../bus/address.ts";
 import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { BusError, toUnacknowledgedError } from "../../bus/errors.ts";
-import { timeAt } from "../../bus/event/time.ts";
 import { trySubscribe } from "../../bus/subscription/trial.ts";
-import { ANSWER_TIMEOUT_MS, awaitAnswer, isTimeout, NO_ANSWER } from "../../internal/network/answer_timeout.ts";
+import { BusError, toUnacknowledgedError } from "../../errors/bus_error.ts";
+import { ANSWER_TIMEOUT_MS, awaitAnswer, isTimeout, NO_ANSWER } from "../../network/answer_timeout.ts";
+import { timeAt } from "../../time/clock.ts";
 
 /** A payload gets the timeout once more for each so many bytes, since a slow network takes long to send them. */
 const BYTES_PER_TIMEOUT = 256 * 1024;

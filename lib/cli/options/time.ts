@@ -4,8 +4,8 @@
  * @see https://www.rfc-editor.org/rfc/rfc9557
  * @module
  */
-import { localTimeZone, parseAgo } from "../../bus/event/parse_time.ts";
-import { formatTime } from "../../bus/event/time.ts";
+import { formatTime } from "../../time/clock.ts";
+import { localTimeZone, parseAgo } from "../../time/parse.ts";
 import { UsageError } from "../errors.ts";
 
 /** A date, then an optional time of day, offset and zone. `Temporal` checks their ranges. */

@@ -9,8 +9,8 @@
  * @see https://man7.org/linux/man-pages/man3/tzset.3.html
  * @module
  */
-import { UNKNOWN_ZONE } from "../../bus/event/parse_time.ts";
-import { unlessThrown } from "../../internal/errors.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
+import { UNKNOWN_ZONE } from "../../time/parse.ts";
 
 const LOCAL_TIME = "/etc/localtime";
 const ZONES = "/usr/share/zoneinfo";

@@ -6,8 +6,9 @@
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../bus/bus.ts";
 import type { BusSummary, TopicCount } from "../../bus/catalog.ts";
-import { type BusError, OversizedEventError } from "../../bus/errors.ts";
-import type { EventHead } from "../../bus/event/event.ts";
+import type { BusError } from "../../errors/bus_error.ts";
+import { OversizedEventError } from "../../event/errors.ts";
+import type { EventHead } from "../../event/event.ts";
 import type { FoundBus } from "../options/backend.ts";
 import { ProgressBar } from "./terminal.ts";
 

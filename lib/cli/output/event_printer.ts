@@ -3,25 +3,26 @@
  *
  * @module
  */
-import type { Subscription } from "../../bus/bus.ts";
-import { type BusError, OversizedEventError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
-import { inOneLine, printable } from "../../internal/text/printable.ts";
+import type { Subscription } from "../../bus/bus.ts";
+import { inOneLine, printable } from "../../encoding/printable.ts";
+import type { BusError } from "../../errors/bus_error.ts";
+import { OversizedEventError } from "../../event/errors.ts";
+import type { BusEvent, EventHead } from "../../event/event.ts";
+import { UsageError } from "../errors.ts";
 import type { GivenOptions } from "../options/args.ts";
 import { findBus } from "../options/bus.ts";
-import { UsageError } from "../errors.ts";
 import { parseRange, type RangeOptions } from "../options/event_range.ts";
 import { parseFilters } from "../options/filters.ts";
+import { noteMissingBus, requireBus } from "../options/missing_bus.ts";
+import { parseTimeout } from "../options/quantity.ts";
+import { keepPermissions } from "../sandbox/permissions.ts";
 import { type EventWriter, eventWriter } from "./event_writer.ts";
 import { logLine, printError } from "./failure.ts";
-import { noteMissingBus, requireBus } from "../options/missing_bus.ts";
-import { Output } from "./stdout.ts";
-import { ProgressBar, TerminalNote } from "./terminal.ts";
-import { keepPermissions } from "../sandbox/permissions.ts";
-import { parseTimeout } from "../options/quantity.ts";
 import { readerGone } from "./reader_gone.ts";
 import type { ReplayPace } from "./replay_pace.ts";
+import { Output } from "./stdout.ts";
+import { ProgressBar, TerminalNote } from "./terminal.ts";
 
 /** The given options. `ollie events` lacks the last two. */
 export interface PrintOptions extends RangeOptions {

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import type { BusEvent } from "../../bus/event/event.ts";
-import { escapeTerminators } from "../../bus/event/text.ts";
-import { wordOfTopic } from "../../bus/event/topic.ts";
-import { listed } from "../options/args.ts";
+import type { BusEvent } from "../../event/event.ts";
+import { escapeTerminators } from "../../event/text.ts";
+import { wordOfTopic } from "../../event/topic.ts";
 import { UsageError } from "../errors.ts";
+import { listed } from "../options/args.ts";
 
 const utf8 = new TextEncoder();
 const NEWLINE = 10;

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
-import { jsonOf } from "../../bus/event/json.ts";
-import { formatEventText } from "../../bus/event/text.ts";
 import { payloadPieces } from "../../backends/directory/event_files.ts";
-import { printableBytes } from "../../internal/text/printable.ts";
-import { listed, nearest } from "../options/args.ts";
+import { printableBytes } from "../../encoding/printable.ts";
+import type { BusEvent, EventHead } from "../../event/event.ts";
+import { jsonOf } from "../../event/json.ts";
+import { formatEventText } from "../../event/text.ts";
 import { UsageError } from "../errors.ts";
+import { listed, nearest } from "../options/args.ts";
 import type { Output } from "./stdout.ts";
 
 /** The formats that have a name. */

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import { TopicError } from "../../bus/event/topic.ts";
-import { FilterError } from "../../filter/filter_error.ts";
 import { withoutSecrets } from "../../bus/address.ts";
-import { missingPermission } from "../../internal/errors.ts";
-import { printable } from "../../internal/text/printable.ts";
+import { printable } from "../../encoding/printable.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { TopicError } from "../../event/topic.ts";
+import { FilterError } from "../../filter/filter_error.ts";
+import { missingPermission } from "../../runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The directory of the program, which loads its modules on request. */

@@ -4,8 +4,8 @@
  * @module
  */
 import { withoutSecrets } from "../../bus/address.ts";
-import { safeJson } from "../../bus/event/json.ts";
-import { timeAt } from "../../bus/event/time.ts";
+import { safeJson } from "../../event/json.ts";
+import { timeAt } from "../../time/clock.ts";
 import type { OptionTable } from "../options/command.ts";
 import { type LogDetails, logWith, printError } from "./failure.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { LIBRARY } from "../../internal/libc.ts";
+import { LIBRARY } from "../../runtime/libc.ts";
 
 const STDOUT = 1;
 

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { LIBRARY } from "../../internal/libc.ts";
-import { reasonOf } from "../../internal/errors.ts";
+import { reasonOf } from "../../runtime/errors.ts";
+import { LIBRARY } from "../../runtime/libc.ts";
 import { CommandError, UsageError } from "../errors.ts";
 
 /** The command of fcntl(2) that returns the flags of a descriptor. */

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { MAX_TIMER_MS, millisecondsOf } from "../../bus/event/time.ts";
+import { sleep } from "../../async/timers.ts";
+import { MAX_TIMER_MS, millisecondsOf } from "../../time/clock.ts";
 import { UsageError } from "../errors.ts";
-import { sleep } from "../../internal/async/timers.ts";
 
 /** When to print each event. */
 export class ReplayPace {

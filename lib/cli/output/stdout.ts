@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { concatenated } from "../../internal/bytes.ts";
-import { reasonOf } from "../../internal/errors.ts";
+import { sleep } from "../../async/timers.ts";
+import { concatenated } from "../../encoding/bytes.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 import { CommandError } from "../errors.ts";
-import { sleep } from "../../internal/async/timers.ts";
 
 /** Maximum bytes that are held back. */
 const HIGH_WATER_BYTES = 64 * 1024;

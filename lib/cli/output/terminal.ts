@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { inOneLine, printable } from "../../internal/text/printable.ts";
-import type { Timer } from "../../bus/event/time.ts";
-import { writeAllSync } from "../../internal/bytes.ts";
+import { sleep } from "../../async/timers.ts";
+import { writeAllSync } from "../../encoding/bytes.ts";
+import { inOneLine, printable } from "../../encoding/printable.ts";
+import type { Timer } from "../../time/clock.ts";
 import { logLine } from "./failure.ts";
-import { sleep } from "../../internal/async/timers.ts";
 
 /** The columns of a table by their headings. Numbers stand at the right of their column. */
 export type Columns = Readonly<Record<string, "text" | "number">>;

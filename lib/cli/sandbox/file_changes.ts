@@ -6,11 +6,11 @@
  */
 import { firstOf, type TokenVerifier } from "../../auth/access.ts";
 import { Tokens, TokensError } from "../../auth/tokens.ts";
-import { BusError } from "../../bus/errors.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import type { Served } from "../../server/listening.ts";
 import { CommandError } from "../errors.ts";
 import { logLine } from "../output/failure.ts";
 import type { ServerFiles } from "./server_files.ts";
-import type { Served } from "../../serving/listening.ts";
 
 /** The files of a server, and the options for its tokens. */
 export interface TokenSettings {

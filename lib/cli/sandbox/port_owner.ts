@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { waitAtMost } from "../../internal/async/timers.ts";
-import { NinepClient } from "../../ninep/client/client.ts";
+import { waitAtMost } from "../../async/timers.ts";
+import { NinepClient } from "../../backends/ninep/client.ts";
 
 /** How long to wait for an answer, in milliseconds. */
 const WAIT_MS = 2000;

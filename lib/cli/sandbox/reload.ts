@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { messageOf } from "../../internal/errors.ts";
+import { messageOf } from "../../runtime/errors.ts";
 import { logLine } from "../output/failure.ts";
 import { onSignal } from "../signals.ts";
 

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { reasonOf } from "../../internal/errors.ts";
-import { waitAtMost } from "../../internal/async/timers.ts";
+import { waitAtMost } from "../../async/timers.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 import { optionalVariable } from "../options/environment.ts";
 import { logLine } from "../output/failure.ts";
 

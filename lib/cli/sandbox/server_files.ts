@@ -5,8 +5,8 @@
  * @module
  */
 import type { JwtOptions } from "../../auth/jwt_tokens.ts";
-import { isLoopback } from "../../internal/network/address.ts";
-import type { Certificate } from "../../internal/network/listener.ts";
+import { isLoopback } from "../../network/address.ts";
+import type { Certificate } from "../../network/listener.ts";
 import { UsageError } from "../errors.ts";
 import type { OptionTable } from "../options/command.ts";
 import { readOptionFile } from "../options/file.ts";

@@ -8,15 +8,16 @@
  * @module
  */
 import type { Bus } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
-import { timeAt } from "../../bus/event/time.ts";
 import { trySubscribe } from "../../bus/subscription/trial.ts";
+import { printable } from "../../encoding/printable.ts";
+import { BusError } from "../../errors/bus_error.ts";
 import type { ServeHubOptions } from "../../hub/serve.ts";
-import { hostAndPort } from "../../internal/network/address.ts";
-import { printable } from "../../internal/text/printable.ts";
-import { formatNinepAddress, type NinepAddress } from "../../ninep/address.ts";
+import { hostAndPort } from "../../network/address.ts";
+import { formatNinepAddress, type NinepAddress } from "../../ninep/protocol/address.ts";
 import { listen, type Listening } from "../../ninep/server/listen.ts";
 import type { NinepServerOptions } from "../../ninep/server/server.ts";
+import type { Served } from "../../server/listening.ts";
+import { timeAt } from "../../time/clock.ts";
 import { CommandError } from "../errors.ts";
 import type { TcpAddress } from "../options/network.ts";
 import { logLine, printError } from "../output/failure.ts";
@@ -24,7 +25,6 @@ import { followChanges, readTokens, type TokenSettings } from "./file_changes.ts
 import { describePortOwner } from "./port_owner.ts";
 import { LentStream } from "./stream_port.ts";
 import { serveSandboxed } from "./worker.ts";
-import type { Served } from "../../serving/listening.ts";
 
 /** An address of a server, and the protocol that it speaks there. */
 export type Listener =

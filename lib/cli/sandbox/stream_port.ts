@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { closeStream, type DuplexStream } from "../../internal/network/input.ts";
-import { messageOf } from "../../internal/errors.ts";
+import { closeStream, type DuplexStream } from "../../network/input.ts";
+import { messageOf } from "../../runtime/errors.ts";
 
 /** A request of the worker: read up to a number of bytes, write some, or close one or both directions. */
 type Call = { readonly read: number } | { readonly write: Uint8Array } | "closeWrite" | "close";

@@ -8,12 +8,12 @@
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { BusAccess } from "../../bus/backend.ts";
-import type { Timer } from "../../bus/event/time.ts";
-import { withoutPermission } from "../../internal/errors.ts";
-import { resolvePath } from "../../internal/files/paths.ts";
-import { createPath } from "../../internal/files/writer.ts";
-import { hostOfUrl } from "../../internal/network/address.ts";
-import { proxyVariables } from "../../internal/network/proxy.ts";
+import { resolvePath } from "../../files/paths.ts";
+import { createPath } from "../../files/writer.ts";
+import { hostOfUrl } from "../../network/address.ts";
+import { proxyVariables } from "../../network/proxy.ts";
+import { withoutPermission } from "../../runtime/errors.ts";
+import type { Timer } from "../../time/clock.ts";
 import { CommandError } from "../errors.ts";
 import type { GivenOptions } from "../options/args.ts";
 import { readBusOptions } from "../options/backend.ts";

@@ -6,12 +6,12 @@
 import { DueSchedule } from "../../backends/directory/delayed/due_publisher.ts";
 import { makeBus } from "../../backends/directory/presence.ts";
 import { retain } from "../../backends/directory/prune/retention.ts";
+import { tunnelProxyOf } from "../../backends/hub/backend.ts";
 import { openBus } from "../../backends/open.ts";
 import { type BusOptions, findBackend, locateBus } from "../../backends/registry.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { tunnelProxyOf } from "../../hub/backend.ts";
-import { keepProxyVariables, type ProxyVariables } from "../../internal/network/proxy.ts";
-import { delegateShutDown } from "../../internal/network/shut_down.ts";
+import { keepProxyVariables, type ProxyVariables } from "../../network/proxy.ts";
+import { delegateShutDown } from "../../network/shut_down.ts";
 import type { PruneRule } from "../../store/retention/rules.ts";
 import { logLine, reportFailure } from "../output/failure.ts";
 import { type LogFormat, useLogFormat } from "../output/log.ts";
@@ -103,8 +103,8 @@ async function openServedBus(
   if (path !== undefined) makeBus(path);
   // The worker may read no modules, and the names of those that bring packages are hidden. So write the names as
   // literals here: Deno then loads the modules in advance.
-  await import("../../bus/cron.ts");
-  if (tunnelProxyOf(address) !== undefined) await import("../../hub/client/tunnel.ts");
+  await import("../../time/cron.ts");
+  if (tunnelProxyOf(address) !== undefined) await import("../../backends/hub/tunnel.ts");
   if (findBackend(address).name === "nats") {
     const { NatsBus } = await import("../../backends/nats/nats_bus.ts");
     const bus = held.use(await NatsBus.open(address, options));

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { millisecondsOf } from "../../bus/event/time.ts";
+import { millisecondsOf } from "../../time/clock.ts";
 import type { PageEvent } from "./events/ring.ts";
 import type { ReadStored } from "./events/stored.ts";
 

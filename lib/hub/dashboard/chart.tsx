@@ -8,7 +8,7 @@
 import { type Signal, useComputed, useSignal } from "@preact/signals";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import { millisecondsOf } from "../../bus/event/time.ts";
+import { millisecondsOf } from "../../time/clock.ts";
 import type { Bar } from "./activity.ts";
 import { go, view } from "./events/view.ts";
 import { activity, clock, hasPast, rate, showsPast } from "./state.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Signal } from "@preact/signals";
-import type { ConnectionStatus } from "../../serving/connection_status.ts";
+import type { ConnectionStatus } from "../../server/connection_status.ts";
 import { type OwnAccess, ownAccess } from "./connection.ts";
 import { usePoll } from "./poll.ts";
 import { loads } from "./state.ts";

@@ -4,16 +4,16 @@
  *
  * @module
  */
+import { type HubAddress, parseHubAddress } from "../../backends/hub/address.ts";
+import { statusOf } from "../../backends/hub/connect_error.ts";
+import { requestTo } from "../../backends/hub/http_request.ts";
+import { HubClient } from "../../backends/hub/hub_client.ts";
+import { HubGroups } from "../../backends/hub/hub_groups.ts";
+import { transportTo } from "../../backends/hub/transport.ts";
 import type { Published, SubscribeOptions } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
-import { checkTopic } from "../../bus/event/topic.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { checkTopic } from "../../event/topic.ts";
 import { filterCovers } from "../../filter/filter.ts";
-import { type HubAddress, parseHubAddress } from "../client/address.ts";
-import { statusOf } from "../client/connect_error.ts";
-import { HubClient } from "../client/hub_client.ts";
-import { HubGroups } from "../client/hub_groups.ts";
-import { requestTo } from "../client/http_request.ts";
-import { transportTo } from "../client/transport.ts";
 import { envelopeOf } from "../protocol/envelope.ts";
 import { UNAUTHORIZED } from "../protocol/subprotocols.ts";
 import type { PageEvent } from "./events/ring.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { useEffect, useState } from "preact/hooks";
-import { messageOf } from "../../internal/errors.ts";
+import { messageOf } from "../../runtime/errors.ts";
 import { isConnected } from "./state.ts";
 
 /** Minimum time between two requests, as a multiple of the time that the hub took to count its jobs or clients. */

@@ -5,9 +5,9 @@
  * @module
  */
 import { useSignal } from "@preact/signals";
-import { payloadOfJson } from "../../bus/event/readable_payload.ts";
-import { messageOf } from "../../internal/errors.ts";
-import { exactJson } from "../../internal/text/json.ts";
+import { exactJson } from "../../encoding/json.ts";
+import { payloadOfJson } from "../../event/readable_payload.ts";
+import { messageOf } from "../../runtime/errors.ts";
 import { connection, isConnected } from "./state.ts";
 import { Choice, VERBATIM } from "./widgets/controls.tsx";
 import { timeText } from "./words.ts";

@@ -6,7 +6,7 @@
  */
 import { useComputed } from "@preact/signals";
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
-import { millisecondsOf } from "../../bus/event/time.ts";
+import { millisecondsOf } from "../../time/clock.ts";
 import type { Period } from "./events/link.ts";
 import { go, isNarrowed, LIVE, searchError, searchText, setSearch, view } from "./events/view.ts";
 import { hasPast, keepsEvents, matchingTopics, past, showsPast, tail } from "./state.ts";

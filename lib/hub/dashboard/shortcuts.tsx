@@ -6,7 +6,7 @@
  * @module
  */
 import { signal } from "@preact/signals";
-import { unlessThrown } from "../../internal/errors.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
 import { Button, Dialog, Facts } from "./widgets/controls.tsx";
 
 /** Name of the setting in the browser's storage. */

@@ -6,8 +6,8 @@
  * @module
  */
 import { computed, effect, signal, untracked } from "@preact/signals";
-import { millisecondsOf } from "../../bus/event/time.ts";
-import { messageOf } from "../../internal/errors.ts";
+import { messageOf } from "../../runtime/errors.ts";
+import { millisecondsOf } from "../../time/clock.ts";
 import { Activity } from "./activity.ts";
 import { Connection, type State } from "./connection.ts";
 import { Past } from "./events/past.ts";

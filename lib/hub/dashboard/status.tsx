@@ -5,7 +5,7 @@
  * @module
  */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { messageOf } from "../../internal/errors.ts";
+import { messageOf } from "../../runtime/errors.ts";
 import type { State } from "./connection.ts";
 import { clock, connection, notice, status } from "./state.ts";
 import { Button, VERBATIM } from "./widgets/controls.tsx";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { isInFuture } from "../../bus/event/time.ts";
-import { ownText } from "../../internal/text/own_text.ts";
+import { ownText } from "../../encoding/own_text.ts";
+import { isInFuture } from "../../time/clock.ts";
 import { payloadLine } from "./events/payload.ts";
 import type { PageEvent } from "./events/ring.ts";
 import type { Search } from "./events/search.ts";

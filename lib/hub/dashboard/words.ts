@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { millisecondsOf } from "../../bus/event/time.ts";
+import { millisecondsOf } from "../../time/clock.ts";
 
 const grouped = new Intl.NumberFormat("en");
 

@@ -6,13 +6,13 @@
  *
  * @module
  */
+import { isTurnOver, LONG_BYTES, queueMacrotask } from "../../async/event_loop.ts";
 import type { Published, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { BusEvent } from "../../bus/event/event.ts";
-import { checkedPayload } from "../../bus/event/payload.ts";
-import type { Timer } from "../../bus/event/time.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
-import { isTurnOver, LONG_BYTES, queueMacrotask } from "../../internal/async/event_loop.ts";
+import type { BusEvent } from "../../event/event.ts";
+import { checkedPayload } from "../../event/payload.ts";
+import type { Timer } from "../../time/clock.ts";
 import type { HubContext } from "../context.ts";
 import { guarded } from "../guarded.ts";
 import type { ClientSession } from "../session/session.ts";

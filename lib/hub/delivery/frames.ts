@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { BusEvent } from "../../bus/event/event.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { formatPortableJson, writeJson } from "../../internal/text/json.ts";
+import { formatPortableJson, writeJson } from "../../encoding/json.ts";
+import type { BusEvent } from "../../event/event.ts";
 import { envelopeOf, withMembers } from "../protocol/envelope.ts";
 
 /**

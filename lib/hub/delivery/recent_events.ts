@@ -6,9 +6,9 @@
  *
  * @module
  */
-import type { BusEvent } from "../../bus/event/event.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { queuedBytes } from "../../bus/subscription/subscription.ts";
+import type { BusEvent } from "../../event/event.ts";
 
 /** An event in the ring. */
 export interface RecentEvent {

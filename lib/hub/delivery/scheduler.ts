@@ -11,9 +11,9 @@
  *
  * @module
  */
-import type { Timer } from "../../bus/event/time.ts";
-import { isTurnOver, queueMacrotask } from "../../internal/async/event_loop.ts";
-import { MAX_SOCKET_BYTES } from "../../internal/memory.ts";
+import { isTurnOver, queueMacrotask } from "../../async/event_loop.ts";
+import { MAX_SOCKET_BYTES } from "../../runtime/memory_budget.ts";
+import type { Timer } from "../../time/clock.ts";
 import type { SendQueue, UnreadFrames } from "./send_queue.ts";
 
 /** How long to wait for the next event, as a part of the duration of the last flush. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type BudgetedQueue, MAX_SOCKET_BYTES, QueueBudget, type WriteBudget } from "../../internal/memory.ts";
+import { type BudgetedQueue, MAX_SOCKET_BYTES, QueueBudget, type WriteBudget } from "../../runtime/memory_budget.ts";
 import type { SocketAdapter } from "../transports/socket.ts";
 import type { BatchCache, Frame, FrameList } from "./frames.ts";
 

@@ -5,7 +5,7 @@
  * { "type": "message.sent", "id": "conv-123", "payload": { "text": "hello" } }
  * ```
  *
- * `lib/bus/event/type_and_id.ts` converts between an event's topic and its `type` and `id`.
+ * `lib/event/type_and_id.ts` converts between an event's topic and its `type` and `id`.
  *
  * A payload is a JSON value. {@linkcode payloadOf} makes bytes of it and {@linkcode envelopeOf} reads them, so that
  * every JSON value and every byte string passes every interface unchanged.
@@ -13,17 +13,9 @@
  * @module
  */
 import type { PublishOptions } from "../../bus/bus.ts";
-import type { BusEvent, EventHeaders } from "../../bus/event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS } from "../../bus/event/headers.ts";
-import { headersMember, payloadMembers } from "../../bus/event/json.ts";
-import { parseDue } from "../../bus/event/parse_time.ts";
-import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
-import { payloadOfJson } from "../../bus/event/readable_payload.ts";
-import { RESERVED_PREFIX, wordOfTopic } from "../../bus/event/topic.ts";
-import { partsOf } from "../../bus/event/type_and_id.ts";
 import { isVia, MAX_HOPS } from "../../bus/identity.ts";
-import { messageOf } from "../../internal/errors.ts";
-import { parseBase64 } from "../../internal/text/base64.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
+import { parseBase64 } from "../../encoding/base64.ts";
 import {
   ExactJson,
   isPortableJson,
@@ -32,7 +24,15 @@ import {
   parseJson,
   withoutSpace,
   writeJson,
-} from "../../internal/text/json.ts";
+} from "../../encoding/json.ts";
+import type { BusEvent, EventHeaders } from "../../event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
+import { headersMember, payloadMembers } from "../../event/json.ts";
+import { payloadOfJson } from "../../event/readable_payload.ts";
+import { RESERVED_PREFIX, wordOfTopic } from "../../event/topic.ts";
+import { partsOf } from "../../event/type_and_id.ts";
+import { messageOf } from "../../runtime/errors.ts";
+import { parseDue } from "../../time/parse.ts";
 
 /** A parsed envelope. */
 export interface Envelope {

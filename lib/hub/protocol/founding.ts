@@ -6,11 +6,11 @@
  *
  * @module
  */
-import type { BusEvent } from "../../bus/event/event.ts";
-import { jsonOnOneLine } from "../../bus/event/json.ts";
-import { readPayload } from "../../bus/event/readable_payload.ts";
-import { wordOfTopic } from "../../bus/event/topic.ts";
-import { partsOf } from "../../bus/event/type_and_id.ts";
+import type { BusEvent } from "../../event/event.ts";
+import { jsonOnOneLine } from "../../event/json.ts";
+import { readPayload } from "../../event/readable_payload.ts";
+import { wordOfTopic } from "../../event/topic.ts";
+import { partsOf } from "../../event/type_and_id.ts";
 
 /**
  * The frame by which a client asks for the extensions, if the handshake has not settled that. To a bare server it is a

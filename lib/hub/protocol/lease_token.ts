@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { JobLease } from "../../bus/job.ts";
-import { base64, fromBase64 } from "../../internal/text/base64.ts";
+import { base64, fromBase64 } from "../../encoding/base64.ts";
+import type { JobLease } from "../../work/job.ts";
 
 /** Formats a lease in base64url. */
 export function formatLeaseToken({ secret, id, topic }: JobLease): string {

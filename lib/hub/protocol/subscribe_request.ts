@@ -3,12 +3,12 @@
  *
  * @module
  */
+import type { Work } from "../../async/event_loop.ts";
 import type { SubscribeOptions } from "../../bus/bus.ts";
-import { topicOf, topicOfJoined } from "../../bus/event/type_and_id.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { parsePeriod } from "../../bus/subscription/period.ts";
+import { topicOf, topicOfJoined } from "../../event/type_and_id.ts";
 import { checkFilter, FilterError, isLiteral } from "../../filter/filter.ts";
-import type { Work } from "../../internal/async/event_loop.ts";
 import { type Envelope, EnvelopeError, MAX_TEXT_CHARACTERS, MAX_TEXTS, membersOf } from "./envelope.ts";
 
 /**

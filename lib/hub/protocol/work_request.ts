@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { JobAction } from "../../bus/job.ts";
-import { checkGroupName, type WorkRequest } from "../../bus/work.ts";
-import type { Work } from "../../internal/async/event_loop.ts";
+import type { Work } from "../../async/event_loop.ts";
 import { count, type Fields, parseField, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
+import type { JobAction } from "../../work/job.ts";
+import { checkGroupName, type WorkRequest } from "../../work/work.ts";
 import { EnvelopeError, membersOf } from "./envelope.ts";
 import { parseFilters } from "./subscribe_request.ts";
 

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { type AddressRange, isIpAddress } from "../../internal/network/address.ts";
+import { type AddressRange, isIpAddress } from "../../network/address.ts";
 
 /**
  * Finds the address of a client. Each proxy adds the address of its caller at the end of the header. A client can write
@@ -22,7 +22,7 @@ import { type AddressRange, isIpAddress } from "../../internal/network/address.t
  *
  * @example
  * ```ts
- * import { AddressRange } from "../../internal/network/address.ts";
+ * import { AddressRange } from "../../network/address.ts";
  * import { clientAddressOf } from "./client_address.ts";
  * import assert from "node:assert/strict";
  *

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type App, route, sizedResponse } from "../../serving/http_app.ts";
+import { type App, route, sizedResponse } from "../../http/app.ts";
 import FILES from "../dashboard/served.json" with { type: "json" };
 
 /** Content types by file name extension. */

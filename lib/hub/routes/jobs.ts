@@ -6,18 +6,16 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Access } from "../../auth/access.ts";
-import { jsonOf, safeJson } from "../../bus/event/json.ts";
-import { wordOfTopic } from "../../bus/event/topic.ts";
-import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../bus/job.ts";
-import type { WorkRequest } from "../../bus/work.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { concatenated } from "../../internal/bytes.ts";
-import { messageOf } from "../../internal/errors.ts";
-import { HttpError } from "../../internal/network/http_error.ts";
-import { uncached } from "../../serving/http_app.ts";
-import { encodeHeader, withPlus } from "../../serving/http_event.ts";
-import { findRefusal, JobSession, mayUseLease } from "../../serving/job_session.ts";
+import { concatenated } from "../../encoding/bytes.ts";
+import { jsonOf, safeJson } from "../../event/json.ts";
+import { wordOfTopic } from "../../event/topic.ts";
+import { uncached } from "../../http/app.ts";
+import { encodeHeader, withPlus } from "../../http/event_message.ts";
+import { HttpError } from "../../network/http_error.ts";
+import { messageOf } from "../../runtime/errors.ts";
+import { findRefusal, JobSession, mayUseLease } from "../../server/job_session.ts";
 import {
   count,
   type Fields,
@@ -27,8 +25,10 @@ import {
   parseLeaseTime,
   parseWorkOptions,
 } from "../../work/fields.ts";
-import { cloudEventSource } from "../protocol/cloud_event.ts";
+import { isAnswer, type Job, type JobLease, type LeaseAction } from "../../work/job.ts";
+import type { WorkRequest } from "../../work/work.ts";
 import { formatLeaseToken, parseLeaseToken } from "../protocol/lease_token.ts";
+import { cloudEventSource } from "./cloud_event.ts";
 import { eventResponse } from "./last_event.ts";
 import { formatOf, MAX_WAIT_SECONDS, parametersOf, type RequestContext } from "./stream.ts";
 

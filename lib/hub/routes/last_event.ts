@@ -6,19 +6,19 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { checkMaySubscribe } from "../../auth/client_access.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
-import { type BusEvent, type EventKey, isNewer } from "../../bus/event/event.ts";
-import { millisecondsOf } from "../../bus/event/time.ts";
-import { checkTopic } from "../../bus/event/topic.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
 import { REJECT } from "../../bus/subscription/subscription.ts";
-import { HttpError } from "../../internal/network/http_error.ts";
-import { sizedResponse } from "../../serving/http_app.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { contentTypeOf, responseHeadersOf } from "../../serving/http_event.ts";
-import { CLOUD_EVENT_TYPE, cloudEventOf, cloudEventSource } from "../protocol/cloud_event.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { type BusEvent, type EventKey, isNewer } from "../../event/event.ts";
+import { checkTopic } from "../../event/topic.ts";
+import { sizedResponse } from "../../http/app.ts";
+import { contentTypeOf, responseHeadersOf } from "../../http/event_message.ts";
+import { HttpError } from "../../network/http_error.ts";
+import { millisecondsOf } from "../../time/clock.ts";
+import { CLOUD_EVENT_TYPE, cloudEventOf, cloudEventSource } from "./cloud_event.ts";
 import { formatOf, MAX_WAIT_SECONDS, parametersOf, type RequestContext } from "./stream.ts";
 
 /**

@@ -6,7 +6,7 @@
  */
 import { checkMayPublish } from "../../auth/client_access.ts";
 import { type DelayedEvent, type DelayedEvents, jsonOfDelayed } from "../../bus/delayed.ts";
-import { HttpError } from "../../internal/network/http_error.ts";
+import { HttpError } from "../../network/http_error.ts";
 import type { RequestContext } from "./stream.ts";
 
 /** Returns the body for `GET /later`: a JSON array. */

@@ -3,15 +3,15 @@
  *
  * @module
  */
+import { waitAtMost } from "../../async/timers.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { millisecondsOf } from "../../bus/event/time.ts";
-import type { GroupStatus } from "../../bus/work.ts";
-import { waitAtMost } from "../../internal/async/timers.ts";
-import { messageOf } from "../../internal/errors.ts";
-import { VERSION } from "../../internal/version.ts";
-import type { ResponseCounters } from "../../serving/active_responses.ts";
-import type { ConnectionKind } from "../../serving/connection_status.ts";
-import type { LatencyStats } from "../../serving/latency_histogram.ts";
+import type { ResponseCounters } from "../../http/active_responses.ts";
+import { messageOf } from "../../runtime/errors.ts";
+import { VERSION } from "../../runtime/version.ts";
+import type { ConnectionKind } from "../../server/connection_status.ts";
+import type { LatencyStats } from "../../server/latency_histogram.ts";
+import { millisecondsOf } from "../../time/clock.ts";
+import type { GroupStatus } from "../../work/work.ts";
 import type { HubStats } from "../stats.ts";
 
 /** The counters of a server besides those of its hub. */

@@ -9,15 +9,15 @@ import { checkMayPublish } from "../../auth/client_access.ts";
 import { tokenOf, urlTokenOf } from "../../auth/credentials.ts";
 import { deliveryIdOf, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
-import type { EventHeaders } from "../../bus/event/event.ts";
-import { checkedHeaders } from "../../bus/event/headers.ts";
-import { parseDue } from "../../bus/event/parse_time.ts";
-import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/event/publish_options.ts";
-import { checkTopic, TopicError } from "../../bus/event/topic.ts";
-import { type Recurrence, recurrenceOf, scheduleOf } from "../../bus/recurrence.ts";
-import { HttpError } from "../../internal/network/http_error.ts";
-import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../serving/http_event.ts";
-import { CLOUD_EVENT_TYPE, type CloudEventParts, decodeAttribute, parseCloudEvent } from "../protocol/cloud_event.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
+import { type Recurrence, recurrenceOf, scheduleOf } from "../../bus/publish/recurrence.ts";
+import type { EventHeaders } from "../../event/event.ts";
+import { checkedHeaders } from "../../event/headers.ts";
+import { checkTopic, TopicError } from "../../event/topic.ts";
+import { type BodyLimits, eventHeadersOf, readBody, withPlus } from "../../http/event_message.ts";
+import { HttpError } from "../../network/http_error.ts";
+import { parseDue } from "../../time/parse.ts";
+import { CLOUD_EVENT_TYPE, type CloudEventParts, decodeAttribute, parseCloudEvent } from "./cloud_event.ts";
 import { hasWebhookHeader, webhookHeadersOf } from "./webhook_headers.ts";
 
 /** An event that is to be published. */

@@ -4,25 +4,27 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { SingleFlight } from "../../async/single_flight.ts";
+import { sleep } from "../../async/timers.ts";
 import { ownDeduplicationId, type TokenVerifier } from "../../auth/access.ts";
 import { checkMayReadMetrics, checkMayReadPresence, ClientAccess } from "../../auth/client_access.ts";
 import { loginResponse, protocolsOf, TOKEN_PROTOCOL_PREFIX, tokenOf } from "../../auth/credentials.ts";
 import type { OriginPolicy } from "../../auth/origin_policy.ts";
 import { withPublisher } from "../../auth/publisher_header.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import { timeAt } from "../../bus/event/time.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { SingleFlight } from "../../internal/async/single_flight.ts";
-import { MemoryBudget } from "../../internal/memory.ts";
-import { AddressRange, isLoopback } from "../../internal/network/address.ts";
-import { HttpError } from "../../internal/network/http_error.ts";
-import { formatPortableJson } from "../../internal/text/json.ts";
-import { VERSION } from "../../internal/version.ts";
-import { ActiveResponses } from "../../serving/active_responses.ts";
-import { type App, type AppContext, createApp, route, uncached } from "../../serving/http_app.ts";
-import type { BodyLimits } from "../../serving/http_event.ts";
-import { checkHandshake, type Handler, wantsWebSocket } from "../../serving/transports/transport.ts";
+import { formatPortableJson } from "../../encoding/json.ts";
+import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { ActiveResponses } from "../../http/active_responses.ts";
+import { type App, type AppContext, createApp, route, uncached } from "../../http/app.ts";
+import type { BodyLimits } from "../../http/event_message.ts";
+import { checkHandshake, type Handler, wantsWebSocket } from "../../http/transports/transport.ts";
+import { AddressRange, isLoopback } from "../../network/address.ts";
+import { HttpError } from "../../network/http_error.ts";
+import { MemoryBudget } from "../../runtime/memory_budget.ts";
+import { VERSION } from "../../runtime/version.ts";
+import { timeAt } from "../../time/clock.ts";
 import { Hub } from "../hub.ts";
 import { type HubHandlerOptions, MAX_CONNECTIONS } from "../options.ts";
 import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../protocol/subprotocols.ts";
@@ -35,8 +37,6 @@ import { GroupMetrics, metricsText } from "./metrics.ts";
 import { type PublishRequest, readPublishRequest } from "./publish.ts";
 import { type RequestContext, streamResponse } from "./stream.ts";
 import { WorkPaths } from "./work.ts";
-import { sleep } from "../../internal/async/timers.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
 
 /** Time between two steps of {@linkcode HubServer.drain}, in milliseconds. */
 const DRAIN_STEP_MS = 10;

@@ -3,28 +3,28 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { waitAtMost } from "../../async/timers.ts";
 import type { Access } from "../../auth/access.ts";
 import { type AccessListener, checkMaySubscribe } from "../../auth/client_access.ts";
 import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
-import { formatTime, systemClock } from "../../bus/event/time.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
 import { parsePeriod, START_OPTIONS } from "../../bus/subscription/period.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
 import { filterList } from "../../filter/filter.ts";
-import { HttpError } from "../../internal/network/http_error.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { waitAtMost } from "../../internal/async/timers.ts";
-import type { ActiveResponses } from "../../serving/active_responses.ts";
+import type { ActiveResponses } from "../../http/active_responses.ts";
+import { decodeHeader, withPlus } from "../../http/event_message.ts";
 import {
   type EventStream,
   NO_POSITION,
   openEventStream,
   type StreamFormat,
   type StreamSelection,
-} from "../../serving/event_stream.ts";
-import { decodeHeader, withPlus } from "../../serving/http_event.ts";
-import { CLOUD_EVENT_TYPE, cloudEventSource } from "../protocol/cloud_event.ts";
+} from "../../http/event_stream.ts";
+import { HttpError } from "../../network/http_error.ts";
+import { formatTime, systemClock } from "../../time/clock.ts";
+import { CLOUD_EVENT_TYPE, cloudEventSource } from "./cloud_event.ts";
 import { cloudEventLines, JSON_LINES, SERVER_SENT_EVENTS } from "./stream_format.ts";
 
 /** Maximum time for which a response waits for its subscription, in milliseconds. The server of the bus may be away. */

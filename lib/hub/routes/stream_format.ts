@@ -4,15 +4,15 @@
  * @see https://html.spec.whatwg.org/multipage/server-sent-events.html
  * @module
  */
-import type { BusEvent } from "../../bus/event/event.ts";
-import { jsonOf, safeJson } from "../../bus/event/json.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { concatenated } from "../../internal/bytes.ts";
-import { formatPortableJson } from "../../internal/text/json.ts";
-import type { StreamFormat } from "../../serving/event_stream.ts";
-import { gapReport } from "../../serving/private_texts.ts";
-import { cloudEventOf } from "../protocol/cloud_event.ts";
+import { concatenated } from "../../encoding/bytes.ts";
+import { formatPortableJson } from "../../encoding/json.ts";
+import type { BusEvent } from "../../event/event.ts";
+import { jsonOf, safeJson } from "../../event/json.ts";
+import type { StreamFormat } from "../../http/event_stream.ts";
+import { gapReport } from "../../server/redaction.ts";
 import { envelopeOf, withMembers } from "../protocol/envelope.ts";
+import { cloudEventOf } from "./cloud_event.ts";
 
 /**
  * Returns a function that remembers its last result. Thousands of streams can send the same event one after another,

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { EventHeaders } from "../../bus/event/event.ts";
-import { isHeaders, MAX_HEADER_CHARACTERS, PUBLISHED_BY } from "../../bus/event/headers.ts";
 import { REPLY_ERROR, REPLY_TO } from "../../bus/request.ts";
-import { decodeHeader, eventHeadersOf, type HttpHeader, withoutHttpPriority } from "../../serving/http_event.ts";
+import type { EventHeaders } from "../../event/event.ts";
+import { isHeaders, MAX_HEADER_CHARACTERS, PUBLISHED_BY } from "../../event/headers.ts";
+import { decodeHeader, eventHeadersOf, type HttpHeader, withoutHttpPriority } from "../../http/event_message.ts";
 
 /** Matches a name that only senders of webhooks use, such as `x-github-event` or `stripe-signature`. */
 const OF_WEBHOOKS = /^(?!ollie-header-|ce-).*\b(?:event|delivery|signature|webhook|svix)\b/;

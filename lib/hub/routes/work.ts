@@ -16,17 +16,17 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { SingleFlight } from "../../async/single_flight.ts";
 import { checkMayWork } from "../../auth/client_access.ts";
-import { BusError } from "../../bus/errors.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
-import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../bus/work.ts";
-import { HttpError } from "../../internal/network/http_error.ts";
-import { formatPortableJson } from "../../internal/text/json.ts";
-import { type App, type AppContext, route, sizedResponse, uncached } from "../../serving/http_app.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { SingleFlight } from "../../internal/async/single_flight.ts";
-import { type BodyLimits, readBody } from "../../serving/http_event.ts";
-import { JoinRefusedError } from "../../serving/job_session.ts";
+import { formatPortableJson } from "../../encoding/json.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { type App, type AppContext, route, sizedResponse, uncached } from "../../http/app.ts";
+import { type BodyLimits, readBody } from "../../http/event_message.ts";
+import { HttpError } from "../../network/http_error.ts";
+import { JoinRefusedError } from "../../server/job_session.ts";
+import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../work/work.ts";
 import { type GroupRequest, HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY } from "./last_event.ts";
 import { parametersOf, parseLimit, readParameter, type RequestContext } from "./stream.ts";

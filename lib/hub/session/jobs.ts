@@ -4,14 +4,14 @@
  *
  * @module
  */
+import { isTurnOver, longStep, turnToEncode, type Work, yieldToEventLoop } from "../../async/event_loop.ts";
+import { Wakeup } from "../../async/timers.ts";
 import type { Access } from "../../auth/access.ts";
-import { BusError } from "../../bus/errors.ts";
-import { isLost, type JobAction } from "../../bus/job.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
-import { isTurnOver, longStep, turnToEncode, type Work, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { Wakeup } from "../../internal/async/timers.ts";
-import { messageOf } from "../../internal/errors.ts";
-import { findRefusal, JobSession } from "../../serving/job_session.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { messageOf } from "../../runtime/errors.ts";
+import { findRefusal, JobSession } from "../../server/job_session.ts";
+import { isLost, type JobAction } from "../../work/job.ts";
 import type { HubContext } from "../context.ts";
 import { EnvelopeError } from "../protocol/envelope.ts";
 import { parseAction, parseGroup, parseWork } from "../protocol/work_request.ts";

@@ -6,14 +6,14 @@
  *
  * @module
  */
-import { formatPublicError } from "../../bus/public_error.ts";
-import { Queue } from "../../internal/async/queue.ts";
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { Queue } from "../../async/queue.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
-import { RefusedEventError } from "../../bus/errors.ts";
+import { RefusedEventError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { ClientSession } from "./session.ts";
-import type { HubContext } from "../context.ts";
 
 /** Beyond so many bytes, the transport `ws` reads no further event from the client. */
 const BUSY_BYTES = 1024 * 1024;

@@ -13,14 +13,14 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import type { BusEvent } from "../../bus/event/event.ts";
-import type { Timer } from "../../bus/event/time.ts";
+import { isTurnOver, turnToEncode, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import type { BusEvent } from "../../event/event.ts";
 import { FilterTree } from "../../filter/filter.ts";
-import { isTurnOver, turnToEncode, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { type ResumableSubscription, subscribeResumably } from "../../serving/resumable_subscription.ts";
+import { type ResumableSubscription, subscribeResumably } from "../../server/resumable_subscription.ts";
+import type { Timer } from "../../time/clock.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { RecentEvent } from "../delivery/recent_events.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Work } from "../../internal/async/event_loop.ts";
+import type { Work } from "../../async/event_loop.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import type { Replay } from "./replay.ts";
 import { SentEvents } from "./sent_events.ts";

@@ -4,15 +4,6 @@
  *
  * @module
  */
-import { type Access, ownDeduplicationId } from "../../auth/access.ts";
-import { withPublisher } from "../../auth/publisher_header.ts";
-import { BusError } from "../../bus/errors.ts";
-import { canonicalTime } from "../../bus/event/parse_time.ts";
-import { checkTopic, TopicError } from "../../bus/event/topic.ts";
-import { topicOf } from "../../bus/event/type_and_id.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
-import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
-import { FilterError } from "../../filter/filter.ts";
 import {
   finishWork,
   isTurnOver,
@@ -22,11 +13,20 @@ import {
   workSlice,
   yieldForLongStep,
   yieldToEventLoop,
-} from "../../internal/async/event_loop.ts";
-import { Queue } from "../../internal/async/queue.ts";
-import { stackOf } from "../../internal/errors.ts";
-import { type ConnectionStatus, listedFilters } from "../../serving/connection_status.ts";
-import { type FilterOwner, MOST_FILTERS } from "../../serving/filter_quota.ts";
+} from "../../async/event_loop.ts";
+import { Queue } from "../../async/queue.ts";
+import { type Access, ownDeduplicationId } from "../../auth/access.ts";
+import { withPublisher } from "../../auth/publisher_header.ts";
+import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { checkTopic, TopicError } from "../../event/topic.ts";
+import { topicOf } from "../../event/type_and_id.ts";
+import { FilterError } from "../../filter/filter.ts";
+import { stackOf } from "../../runtime/errors.ts";
+import { type ConnectionStatus, listedFilters } from "../../server/connection_status.ts";
+import { type FilterOwner, MOST_FILTERS } from "../../server/filter_quota.ts";
+import { canonicalTime } from "../../time/parse.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
 import { frameOf } from "../delivery/frames.ts";

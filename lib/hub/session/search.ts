@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { BusEvent } from "../../bus/event/event.ts";
-import { isTurnOver, LONG_BYTES, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { isTurnOver, LONG_BYTES, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
+import type { BusEvent } from "../../event/event.ts";
 import type { FrameCache } from "../delivery/frames.ts";
 import { MAX_TEXT_CHARACTERS, searchedText } from "../protocol/envelope.ts";
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Queue } from "../../internal/async/queue.ts";
+import { Queue } from "../../async/queue.ts";
 
 /** Maximum number of ids from each source. A client can read for hours, and a million ids would take 100 MB. */
 const MAX_IDS = 10_000;

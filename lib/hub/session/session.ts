@@ -4,14 +4,14 @@
  * @module
  */
 import type { Access } from "../../auth/access.ts";
-import type { GapError, UnreadableEventError } from "../../bus/errors.ts";
-import type { BusEvent } from "../../bus/event/event.ts";
-import { timeAt } from "../../bus/event/time.ts";
-import type { Job } from "../../bus/job.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
-import { ageOf } from "../../serving/connection_status.ts";
-import { gapReport, UNREADABLE } from "../../serving/private_texts.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import type { GapError, UnreadableEventError } from "../../event/errors.ts";
+import type { BusEvent } from "../../event/event.ts";
+import { ageOf } from "../../server/connection_status.ts";
+import { gapReport, UNREADABLE } from "../../server/redaction.ts";
+import { timeAt } from "../../time/clock.ts";
+import type { Job } from "../../work/job.ts";
 import type { HubContext } from "../context.ts";
 import {
   type BatchCache,

@@ -5,17 +5,17 @@
  *
  * @module
  */
-import { PRESENCE_TOPIC } from "../../bus/event/topic.ts";
+import { type Work, workSlice } from "../../async/event_loop.ts";
 import type { Access } from "../../auth/access.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
-import { EnvelopeError } from "../protocol/envelope.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { PRESENCE_TOPIC } from "../../event/topic.ts";
+import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
-import { type Work, workSlice } from "../../internal/async/event_loop.ts";
-import type { ClientSession } from "./session.ts";
+import { EnvelopeError } from "../protocol/envelope.ts";
+import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
 import { Replay } from "./replay.ts";
 import { SessionReplays } from "./replays.ts";
-import type { HubContext } from "../context.ts";
-import type { SubscribeRequest } from "../protocol/subscribe_request.ts";
+import type { ClientSession } from "./session.ts";
 
 /** The subscriptions of one client. */
 export class SessionSubscriptions {

@@ -13,9 +13,9 @@
 import { Buffer, isUtf8 } from "node:buffer";
 import process from "node:process";
 import type * as Mqtt from "npm:mqtt-packet@9.0.2";
-import { messageOf } from "../../internal/errors.ts";
+import { messageOf } from "../../runtime/errors.ts";
 // This module also replaces `process.env` while it loads, so it must have finished.
-import "../../internal/network/ws.ts";
+import "../../network/ws.ts";
 import { MqttError, Reason } from "./reason.ts";
 
 export type { Mqtt };

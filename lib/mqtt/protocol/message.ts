@@ -4,13 +4,13 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import type { BusEvent, EventHeaders } from "../../bus/event/event.ts";
-import { isHeaders, PUBLISHED_BY } from "../../bus/event/headers.ts";
 import { REPLY_TO } from "../../bus/request.ts";
-import { RETAIN_HEADER } from "../../bus/retained.ts";
+import type { BusEvent, EventHeaders } from "../../event/event.ts";
+import { isHeaders, PUBLISHED_BY } from "../../event/headers.ts";
+import { RETAIN_HEADER } from "../../event/retained.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
 import type { Mqtt } from "./codec.ts";
 import { nameOfTopic, topicOfName } from "./topic.ts";
-import { unlessThrown } from "../../internal/errors.ts";
 
 /** A message of a client: a PUBLISH, or its will. */
 export type Message = Pick<Mqtt.IPublishPacket, "topic" | "payload" | "properties"> & {

@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { concatenated } from "../../internal/bytes.ts";
-import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
-import { type ByteStream, closeStream, Input } from "../../internal/network/input.ts";
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { concatenated } from "../../encoding/bytes.ts";
+import { type ByteStream, closeStream, Input } from "../../network/input.ts";
+import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
 import { CONNECT, type Dialect, encodePacket, type Mqtt, parsePacket, sizeOfPacket } from "./codec.ts";
 import { MqttError, Reason } from "./reason.ts";
 

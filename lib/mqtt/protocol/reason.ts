@@ -4,9 +4,9 @@
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html#_Toc3901031
  * @module
  */
-import { BusError, RefusedEventError } from "../../bus/errors.ts";
-import { TopicError } from "../../bus/event/topic.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
+import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { TopicError } from "../../event/topic.ts";
 import { FilterError } from "../../filter/filter.ts";
 
 /** Reason codes, by their names in the standard. */

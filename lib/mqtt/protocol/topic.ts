@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { percentEncoded } from "../../bus/event/topic.ts";
+import { percentEncoded } from "../../event/topic.ts";
 import { checkFilter } from "../../filter/filter.ts";
 import { MqttError, Reason } from "./reason.ts";
 

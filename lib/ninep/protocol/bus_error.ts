@@ -3,12 +3,13 @@
  *
  * @module
  */
-import { BusError, GapError, RefusedEventError, SlowConsumerError, UnreadableEventError } from "../../bus/errors.ts";
-import { TopicError } from "../../bus/event/topic.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
+import { BusError, RefusedEventError, SlowConsumerError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { GapError, UnreadableEventError } from "../../event/errors.ts";
+import { TopicError } from "../../event/topic.ts";
 import { FilterError } from "../../filter/filter.ts";
-import { causesOf, isOutOfFiles } from "../../internal/errors.ts";
+import { causesOf, isOutOfFiles } from "../../runtime/errors.ts";
 import { Errno, NinepError } from "./error.ts";
 
 /** Prefix of the error for an event that cannot be read. The next read returns the event after it. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type ByteStream, Input } from "../../internal/network/input.ts";
+import { type ByteStream, Input } from "../../network/input.ts";
 import { Encoder } from "./codec.ts";
 import { FrameError, HEADER_BYTES, type Message } from "./message.ts";
 

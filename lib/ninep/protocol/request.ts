@@ -4,8 +4,8 @@
  * @module
  */
 import type { SubscribeOptions } from "../../bus/bus.ts";
-import { parsePeriod } from "../../bus/subscription/period.ts";
 import type { Position, StartPosition } from "../../bus/position/position.ts";
+import { parsePeriod } from "../../bus/subscription/period.ts";
 import { filterList } from "../../filter/filter.ts";
 import { Errno, NinepError } from "./error.ts";
 

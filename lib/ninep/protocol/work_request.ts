@@ -3,11 +3,11 @@
  *
  * @module
  */
-import type { JobAction } from "../../bus/job.ts";
-import type { WorkRequest } from "../../bus/work.ts";
 import { filterList } from "../../filter/filter.ts";
-import { parseDuration } from "../../internal/text/duration.ts";
+import { parseDuration } from "../../time/duration.ts";
 import { type Fields, OPTION_NAMES, parseJobAction, parseWorkOptions } from "../../work/fields.ts";
+import type { JobAction } from "../../work/job.ts";
+import type { WorkRequest } from "../../work/work.ts";
 import { checkLength, invalid } from "./request.ts";
 
 /** The request of one fid. */

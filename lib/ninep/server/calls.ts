@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { waitAtMost } from "../../internal/async/timers.ts";
-import type { OpenFile, ReadRequest } from "../tree/file.ts";
+import { waitAtMost } from "../../async/timers.ts";
 import type { Message } from "../protocol/message.ts";
+import type { OpenFile, ReadRequest } from "../tree/file.ts";
 
 /** How the connection answers. */
 export interface Answers {

@@ -8,14 +8,14 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { concatenated } from "../../internal/bytes.ts";
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { concatenated } from "../../encoding/bytes.ts";
+import type { MemoryOwner } from "../../runtime/memory_budget.ts";
 import { encodeDirent, encodeStat } from "../protocol/codec.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import { direntOf } from "../protocol/linux.ts";
-import type { Directory, OpenFile, OpenMode, ReadRequest } from "../tree/file.ts";
-import type { MemoryOwner } from "../../internal/memory.ts";
 import type { Stat } from "../protocol/message.ts";
+import type { Directory, OpenFile, OpenMode, ReadRequest } from "../tree/file.ts";
 
 /** Memory of an unfinished listing, and of each entry that it holds, in bytes. */
 const LISTING_BYTES = 128 * 1024;

@@ -5,8 +5,8 @@
  * @module
  */
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
-import type { Directory, File, OpenFile, OpenMode } from "../tree/file.ts";
 import { type Dialect, MAXWELEM, NOFID, type Qid, type Stat } from "../protocol/message.ts";
+import type { Directory, File, OpenFile, OpenMode } from "../tree/file.ts";
 
 /** The state of one fid. */
 export interface Fid {

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { acceptFrom } from "../../internal/network/accept.ts";
-import { BusError } from "../../bus/errors.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { formatNinepAddress, type NinepAddress } from "../address.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { acceptFrom } from "../../network/accept.ts";
+import { reasonOf } from "../../runtime/errors.ts";
+import { formatNinepAddress, type NinepAddress } from "../protocol/address.ts";
 import { SocketFile } from "./socket_file.ts";
 
 /** A listener of either kind. Disposing of it stops accepting connections. */

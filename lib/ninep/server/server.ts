@@ -4,11 +4,11 @@
  *
  * @module
  */
-import type { Timer } from "../../bus/event/time.ts";
-import { MemoryBudget, Quota } from "../../internal/memory.ts";
-import { EVICTED, oncePerMinute } from "../../internal/network/accept.ts";
-import { createDropLog, type DropLog } from "../../internal/network/drop_log.ts";
-import type { ByteStream } from "../../internal/network/input.ts";
+import { EVICTED, oncePerMinute } from "../../network/accept.ts";
+import { createDropLog, type DropLog } from "../../network/drop_log.ts";
+import type { ByteStream } from "../../network/input.ts";
+import { MemoryBudget, Quota } from "../../runtime/memory_budget.ts";
+import type { Timer } from "../../time/clock.ts";
 import { Errno, NinepError, SERVER_ENDING } from "../protocol/error.ts";
 import type { Message } from "../protocol/message.ts";
 import type { Directory } from "../tree/file.ts";

@@ -7,11 +7,11 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { waitAtMost } from "../../internal/async/timers.ts";
-import { stackOf } from "../../internal/errors.ts";
-import type { MemoryBudget, MemoryOwner, Quota } from "../../internal/memory.ts";
-import type { ByteStream } from "../../internal/network/input.ts";
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import { waitAtMost } from "../../async/timers.ts";
+import type { ByteStream } from "../../network/input.ts";
+import { stackOf } from "../../runtime/errors.ts";
+import type { MemoryBudget, MemoryOwner, Quota } from "../../runtime/memory_budget.ts";
 import { GAP, toNinepError } from "../protocol/bus_error.ts";
 import { decodeMessage } from "../protocol/codec.ts";
 import { Errno, hasDetails, mountTextOf, NinepError, refusal } from "../protocol/error.ts";

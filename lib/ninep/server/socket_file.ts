@@ -5,10 +5,10 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import { reasonOf } from "../../internal/errors.ts";
-import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
-import { isSame } from "../../internal/files/plain_file.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { directoryOf, unlessMissing } from "../../files/paths.ts";
+import { isSame } from "../../files/plain_file.ts";
+import { reasonOf } from "../../runtime/errors.ts";
 
 /** Maximum bytes of a path: that of the system, less the part that the temporary directory adds. */
 const MAX_SOCKET_PATH_BYTES = 100;

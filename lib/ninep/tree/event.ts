@@ -4,22 +4,23 @@
  *
  * @module
  */
-import { formatPublicError } from "../../bus/public_error.ts";
-import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Bus } from "../../bus/bus.ts";
-import { BusError, GapError, UnreadableEventError } from "../../bus/errors.ts";
-import type { Position } from "../../bus/position/position.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import type { EventCatalog } from "../../bus/catalog.ts";
-import { awaitFiles } from "../../internal/files/await_files.ts";
-import { type ResumableSubscription, subscribeResumably } from "../../serving/resumable_subscription.ts";
-import { Errno, NinepError } from "../protocol/error.ts";
-import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
-import type { Counters } from "./counters.ts";
-import { gapToNinepError, textIn } from "../protocol/bus_error.ts";
+import type { Position } from "../../bus/position/position.ts";
 import { REJECT } from "../../bus/subscription/subscription.ts";
-import { RecordReads } from "./records.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { GapError, UnreadableEventError } from "../../event/errors.ts";
+import type { BusEvent, EventHead } from "../../event/event.ts";
+import { awaitFiles } from "../../files/await_files.ts";
+import { type ResumableSubscription, subscribeResumably } from "../../server/resumable_subscription.ts";
+import { gapToNinepError, textIn } from "../protocol/bus_error.ts";
+import { Errno, NinepError } from "../protocol/error.ts";
 import { type EventRequest, EVERY_EVENT, parseRequest } from "../protocol/request.ts";
+import type { Counters } from "./counters.ts";
+import type { OpenFile, OpenMode, ReadRequest, WriteRequest } from "./file.ts";
+import { RecordReads } from "./records.ts";
 
 /** Length of a payload above which it takes a millisecond or more to parse or format the event. */
 export const LONG_BYTES = 128 * 1024;

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
-import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
+import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
 import { refusal } from "../protocol/error.ts";
-import type { File, OpenFile, ReadRequest } from "./file.ts";
 import type { Stat } from "../protocol/message.ts";
 import { ContentReads } from "./content.ts";
+import type { File, OpenFile, ReadRequest } from "./file.ts";
 import { nanosecondsOf, pathOf, secondsOf, statOf } from "./stat.ts";
 
 /** Memory of an open file besides the payload, in bytes. */

@@ -17,15 +17,15 @@
  * @module
  */
 import type { Bus, Published } from "../../bus/bus.ts";
-import { RefusedEventError } from "../../bus/errors.ts";
-import { type BusEvent, MAX_PAYLOAD_BYTES } from "../../bus/event/event.ts";
-import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
-import type { EventLine } from "../../bus/event/line.ts";
-import { formatEventText } from "../../bus/event/text.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { formatPublicError } from "../../bus/public_error.ts";
-import { concatenated } from "../../internal/bytes.ts";
-import { MemoryBudget } from "../../internal/memory.ts";
+import type { EventLine } from "../../bus/publish/json_line.ts";
+import { concatenated } from "../../encoding/bytes.ts";
+import { RefusedEventError } from "../../errors/bus_error.ts";
+import { formatPublicError } from "../../errors/public_error.ts";
+import { type BusEvent, MAX_PAYLOAD_BYTES } from "../../event/event.ts";
+import { base64JsonOf, jsonOf } from "../../event/json.ts";
+import { formatEventText } from "../../event/text.ts";
+import { MemoryBudget } from "../../runtime/memory_budget.ts";
 import { REFUSED, textIn } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";

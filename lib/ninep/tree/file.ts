@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { MemoryBudget } from "../../internal/memory.ts";
+import type { MemoryBudget } from "../../runtime/memory_budget.ts";
 import type { Dialect, Stat } from "../protocol/message.ts";
 
 /** A directory. */

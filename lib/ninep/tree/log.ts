@@ -7,11 +7,11 @@
  *
  * @module
  */
-import { canonicalTime } from "../../bus/event/parse_time.ts";
 import type { EventCatalog } from "../../bus/catalog.ts";
-import type { Directory } from "./file.ts";
+import { canonicalTime } from "../../time/parse.ts";
 import type { Stat } from "../protocol/message.ts";
 import { eventFile, eventStat } from "./event_file.ts";
+import type { Directory } from "./file.ts";
 import { pathOf, secondsOf, statOf } from "./stat.ts";
 
 const DAY = /^\d{4}-\d\d-\d\d$/;

@@ -3,13 +3,13 @@
  *
  * @module
  */
+import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
+import { Queue } from "../../async/queue.ts";
 import type { Bus, Published } from "../../bus/bus.ts";
-import { type EventLine, EventLineError, parseEventLine } from "../../bus/event/line.ts";
-import { checkTopic } from "../../bus/event/topic.ts";
-import { publishInOrder } from "../../bus/publish_in_order.ts";
-import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { Queue } from "../../internal/async/queue.ts";
-import { IncompleteBytes, type MemoryBudget, type MemoryOwner } from "../../internal/memory.ts";
+import { publishInOrder } from "../../bus/publish/in_order.ts";
+import { type EventLine, EventLineError, parseEventLine } from "../../bus/publish/json_line.ts";
+import { checkTopic } from "../../event/topic.ts";
+import { IncompleteBytes, type MemoryBudget, type MemoryOwner } from "../../runtime/memory_budget.ts";
 import { REFUSED, textIn, toNinepError } from "../protocol/bus_error.ts";
 import { Errno, NinepError } from "../protocol/error.ts";
 import type { Counters } from "./counters.ts";

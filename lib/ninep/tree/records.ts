@@ -5,11 +5,11 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
+import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
+import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
+import { UNREADABLE } from "../protocol/bus_error.ts";
 import { Errno, NinepError } from "../protocol/error.ts";
 import type { OpenMode, ReadRequest } from "./file.ts";
-import { UNREADABLE } from "../protocol/bus_error.ts";
 
 /** An answer that was shorter than its read. */
 interface ShortAnswer {

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { hashesOf } from "../../internal/text/hash.ts";
-import { millisecondsOf } from "../../bus/event/time.ts";
+import { hashesOf } from "../../encoding/hash.ts";
+import { millisecondsOf } from "../../time/clock.ts";
 import { DMDIR, QTDIR, QTFILE, type Stat } from "../protocol/message.ts";
 
 /** The owner that a mount shows: the number that Linux uses for a file without an owner. */

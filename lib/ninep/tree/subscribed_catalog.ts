@@ -4,13 +4,13 @@
  * @module
  */
 import type { Bus, SubscribeOptions } from "../../bus/bus.ts";
-import { BusError } from "../../bus/errors.ts";
-import type { BusEvent, EventHead } from "../../bus/event/event.ts";
 import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
-import { canonicalTime } from "../../bus/event/parse_time.ts";
-import { formatTime, systemClock } from "../../bus/event/time.ts";
-import { encodeTopic } from "../../bus/event/topic.ts";
 import { trySubscribe } from "../../bus/subscription/trial.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import type { BusEvent, EventHead } from "../../event/event.ts";
+import { encodeTopic } from "../../event/topic.ts";
+import { formatTime, systemClock } from "../../time/clock.ts";
+import { canonicalTime } from "../../time/parse.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const DAY_LENGTH = "2026-12-07".length;

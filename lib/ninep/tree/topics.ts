@@ -6,9 +6,9 @@
  */
 import type { Bus, Subscription } from "../../bus/bus.ts";
 import type { CatalogEntry, EventCatalog } from "../../bus/catalog.ts";
-import { type BusEvent, type EventHead, isNewer } from "../../bus/event/event.ts";
-import type { Timer } from "../../bus/event/time.ts";
-import { encodeTopic } from "../../bus/event/topic.ts";
+import { type BusEvent, type EventHead, isNewer } from "../../event/event.ts";
+import { encodeTopic } from "../../event/topic.ts";
+import type { Timer } from "../../time/clock.ts";
 import { refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";
 import { eventFile, eventStat } from "./event_file.ts";

@@ -3,16 +3,16 @@
  *
  * @module
  */
+import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Bus } from "../../bus/bus.ts";
-import type { BusEvent } from "../../bus/event/event.ts";
-import { base64JsonOf, jsonOf } from "../../bus/event/json.ts";
-import { formatEventText } from "../../bus/event/text.ts";
-import { isAnswer, type JobAction } from "../../bus/job.ts";
-import { groupNames, isGroupName } from "../../bus/work.ts";
-import { isTurnOver, yieldForLongStep, yieldToEventLoop } from "../../internal/async/event_loop.ts";
-import { concatenated } from "../../internal/bytes.ts";
-import type { MemoryBudget, MemoryOwner } from "../../internal/memory.ts";
-import { JobSession, type TakenJob } from "../../serving/job_session.ts";
+import { concatenated } from "../../encoding/bytes.ts";
+import type { BusEvent } from "../../event/event.ts";
+import { base64JsonOf, jsonOf } from "../../event/json.ts";
+import { formatEventText } from "../../event/text.ts";
+import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
+import { JobSession, type TakenJob } from "../../server/job_session.ts";
+import { isAnswer, type JobAction } from "../../work/job.ts";
+import { groupNames, isGroupName } from "../../work/work.ts";
 import { textIn } from "../protocol/bus_error.ts";
 import { Errno, NinepError, refusal } from "../protocol/error.ts";
 import type { Stat } from "../protocol/message.ts";

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BusError } from "../../bus/errors.ts";
-import { timeAt } from "../../bus/event/time.ts";
-import { TimeSlice } from "../../internal/async/event_loop.ts";
+import { TimeSlice } from "../../async/event_loop.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { timeAt } from "../../time/clock.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import { hasLimit, type PrunePolicy, type Rule, RuleEvents, SLICE } from "./rules.ts";
 

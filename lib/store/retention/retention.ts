@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { sleep } from "../../internal/async/timers.ts";
-import { messageOf } from "../../internal/errors.ts";
+import { sleep } from "../../async/timers.ts";
+import { messageOf } from "../../runtime/errors.ts";
 import type { PruneRun, RuleRun, RunOptions } from "./pruning.ts";
 import { listRules, type PrunePolicy, type Rule } from "./rules.ts";
 

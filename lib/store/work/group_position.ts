@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { timeAt } from "../../bus/event/time.ts";
+import { timeAt } from "../../time/clock.ts";
 import type { EventTable } from "../event_table.ts";
 import { formatPosition, isBelowFloor, locatePosition, type Offset, parsePosition } from "../position.ts";
 

@@ -10,12 +10,12 @@
  * @module
  */
 import type { SubscribeOptions, Subscription } from "../../bus/bus.ts";
-import type { EventHead } from "../../bus/event/event.ts";
-import { formatTime, systemClock } from "../../bus/event/time.ts";
-import { isDiskFull } from "../../internal/errors.ts";
-import { directoryOf, unlessMissing } from "../../internal/files/paths.ts";
-import { openPlain } from "../../internal/files/plain_file.ts";
-import { createFile, createLockFile, inheritPermissions } from "../../internal/files/writer.ts";
+import type { EventHead } from "../../event/event.ts";
+import { directoryOf, unlessMissing } from "../../files/paths.ts";
+import { openPlain } from "../../files/plain_file.ts";
+import { createFile, createLockFile, inheritPermissions } from "../../files/writer.ts";
+import { isDiskFull } from "../../runtime/errors.ts";
+import { formatTime, systemClock } from "../../time/clock.ts";
 import type { EventPage, GroupListener, GroupPlace, ProcessLock } from "../../work/group_host.ts";
 import { type EventTable, type IdFormat, PAGE } from "../event_table.ts";
 import { GroupPosition } from "./group_position.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Sqlite } from "../../internal/sqlite.ts";
+import type { Sqlite } from "../../files/sqlite.ts";
 import { compileSelector } from "../../work/end_events.ts";
 import { hasFinished, listGroups, unfinishedIds } from "../../work/job_store.ts";
 import type { EventTable, Row } from "../event_table.ts";

@@ -1,7 +1,7 @@
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { BusError, FilterError, TopicError, UnreadableEventError } from "../../../mod.ts";
-import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { blockListings } from "./scripted_watch.ts";
 import assert from "node:assert/strict";

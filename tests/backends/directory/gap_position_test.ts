@@ -1,7 +1,7 @@
 /** The gaps of subscribers that resume at a position, or are far behind. */
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { REJECT } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { REJECT } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt, namesIn } from "./bus_files.ts";
 import { gap, resumeAt, told, toldFrom } from "./reported_gaps.ts";

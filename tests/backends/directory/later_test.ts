@@ -1,8 +1,8 @@
 /** The files of delayed events, where other users can write, too. */
 import assert from "node:assert/strict";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { DirectoryDelayedEvents } from "../../../lib/backends/directory/delayed/delayed_events.ts";
 import { DuePublisher } from "../../../lib/backends/directory/delayed/due_publisher.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { namesIn } from "./bus_files.ts";
 

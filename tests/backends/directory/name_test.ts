@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { isNewer } from "../../../lib/bus/event/event.ts";
 import {
   formatName,
   isLinked,
@@ -9,6 +8,7 @@ import {
   parseName,
   timeOf,
 } from "../../../lib/backends/directory/name.ts";
+import { isNewer } from "../../../lib/event/event.ts";
 
 const NS = 1_777_777_777_123_456_789n;
 

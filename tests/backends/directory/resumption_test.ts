@@ -1,10 +1,10 @@
 /** Subscriptions that resume at an earlier position, as clients of servers do, while events arrive with old names. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { formatName } from "../../../lib/backends/directory/name.ts";
-import { systemClock } from "../../../lib/bus/event/time.ts";
-import type { SubscribeOptions } from "../../../mod.ts";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { formatName } from "../../../lib/backends/directory/name.ts";
+import { systemClock } from "../../../lib/time/clock.ts";
+import type { SubscribeOptions } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { readStored } from "./bus_files.ts";

@@ -1,7 +1,7 @@
 /** Subscriptions that read the same events of a directory share them. */
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { take } from "../../support/reading.ts";
 import { until } from "../../support/deadline.ts";
+import { take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("subscriptions that read many events one after another read each file once", async () => {

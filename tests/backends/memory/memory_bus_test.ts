@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { BusError, FilterError, MemoryBus, SlowConsumerError, TopicError } from "../../../mod.ts";
-import { textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
 import { measuredBy } from "../../support/garbage.ts";
+import { textsOf } from "../../support/reading.ts";
 
 Deno.test("an event has its own id, the time, its topic and its payload to the byte", async () => {
   let now = 1_777_777_777_123_456_789n;

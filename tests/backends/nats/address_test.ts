@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { BusError, openBus } from "../../../mod.ts";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
 import { withoutSecrets } from "../../../lib/bus/address.ts";
+import { BusError, openBus } from "../../../mod.ts";
 
 Deno.test("an address is parsed into servers, prefix and login", () => {
   for (

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { BusError } from "../../../lib/bus/errors.ts";
 import {
   formatEventId,
   formatPosition,
@@ -7,6 +6,7 @@ import {
   parsePosition,
   streamIdOf,
 } from "../../../lib/backends/nats/event_id.ts";
+import { BusError } from "../../../lib/errors/bus_error.ts";
 
 Deno.test("an event id holds the sequence and the stream", () => {
   const parts = { sequence: 42, streamId: streamIdOf("2026-05-08T12:34:56.123456789Z") };

@@ -1,8 +1,8 @@
 /** A server that does not keep to the protocol. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { textsOf } from "../../support/reading.ts";
 
 Deno.test("a subscriber reconnects at once when it cannot parse the server's bytes", async () => {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { checkTopic } from "../../../lib/bus/event/topic.ts";
-import { compileFilter, filterCovers } from "../../../lib/filter/filter.ts";
 import { covers, subjectOf, subjectsOf, topicOfSubject } from "../../../lib/backends/nats/subject.ts";
+import { checkTopic } from "../../../lib/event/topic.ts";
+import { compileFilter, filterCovers } from "../../../lib/filter/filter.ts";
 
 /** Valid topics, many of them with characters that have another meaning in a subject. */
 const topics = fc.array(

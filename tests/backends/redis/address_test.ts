@@ -1,7 +1,7 @@
 /** Addresses of Redis buses. */
 import assert from "node:assert/strict";
-import { BusError } from "../../../mod.ts";
 import { nameOfServer, parseRedisAddress } from "../../../lib/backends/redis/address.ts";
+import { BusError } from "../../../mod.ts";
 
 Deno.test("an address names the servers, the login, the database and the key", () => {
   const read = (address: string) => {

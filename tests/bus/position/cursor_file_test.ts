@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { BusError } from "../../../mod.ts";
-import { CursorFile } from "../../../lib/bus/position/cursor_file.ts";
 import type { EventRecord, PositionRecord } from "../../../lib/bus/position/cursor.ts";
+import { CursorFile } from "../../../lib/bus/position/cursor_file.ts";
+import { BusError } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Returns the record of an event that was acknowledged out of order. */

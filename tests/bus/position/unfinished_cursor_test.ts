@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
-import type { Bus } from "../../../mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import type { Bus } from "../../../mod.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { take } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Opens a bus by which a subscriber reads a directory. */
 const openings: Readonly<Record<string, (bus: DirectoryBus, stack: AsyncDisposableStack) => Promise<Bus>>> = {

@@ -12,10 +12,10 @@ import {
   type Subscription,
   UnreadableEventError,
 } from "../../../mod.ts";
-import { within } from "../../support/deadline.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { within } from "../../support/deadline.ts";
 import { take, textsOf } from "../../support/reading.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 /** A store in memory. */
 class TextStore implements CursorStore {

@@ -1,9 +1,9 @@
 /** `ollie pub --json`, which publishes the output of `ollie events -f json`. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { ollie, shell, startServer } from "../../support/ollie.ts";
 import { take } from "../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { ollie, shell, startServer } from "../../support/ollie.ts";
 
 /** Returns the stored events of a directory. */
 async function eventsIn(path: string): Promise<unknown[]> {

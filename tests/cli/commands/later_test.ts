@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { namesIn } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { ollie, Running, startListening } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a subscriber publishes an event when it is due", async () => {
   using directory = temporaryDirectory();

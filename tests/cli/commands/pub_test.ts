@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import { eventsIn } from "../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { eventsIn } from "../../backends/directory/bus_files.ts";
 
 Deno.test("ollie pub publishes its standard input as one event and prints nothing", async () => {
   using directory = temporaryDirectory();

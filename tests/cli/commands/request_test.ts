@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { reply } from "../../../mod.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Answers two requests: with the text in capital letters, or with an error if the request is empty. */
 const SCRIPT = `

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { openBus } from "../../../mod.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { ollie } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("a second hub takes over the clients of the first one, and they receive each event once", async () => {
   using directory = temporaryDirectory();

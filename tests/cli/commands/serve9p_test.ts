@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/hub/mod.ts";
 import { NinepBus } from "../../../lib/ninep/mod.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
+import { encodeMessage } from "../../ninep/encode_message.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, shell, startServer } from "../../support/ollie.ts";
-import { encodeMessage } from "../../ninep/encode_message.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 /** Begins a 9P conversation. The server closes a connection without one when it needs room. */
 async function saysVersion(connection: Deno.Conn): Promise<void> {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { ollie, Running, shell } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Creates a bus with a few events. Returns the bus and their ids. */
 async function busWith(

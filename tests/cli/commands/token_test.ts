@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { ollie } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("an added token opens a hub with its permissions until it is revoked", async () => {
   using directory = temporaryDirectory();

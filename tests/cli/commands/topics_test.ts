@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { countOnBus, EventCounts } from "../../../lib/cli/output/event_counts.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { ollie } from "../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 const FIRST = "2026-01-01T00:00:00.000000000Z";
 

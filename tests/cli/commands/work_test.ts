@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { until } from "../../support/deadline.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running } from "../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { isRunning, jobThatIs, startWork } from "./working.ts";
 
 /** A command that runs until it is killed, with a program in the background. It prints the ids of both. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { listed, nearest, parseArgs } from "../../../lib/cli/options/args.ts";
 import { UsageError } from "../../../lib/cli/errors.ts";
+import { listed, nearest, parseArgs } from "../../../lib/cli/options/args.ts";
 
 const table = {
   monitor: { short: "m", help: "" },

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
-import { backendOptionsOf } from "../../../lib/cli/options/backend.ts";
-import { findBus, parseBusArgs } from "../../../lib/cli/options/bus.ts";
-import { UsageError } from "../../../lib/cli/errors.ts";
+import { HubBus } from "../../../lib/backends/hub/hub_bus.ts";
+import { NinepBus } from "../../../lib/backends/ninep/ninep_bus.ts";
 import { command as hub } from "../../../lib/cli/commands/hub/mod.ts";
 import { command as link } from "../../../lib/cli/commands/link.ts";
 import { command as pub } from "../../../lib/cli/commands/pub/mod.ts";
 import { command as serve9p } from "../../../lib/cli/commands/serve9p.ts";
 import { command as sub } from "../../../lib/cli/commands/sub.ts";
-import { HubBus } from "../../../lib/hub/client/hub_bus.ts";
-import { NinepBus } from "../../../lib/ninep/client/ninep_bus.ts";
+import { UsageError } from "../../../lib/cli/errors.ts";
+import { backendOptionsOf } from "../../../lib/cli/options/backend.ts";
+import { findBus, parseBusArgs } from "../../../lib/cli/options/bus.ts";
 import { BusError } from "../../../mod.ts";
 
 Deno.test("a path opens a directory, with and without a scheme", async () => {

@@ -1,8 +1,8 @@
 /** A bus that does not exist yet: a publisher creates it, and a reader waits for it. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { exists, temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, ollie, Running, startListening } from "../../support/ollie.ts";
+import { exists, temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("ollie sub creates nothing, and reports that the directory is not a bus yet", async () => {
   using directory = temporaryDirectory();

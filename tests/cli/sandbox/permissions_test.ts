@@ -1,6 +1,6 @@
 /** Missing permissions of Deno: ollie reports which one it lacks, and for what. */
 import assert from "node:assert/strict";
-import { missingPermission } from "../../../lib/internal/errors.ts";
+import { missingPermission } from "../../../lib/runtime/errors.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const SOURCE = new URL("../../../", import.meta.url).pathname;

@@ -1,12 +1,12 @@
 /** The pages of stored events that the dashboard reads from a hub. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { timeAt } from "../../../lib/bus/event/time.ts";
-import { serveHub } from "../../../lib/hub/mod.ts";
-import { parseHubAddress } from "../../../lib/hub/client/address.ts";
+import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
 import { type EventPage, History } from "../../../lib/hub/dashboard/events/history.ts";
 import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
 import { type ReadStored, readStored } from "../../../lib/hub/dashboard/events/stored.ts";
+import { serveHub } from "../../../lib/hub/mod.ts";
+import { timeAt } from "../../../lib/time/clock.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 const { signal: never } = new AbortController();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { envelopeOf } from "../../../lib/hub/protocol/envelope.ts";
 import { payloadInFull, payloadLine } from "../../../lib/hub/dashboard/events/payload.ts";
+import { envelopeOf } from "../../../lib/hub/protocol/envelope.ts";
 
 const utf8 = new TextEncoder();
 

@@ -1,9 +1,9 @@
 /** The JavaScript that the hub serves to browsers. */
 import assert from "node:assert/strict";
 import served from "../../../lib/hub/dashboard/served.json" with { type: "json" };
-import { bundle, servedFiles } from "../../../tools/release/browser_bundle.ts";
 import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
+import { bundle, servedFiles } from "../../../tools/release/browser_bundle.ts";
 
 Deno.test("the files that a hub serves are the output of `deno task page`", async () => {
   assert(JSON.stringify(served) === JSON.stringify(await servedFiles()), "served.json is old: run `deno task page`");
@@ -34,6 +34,6 @@ Deno.test("a hub with tokens serves /spoke.js without a token to a page of an al
 });
 
 Deno.test("the client alone is smaller than 61 KiB", async () => {
-  const { length } = await bundle("lib/hub/spoke/mod.ts", "--minify");
+  const { length } = await bundle("lib/spoke/mod.ts", "--minify");
   assert(length < 61 * 1024, `${length} characters`);
 });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { timeAt } from "../../../lib/bus/event/time.ts";
-import { envelopeOf } from "../../../lib/hub/protocol/envelope.ts";
 import { parseSearch } from "../../../lib/hub/dashboard/events/search.ts";
 import { firstOf, ORDERS, Topics } from "../../../lib/hub/dashboard/topics.ts";
+import { envelopeOf } from "../../../lib/hub/protocol/envelope.ts";
+import { timeAt } from "../../../lib/time/clock.ts";
 
 const ALL = parseSearch("");
 

@@ -1,7 +1,7 @@
 /** Which events a client of a hub receives, live or stored: each once and in order. */
 import assert from "node:assert/strict";
-import { until } from "../../support/deadline.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { HubProcess } from "../hub_process.ts";
 import { type Heard, RawWebSocket } from "../raw_websocket.ts";

@@ -1,12 +1,12 @@
 /** One client cannot take the hub's time or memory from the others, nor end their connections. */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
+import { isTurnOver } from "../../../lib/async/event_loop.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Access, Hub } from "../../../lib/hub/mod.ts";
 import { MemoryBus, type Subscription } from "../../../mod.ts";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { isTurnOver } from "../../../lib/internal/async/event_loop.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { until, within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock } from "../../support/turns.ts";
 import { ManualSocket } from "../manual_socket.ts";
 

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { PulledSubscription, type ReaderOptions, REJECT } from "../../../lib/bus/subscription/subscription.ts";
 import { Hub, HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import {
   type BusEvent,
   GapError,
@@ -13,10 +13,10 @@ import {
   type Subscription,
   UnreadableEventError,
 } from "../../../mod.ts";
-import { textsOf } from "../../support/reading.ts";
-import { until, within } from "../../support/deadline.ts";
 import { keyOf, make, nameAt } from "../../backends/directory/bus_files.ts";
 import { event } from "../../ninep/scripted.ts";
+import { until, within } from "../../support/deadline.ts";
+import { textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { EventStream } from "../event_stream.ts";
 import { HubProcess } from "../hub_process.ts";

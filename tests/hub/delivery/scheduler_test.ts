@@ -1,10 +1,10 @@
 /** When the scheduler flushes queues, and when it pauses the hub. The test controls the clock. */
 import assert from "node:assert/strict";
+import { isTurnOver } from "../../../lib/async/event_loop.ts";
 import { frameOf } from "../../../lib/hub/delivery/frames.ts";
 import { Scheduler } from "../../../lib/hub/delivery/scheduler.ts";
 import { SendQueue, UnreadFrames } from "../../../lib/hub/delivery/send_queue.ts";
-import { isTurnOver } from "../../../lib/internal/async/event_loop.ts";
-import { WriteBudget } from "../../../lib/internal/memory.ts";
+import { WriteBudget } from "../../../lib/runtime/memory_budget.ts";
 import { until } from "../../support/deadline.ts";
 import { ManualSocket } from "../manual_socket.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { BatchCache, frameListOf, frameOf } from "../../../lib/hub/delivery/frames.ts";
 import { SendQueue, UnreadFrames } from "../../../lib/hub/delivery/send_queue.ts";
-import { WriteBudget } from "../../../lib/internal/memory.ts";
+import { WriteBudget } from "../../../lib/runtime/memory_budget.ts";
 import { ManualSocket } from "../manual_socket.ts";
 
 function queueOf(socket: ManualSocket, batches?: BatchCache, unread = new UnreadFrames(0)): SendQueue {

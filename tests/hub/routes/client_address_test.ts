@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { clientAddressOf } from "../../../lib/hub/routes/client_address.ts";
-import type { ConnectionStatus } from "../../../lib/serving/connection_status.ts";
-import { AddressRange } from "../../../lib/internal/network/address.ts";
+import { AddressRange } from "../../../lib/network/address.ts";
+import type { ConnectionStatus } from "../../../lib/server/connection_status.ts";
 import { MemoryBus } from "../../../mod.ts";
-import { ollie } from "../../support/ollie.ts";
 import { until } from "../../support/deadline.ts";
+import { ollie } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { RawWebSocket } from "../raw_websocket.ts";
 

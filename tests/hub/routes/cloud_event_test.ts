@@ -2,8 +2,8 @@
 import { CloudEvent, HTTP, type Message } from "cloudevents";
 import assert from "node:assert/strict";
 import { serveHub } from "../../../lib/hub/mod.ts";
+import { cloudEventOf, parseCloudEvent } from "../../../lib/hub/routes/cloud_event.ts";
 import { eventResponse } from "../../../lib/hub/routes/last_event.ts";
-import { cloudEventOf, parseCloudEvent } from "../../../lib/hub/protocol/cloud_event.ts";
 import { BusEvent, MemoryBus } from "../../../mod.ts";
 import { ServedDirectory } from "../served_directory.ts";
 

@@ -1,12 +1,12 @@
 /** `GET /sub/FILTER` with JSON lines, and the parameters that select the start and the end of a stream. */
 import assert from "node:assert/strict";
+import { isTurnOver } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
-import { increasing } from "../../../lib/bus/event/time.ts";
 import { Access, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { isTurnOver } from "../../../lib/internal/async/event_loop.ts";
+import { increasing } from "../../../lib/time/clock.ts";
 import { MemoryBus, systemClock } from "../../../mod.ts";
-import { until, within } from "../../support/deadline.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
+import { until, within } from "../../support/deadline.ts";
 import { BytesReader, writeAll } from "../bytes_reader.ts";
 import { EventStream } from "../event_stream.ts";
 import { RawWebSocket } from "../raw_websocket.ts";

@@ -1,12 +1,12 @@
 /** `GET /last/TOPIC`: the last event of a topic, and the next one for a client that waits. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import type { EventHeaders } from "../../../lib/event/event.ts";
 import { serveHub, Tokens } from "../../../lib/hub/mod.ts";
 import { eventResponse } from "../../../lib/hub/routes/last_event.ts";
-import type { EventHeaders } from "../../../lib/bus/event/event.ts";
 import { BusEvent, MemoryBus, systemClock } from "../../../mod.ts";
-import { until } from "../../support/deadline.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
+import { until } from "../../support/deadline.ts";
 import { ServedDirectory } from "../served_directory.ts";
 
 const bytes = (payload: string | Uint8Array) =>

@@ -1,11 +1,11 @@
 /** Recurring events through the servers, and the path `/later` of a hub. */
 import assert from "node:assert/strict";
+import { Access } from "../../../lib/auth/access.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { NinepBus, serveNinep } from "../../../lib/ninep/mod.ts";
+import { type Clock, systemClock } from "../../../lib/time/clock.ts";
 import { type Bus, MemoryBus, RefusedEventError } from "../../../mod.ts";
-import { Access } from "../../../lib/auth/access.ts";
-import { type Clock, systemClock } from "../../../lib/bus/event/time.ts";
 import { MOMENT } from "../../backends/directory/bus_files.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 

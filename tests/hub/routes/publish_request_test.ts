@@ -1,17 +1,17 @@
 /** `POST /pub/TOPIC`: the headers of an event, and the key that identifies a repeated request. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
+import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import type { PublishOptions } from "../../../lib/bus/bus.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../lib/bus/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../lib/event/event.ts";
+import { readBody } from "../../../lib/http/event_message.ts";
 import { createHubHandler, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
-import { MemoryBudget } from "../../../lib/internal/memory.ts";
-import { readBody } from "../../../lib/serving/http_event.ts";
+import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
-import { RecordingBus } from "./recording_bus.ts";
-import { transportOption } from "../transport.ts";
 import { textsOf } from "../../support/reading.ts";
+import { transportOption } from "../transport.ts";
+import { RecordingBus } from "./recording_bus.ts";
 
 /** Publishes an event by HTTP, and returns the options that the bus received. */
 async function optionsFor(headers: Record<string, string>): Promise<PublishOptions | undefined> {

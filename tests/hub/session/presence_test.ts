@@ -1,15 +1,15 @@
 /** Presence: which clients a hub lists, and what it reports when they join and leave. */
 import assert from "node:assert/strict";
-import { type BusEvent, MemoryBus } from "../../../mod.ts";
-import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { clientTable } from "../../../lib/cli/commands/clients.ts";
+import { Queue } from "../../../lib/async/queue.ts";
 import { ClientAccess } from "../../../lib/auth/client_access.ts";
-import type { ConnectionStatus, PresenceChange } from "../../../lib/serving/connection_status.ts";
-import { ActiveResponses } from "../../../lib/serving/active_responses.ts";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
-import { Queue } from "../../../lib/internal/async/queue.ts";
-import { ollie } from "../../support/ollie.ts";
+import { clientTable } from "../../../lib/cli/commands/clients.ts";
+import { ActiveResponses } from "../../../lib/http/active_responses.ts";
+import { createHubHandler, type ServedHub, serveHub, Tokens } from "../../../lib/hub/mod.ts";
+import type { ConnectionStatus, PresenceChange } from "../../../lib/server/connection_status.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import { type BusEvent, MemoryBus } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
+import { ollie } from "../../support/ollie.ts";
 
 const TOKENS = `
 all alice

@@ -1,11 +1,11 @@
 /** The order and the speed in which a hub publishes the events of one client. */
 import assert from "node:assert/strict";
+import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Hub, HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { MemoryBus, type Published, type PublishOptions, type Subscription } from "../../../mod.ts";
-import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
-import { storedTexts, take } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
+import { storedTexts, take } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock } from "../../support/turns.ts";
 import { ManualSocket } from "../manual_socket.ts";

@@ -1,8 +1,8 @@
 /** How a client selects stored events, and where its subscription ends. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { MemoryBus } from "../../../mod.ts";
 import { serveHub } from "../../../lib/hub/mod.ts";
+import { MemoryBus } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock } from "../../support/turns.ts";
 import { HubProcess } from "../hub_process.ts";

@@ -1,9 +1,9 @@
 /** The subscriptions of a client on the bus, when the client leaves during a replay. */
 import assert from "node:assert/strict";
-import type { SubscribeOptions, Subscription } from "../../../mod.ts";
+import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { Hub } from "../../../lib/hub/mod.ts";
-import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
+import type { SubscribeOptions, Subscription } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ManualSocket } from "../manual_socket.ts";

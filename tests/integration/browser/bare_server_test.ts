@@ -13,7 +13,7 @@ spoke.dispatchEvent(new CustomEvent("color", { detail: "red" }));
 </script>`;
 
 Deno.test("a Spoke in a browser works at a bare server that selects no subprotocol", async () => {
-  const script = await bundle("lib/hub/spoke/mod.ts");
+  const script = await bundle("lib/spoke/mod.ts");
   await using server = new BareServer({
     respond: ({ url }) =>
       url.endsWith("/spoke.js")

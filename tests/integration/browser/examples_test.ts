@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { examplesIn } from "../docs/examples.ts";
-import { examplesOf } from "../docs/page.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { examplesIn } from "../docs/examples.ts";
+import { examplesOf } from "../docs/page.ts";
 import { startBrowser } from "./browser.ts";
 
 /** Opens a page from a site of its own, beside a hub with the events of a sensor. */

@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /** The clients on the dashboard, in a real browser, against a real hub. */
 import assert from "node:assert/strict";
-import { HubBus } from "../../../lib/hub/client/hub_bus.ts";
+import { HubBus } from "../../../lib/backends/hub/hub_bus.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { connected, startBrowser, startHub, Tabs } from "./browser.ts";

@@ -1,7 +1,7 @@
 /// <reference lib="dom" />
 /** The keys of the dashboard, in a real browser, against a real hub. */
 import assert from "node:assert/strict";
-import { HubBus } from "../../../lib/hub/client/hub_bus.ts";
+import { HubBus } from "../../../lib/backends/hub/hub_bus.ts";
 import { startBrowser, startHub, Tabs } from "./browser.ts";
 import { publish, says, tailIs } from "./page_parts.ts";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { BATCH_PROTOCOL, Hub } from "../../../lib/hub/mod.ts";
-import type { SpokeEvent } from "../../../lib/hub/spoke/mod.ts";
+import type { SpokeEvent } from "../../../lib/spoke/mod.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { bundle } from "../../../tools/release/browser_bundle.ts";
 import { until } from "../../support/deadline.ts";
@@ -41,7 +41,7 @@ Deno.test("three tabs share a connection to a hub, and a tab that closes leaves 
   await using bus = new MemoryBus();
   let connections = 0;
   const hub = new Hub(bus, { onConnect: () => connections++ });
-  const files: Record<string, string> = { "/spoke.js": await bundle("lib/hub/spoke/mod.ts"), "/worker.js": WORKER };
+  const files: Record<string, string> = { "/spoke.js": await bundle("lib/spoke/mod.ts"), "/worker.js": WORKER };
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
     if (request.headers.has("upgrade")) {
       const { socket, response } = Deno.upgradeWebSocket(request, { protocol: BATCH_PROTOCOL });

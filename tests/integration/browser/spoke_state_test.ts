@@ -13,7 +13,7 @@ Deno.test("the page in docs/reference/hub.md shows the last event of each topic 
   await using bus = new DirectoryBus(directory.path);
   for (const color of ["red", "green"]) await bus.publish("light.north", color);
   const hub = new Hub(bus);
-  const script = await bundle("lib/hub/spoke/mod.ts");
+  const script = await bundle("lib/spoke/mod.ts");
   await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
     if (request.headers.has("upgrade")) {
       const { socket, response } = Deno.upgradeWebSocket(request, { protocol: BATCH_PROTOCOL });

@@ -1,7 +1,7 @@
 /** The demo in a terminal. */
 import assert from "node:assert/strict";
-import { startDemo, TASK } from "../../tools/running_demo.ts";
 import type { Running } from "../../support/ollie.ts";
+import { startDemo, TASK } from "../../tools/running_demo.ts";
 
 for (
   const [what, end] of [

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { ScriptedHub } from "../../hub/scripted_hub.ts";
+import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, OLLIE_IN_SHELL, Running, shell, startServer } from "../../support/ollie.ts";
 import { listens } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { until } from "../../support/deadline.ts";
 
 /** Characters that control a terminal. */
 const HOSTILE = "\x1b]0;owned\x07\x1b[2J\x9b31m\u202eabc\u2066\x7f\b\r";

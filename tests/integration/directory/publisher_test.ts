@@ -1,8 +1,8 @@
 /** A publisher with fewer capabilities. */
 import assert from "node:assert/strict";
 import { DirectoryPublisher } from "../../../lib/backends/directory/publish/publisher.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { clockFrom, MOMENT, namesIn } from "../../backends/directory/bus_files.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Runs a program as a user with the right to use all files. The system call `access` ignores this right, and fails. */
 const AS_CAPABLE_USER = [

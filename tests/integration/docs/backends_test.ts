@@ -1,11 +1,11 @@
 /** The examples of docs/guides/history.md, on every kind of bus that the page names. */
 import assert from "node:assert/strict";
-import { examplesOf } from "./page.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { shell, startServer } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "../nats/nats_server.ts";
 import { TestRedis } from "../redis/redis_server.ts";
+import { examplesOf } from "./page.ts";
 
 const [{ code: EXAMPLES }] = examplesOf("docs/guides/history.md");
 

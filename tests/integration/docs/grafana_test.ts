@@ -1,7 +1,7 @@
 /** The dashboard of docs/grafana.json, on a real Prometheus that reads a real hub. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";

@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { shell, startServer } from "../../support/ollie.ts";
-import { runInGuest, sectionsOf } from "../interop/guest.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { runInGuest, sectionsOf } from "../interop/guest.ts";
 import { examplesOf } from "./page.ts";
 
 Deno.test("the mounts of README.md and docs/guides/mount.md show what the pages say", async () => {

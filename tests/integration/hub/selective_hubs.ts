@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { type ServedHub, serveHub } from "../../../lib/hub/mod.ts";
 import type { Bus } from "../../../mod.ts";
-import { until } from "../../support/deadline.ts";
 import { ChurnClient, ChurnPublisher } from "../../hub/churn.ts";
 import { EventStream } from "../../hub/event_stream.ts";
 import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";
+import { until } from "../../support/deadline.ts";
 import type { ServerProcess } from "../../support/server_process.ts";
 
 /** The server to test with. */

@@ -1,6 +1,6 @@
 /** nginx or Caddy as a process, which serves a hub under a path with the configuration of docs/guides/proxy.md. */
-import { Running } from "../../support/ollie.ts";
 import { until } from "../../support/deadline.ts";
+import { Running } from "../../support/ollie.ts";
 import { freePort, listens } from "../../support/ports.ts";
 import { examplesOf } from "../docs/page.ts";
 

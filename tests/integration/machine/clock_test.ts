@@ -1,8 +1,8 @@
 /** A clock that was wrong for a while, and has been corrected. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { RETAIN_HEADER } from "../../../lib/bus/retained.ts";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
+import { RETAIN_HEADER } from "../../../lib/event/retained.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running, startListening, succeed } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

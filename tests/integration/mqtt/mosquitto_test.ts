@@ -1,8 +1,8 @@
 /** `ollie mqtt` with the clients of Mosquitto. */
 import assert from "node:assert/strict";
-import { commandsIn } from "../docs/client_commands.ts";
 import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
+import { commandsIn } from "../docs/client_commands.ts";
 
 Deno.test("the commands in docs/reference/mqtt.md do what they say", async () => {
   using directory = temporaryDirectory();

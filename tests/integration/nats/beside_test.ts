@@ -2,9 +2,9 @@
 import { connect, type NatsConnection, wsconnect } from "@nats-io/transport-node";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { GapError, type Subscription } from "../../../mod.ts";
+import { within } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";
 import { REJECT, textsOf } from "../../support/reading.ts";
-import { within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 import assert from "node:assert/strict";
 

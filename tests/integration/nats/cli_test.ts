@@ -1,6 +1,6 @@
 /** NATS as the BUS of each subcommand that takes one, with logins, and with servers and hubs that are killed. */
 import assert from "node:assert/strict";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
 import { Switchboard } from "../../hub/switchboard.ts";

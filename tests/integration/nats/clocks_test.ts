@@ -1,13 +1,13 @@
 /** Clients of a hub on a stream, if the clock of one publisher is behind or ahead. */
 import assert from "node:assert/strict";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
-import { formatTime } from "../../../lib/bus/event/time.ts";
 import { asHeaders, encodeHeaders } from "../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { SpokeState } from "../../../lib/hub/spoke/mod.ts";
-import { payloadsOf, take, textsOf } from "../../support/reading.ts";
-import { until } from "../../support/deadline.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { SpokeState } from "../../../lib/spoke/mod.ts";
+import { formatTime } from "../../../lib/time/clock.ts";
 import { Switchboard } from "../../hub/switchboard.ts";
+import { until } from "../../support/deadline.ts";
+import { payloadsOf, take, textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 

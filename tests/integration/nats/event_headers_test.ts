@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { asHeaders } from "../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusEvent, type PublishOptions, RefusedEventError } from "../../../mod.ts";
-import { REJECT, take, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { REJECT, take, textsOf } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const STREAM = { stream: "EVENTS", createStream: true } as const;

@@ -1,10 +1,10 @@
 /** Delayed events in a JetStream stream, which the server publishes by its message schedules. */
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { cancelWhenDue } from "./delayed_races.ts";
-import { storedTexts, textsOf } from "../../support/reading.ts";
-import { ollie } from "../../support/ollie.ts";
 import { until, within } from "../../support/deadline.ts";
+import { ollie } from "../../support/ollie.ts";
+import { storedTexts, textsOf } from "../../support/reading.ts";
+import { cancelWhenDue } from "./delayed_races.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const STREAM = { stream: "EVENTS", createStream: true };

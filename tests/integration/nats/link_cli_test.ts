@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { take } from "../../support/reading.ts";
-import { until, within } from "../../support/deadline.ts";
-import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { ollie, Running } from "../../support/ollie.ts";
 import { payloadsIn } from "../../backends/directory/bus_files.ts";
+import { until, within } from "../../support/deadline.ts";
+import { ollie, Running } from "../../support/ollie.ts";
+import { take } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { NatsServer, type NatsServerOptions } from "./nats_server.ts";
 
 function testOnNats(
   name: string,

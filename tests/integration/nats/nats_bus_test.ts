@@ -10,8 +10,8 @@ import {
   SlowConsumerError,
   TopicError,
 } from "../../../mod.ts";
-import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import { testOnNats } from "./test_on_nats.ts";
 import assert from "node:assert/strict";

@@ -1,9 +1,9 @@
 /** A server that comes back with an older copy of its stream, as after a power cut or from a backup. */
 import assert from "node:assert/strict";
-import type { GapError } from "../../../mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
-import { textsOf } from "../../support/reading.ts";
+import type { GapError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
+import { textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { NatsServer } from "./nats_server.ts";
 

@@ -4,11 +4,11 @@ import { parseEventId } from "../../../lib/backends/nats/event_id.ts";
 import { asHeaders, encodeHeaders } from "../../../lib/backends/nats/headers.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
-import { millisecondsOf, timeAt } from "../../../lib/bus/event/time.ts";
 import { compileFilters } from "../../../lib/filter/filter.ts";
+import { millisecondsOf, timeAt } from "../../../lib/time/clock.ts";
 import type { Bus, BusEvent, Published, SubscribeOptions } from "../../../mod.ts";
-import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { testOnNats } from "./test_on_nats.ts";
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusError } from "../../../mod.ts";
-import { REJECT, take } from "../../support/reading.ts";
 import { within } from "../../support/deadline.ts";
+import { REJECT, take } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const documentation = Deno.readTextFileSync(new URL("../../../docs/reference/nats.md", import.meta.url));

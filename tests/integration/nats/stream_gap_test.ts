@@ -1,6 +1,5 @@
 /** The gaps that readers of a stream get, live and in a replay. */
 import assert from "node:assert/strict";
-import { GapError } from "../../../mod.ts";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
 import { type Offset, parseEventId } from "../../../lib/backends/nats/event_id.ts";
 import { ServerConnection } from "../../../lib/backends/nats/server_connection.ts";
@@ -8,6 +7,7 @@ import { StreamReplay } from "../../../lib/backends/nats/stream/replay.ts";
 import { Stream } from "../../../lib/backends/nats/stream/stream.ts";
 import { followStream } from "../../../lib/backends/nats/stream/tail.ts";
 import type { TailListener } from "../../../lib/bus/subscription/tail.ts";
+import { GapError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 

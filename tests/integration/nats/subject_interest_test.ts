@@ -1,10 +1,10 @@
 /** A server without a stream sends only the events that are wanted, each once, while subscriptions come and go. */
 import assert from "node:assert/strict";
-import { SubjectInterest, type SubjectInterestOptions } from "../../../lib/backends/nats/live/shared_subscription.ts";
 import { parseNatsAddress } from "../../../lib/backends/nats/address.ts";
+import { SubjectInterest, type SubjectInterestOptions } from "../../../lib/backends/nats/live/shared_subscription.ts";
 import { ServerConnection } from "../../../lib/backends/nats/server_connection.ts";
-import { until, within } from "../../support/deadline.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
+import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";
 
 /** Subjects that all include `p.a.b`. */

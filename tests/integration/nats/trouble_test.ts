@@ -1,9 +1,9 @@
 /** A NATS bus with failures: servers that are killed and restarted, streams that lose events, and slow readers. */
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import { BusError, type BusEvent, GapError, type Subscription } from "../../../mod.ts";
-import { REJECT, take, textsOf } from "../../support/reading.ts";
-import { within } from "../../support/deadline.ts";
 import { Switchboard } from "../../hub/switchboard.ts";
+import { within } from "../../support/deadline.ts";
+import { REJECT, take, textsOf } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";
 import assert from "node:assert/strict";
 

@@ -1,7 +1,7 @@
 /** Work groups on a real server: workers and servers that are killed or stopped, dead jobs, and requests. */
 import assert from "node:assert/strict";
-import { type Bus, BusError, type Job, type Jobs, reply } from "../../../mod.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
+import { type Bus, BusError, type Job, type Jobs, reply } from "../../../mod.ts";
 import { Switchboard } from "../../hub/switchboard.ts";
 import { until, within } from "../../support/deadline.ts";
 import { NatsServer } from "./nats_server.ts";

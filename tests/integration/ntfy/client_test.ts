@@ -1,8 +1,8 @@
 /** `ollie ntfy` with the client of ntfy. */
 import assert from "node:assert/strict";
 import { messagesIn, serveDirectory } from "../../ntfy/served_directory.ts";
-import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
 import { within } from "../../support/deadline.ts";
+import { ollie, Running, shell, startListening } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { commandsIn } from "../docs/client_commands.ts";
 

@@ -1,16 +1,16 @@
 /** Redis sends a bus only the channels that its subscriptions want, and each event is delivered once. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { Backlog } from "../../../lib/bus/subscription/queued.ts";
-import { LiveSelection } from "../../../lib/bus/subscription/live_source.ts";
 import { parseRedisAddress } from "../../../lib/backends/redis/address.ts";
 import { ChannelReader } from "../../../lib/backends/redis/channels/reader.ts";
+import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { RedisServer } from "../../../lib/backends/redis/redis_server.ts";
 import { Topology } from "../../../lib/backends/redis/topology.ts";
+import { LiveSelection } from "../../../lib/bus/subscription/live_source.ts";
+import { Backlog } from "../../../lib/bus/subscription/queued.ts";
 import { compileFilter } from "../../../mod.ts";
-import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { take, textsOf } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
+import { take, textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Filters that all match `a.b`. */

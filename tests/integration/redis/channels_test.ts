@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { createRedisEventTarget } from "@graphql-yoga/redis-event-target";
 import { Redis } from "ioredis";
 import { payloadOfMessage } from "../../../lib/backends/redis/channels/text.ts";
-import { BusError, RefusedEventError } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { take, textsOf } from "../../support/reading.ts";
-import { until, within } from "../../support/deadline.ts";
+import { BusError, RefusedEventError } from "../../../mod.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
+import { until, within } from "../../support/deadline.ts";
+import { take, textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 Deno.test("GraphQL Yoga receives the events of a stream, and channels deliver those of Yoga", async () => {

@@ -1,7 +1,7 @@
 /** A Redis Cluster of three servers. An address may name any of them. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { openBus } from "../../../mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until } from "../../support/deadline.ts";
 import { ollie } from "../../support/ollie.ts";

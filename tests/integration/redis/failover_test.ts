@@ -1,10 +1,10 @@
 /** A replica replaces a killed primary server at the same address, as docs/reference/redis.md describes. */
 import assert from "node:assert/strict";
-import type { Bus, Published } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { storedTexts, textsOf } from "../../support/reading.ts";
-import { until, within } from "../../support/deadline.ts";
+import type { Bus, Published } from "../../../mod.ts";
 import { Switchboard } from "../../hub/switchboard.ts";
+import { until, within } from "../../support/deadline.ts";
+import { storedTexts, textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** A primary server, its replica, and an address that leads to one of them. */

@@ -1,9 +1,9 @@
 /** Failures of a Redis server: which events are stored afterwards, and which errors a user sees. */
 import assert from "node:assert/strict";
-import { type Bus, BusError } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { storedTexts, textsOf } from "../../support/reading.ts";
+import { type Bus, BusError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
+import { storedTexts, textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Returns the message of the error with which a promise rejects. */

@@ -1,9 +1,9 @@
 /** Events that a Redis stream has removed or lost: which subscribers get a gap. */
 import assert from "node:assert/strict";
-import type { GapError, SubscribeOptions } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
+import type { GapError, SubscribeOptions } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
+import { REJECT, textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 /** Returns the payloads of the stored events, and `GAP` in place of removed ones. */

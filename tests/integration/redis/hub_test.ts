@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { HubBus, serveHub, Tokens } from "../../../lib/hub/mod.ts";
-import { take } from "../../support/reading.ts";
+import { startHub } from "../../hub/running_hub.ts";
 import { within } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
-import { startHub } from "../../hub/running_hub.ts";
+import { take } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 Deno.test("a client of one hub receives each event of another one while Redis is killed 20 times", async () => {

@@ -1,7 +1,7 @@
 /** Links between streams of Redis. */
 import assert from "node:assert/strict";
-import { link } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { link } from "../../../mod.ts";
 import { textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 

@@ -1,15 +1,15 @@
 /** What a publisher on Redis promises while the server is away: a limit of bytes and of time, and a clear error. */
 import assert from "node:assert/strict";
-import { BusError } from "../../../mod.ts";
 import { parseRedisAddress } from "../../../lib/backends/redis/address.ts";
 import { ChannelPublisher } from "../../../lib/backends/redis/channels/publisher.ts";
-import { RedisPublisher } from "../../../lib/backends/redis/stream/publisher.ts";
+import { RedisBus } from "../../../lib/backends/redis/mod.ts";
 import { RedisServer } from "../../../lib/backends/redis/redis_server.ts";
 import { StreamKeys } from "../../../lib/backends/redis/stream/keys.ts";
+import { RedisPublisher } from "../../../lib/backends/redis/stream/publisher.ts";
 import { Topology } from "../../../lib/backends/redis/topology.ts";
-import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { textsOf } from "../../support/reading.ts";
+import { BusError } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
+import { textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const NOT_ACKNOWLEDGED = /has not acknowledged the event: .+; the server may or may not have received it/;

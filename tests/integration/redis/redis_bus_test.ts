@@ -1,10 +1,10 @@
 /** Behaviour of a Redis bus that other buses do not have. */
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
-import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { take, textsOf } from "../../support/reading.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { until } from "../../support/deadline.ts";
+import { take, textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";
 
 Deno.test("a bus that is closed at once still publishes", async () => {

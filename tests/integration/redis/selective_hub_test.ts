@@ -1,10 +1,10 @@
 /** Hubs on the channels of a Redis server. Each reads only the events that its connections want, and none is missed. */
 import assert from "node:assert/strict";
-import { serveHub } from "../../../lib/hub/mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { serveHub } from "../../../lib/hub/mod.ts";
 import { ChurnClient, ChurnPublisher } from "../../hub/churn.ts";
-import { until } from "../../support/deadline.ts";
 import { RawWebSocket } from "../../hub/raw_websocket.ts";
+import { until } from "../../support/deadline.ts";
 import { testSelectiveHubs } from "../hub/selective_hubs.ts";
 import { TestRedis } from "./redis_server.ts";
 

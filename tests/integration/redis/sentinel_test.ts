@@ -1,7 +1,7 @@
 /** Redis under Sentinel: a real failover, logins, and the errors for addresses that do not fit. */
 import assert from "node:assert/strict";
-import { openBus } from "../../../mod.ts";
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
+import { openBus } from "../../../mod.ts";
 import { startHub } from "../../hub/running_hub.ts";
 import { until, within } from "../../support/deadline.ts";
 import { freePort } from "../../support/ports.ts";

@@ -1,10 +1,10 @@
 /** Workers of several users. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { databasePath } from "../../work/database.ts";
 import { within } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, Running, succeed } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import { databasePath } from "../../work/database.ts";
 
 /** Runs a command as a user who may read and write all files, but owns only some. */
 const AS_GUEST = ["--bounding-set", "-fowner"];

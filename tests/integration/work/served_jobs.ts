@@ -1,6 +1,6 @@
 /** Tests with real servers: jobs that kill their workers, and servers that restart while a worker has a job. */
 import assert from "node:assert/strict";
-import { NinepClient } from "../../../lib/ninep/client/client.ts";
+import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";
 import type { Bus, WorkGroups } from "../../../mod.ts";
 import { HubProcess } from "../../hub/hub_process.ts";

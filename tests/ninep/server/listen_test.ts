@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { BusError } from "../../../mod.ts";
-import { connectTo, formatNinepAddress, parseNinepAddress } from "../../../lib/ninep/address.ts";
+import { connectTo, formatNinepAddress, parseNinepAddress } from "../../../lib/ninep/protocol/address.ts";
 import { listenAt } from "../../../lib/ninep/server/listen.ts";
+import { BusError } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("parsing a 9P address reverses formatting it", () => {

@@ -1,12 +1,12 @@
 /** Directories that find and list their entries slowly: which requests wait for them. */
 import assert from "node:assert/strict";
-import { MemoryBus } from "../../../mod.ts";
 import { NinepError } from "../../../lib/ninep/protocol/error.ts";
-import type { ChangingEntries, Directory } from "../../../lib/ninep/tree/file.ts";
-import { listen } from "../../../lib/ninep/server/listen.ts";
 import { type Message, NOFID, NOTAG } from "../../../lib/ninep/protocol/message.ts";
+import { listen } from "../../../lib/ninep/server/listen.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
+import type { ChangingEntries, Directory } from "../../../lib/ninep/tree/file.ts";
+import { MemoryBus } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { Conversation } from "../transcript.ts";

@@ -1,14 +1,14 @@
 /** What open files keep for their clients: all of them together have a limit. */
 import assert from "node:assert/strict";
-import { MemoryBudget } from "../../../lib/internal/memory.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { DirectoryReads, Listings } from "../../../lib/ninep/server/directory_reads.ts";
-import type { Directory, File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
 import { eventFile } from "../../../lib/ninep/tree/event_file.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import { RecordReads } from "../../../lib/ninep/tree/records.ts";
+import type { Directory, File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
 import { Results } from "../../../lib/ninep/tree/pub.ts";
+import { RecordReads } from "../../../lib/ninep/tree/records.ts";
 import { statOf } from "../../../lib/ninep/tree/stat.ts";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
 import { MemoryBus } from "../../../mod.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";

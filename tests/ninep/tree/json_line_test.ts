@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MAX_PAYLOAD_BYTES } from "../../../lib/bus/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../lib/event/event.ts";
 import { parseJsonLine } from "../../../lib/ninep/tree/pub.ts";
 
 const parse = (line: string) => parseJsonLine(new TextEncoder().encode(line));

@@ -1,8 +1,8 @@
 /** The values that a mount of 9P2000.L needs and a transcript cannot show: qids, times, and the numbers of failures. */
 import assert from "node:assert/strict";
-import { type Bus, BusError, MemoryBus } from "../../../mod.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../lib/bus/event/event.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../lib/event/event.ts";
 import { Errno } from "../../../lib/ninep/protocol/error.ts";
+import { type Bus, BusError, MemoryBus } from "../../../mod.ts";
 import { Conversation, parseMessage, serve } from "../transcript.ts";
 
 /** Connects to a new server, and opens `pub.json` as fid 1. */

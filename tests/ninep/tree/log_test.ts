@@ -1,9 +1,9 @@
 /** The stored events of a bus as files: `log/` and `topics/`. */
 import assert from "node:assert/strict";
-import type { Bus } from "../../../mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import { NinepBus } from "../../../lib/ninep/mod.ts";
-import { NinepClient } from "../../../lib/ninep/client/client.ts";
+import type { Bus } from "../../../mod.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { serve } from "../transcript.ts";
 

@@ -1,6 +1,6 @@
 /** What a 9P worker's actions do to its job in the group. */
 import assert from "node:assert/strict";
-import { NinepClient } from "../../../lib/ninep/client/client.ts";
+import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import { until } from "../../support/deadline.ts";
 import { serve } from "../transcript.ts";
 

@@ -1,9 +1,9 @@
 /** What `ollie sub --cursor` delivers when watch events are dropped, processes are killed, and files arrive with old names. */
 import assert from "node:assert/strict";
 import { formatName } from "../../../lib/backends/directory/name.ts";
-import { systemClock } from "../../../lib/bus/event/time.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { systemClock } from "../../../lib/time/clock.ts";
 import { ollie, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** More watch events than the kernel's queue holds. */
 const BURST = 20_000;

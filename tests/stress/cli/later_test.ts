@@ -1,11 +1,11 @@
 /** Delayed events, while the processes that publish them race or are killed. */
 import assert from "node:assert/strict";
 import { DirectoryDelayedEvents } from "../../../lib/backends/directory/delayed/delayed_events.ts";
-import { timeAt } from "../../../lib/bus/event/time.ts";
+import { timeAt } from "../../../lib/time/clock.ts";
 import { namesIn } from "../../backends/directory/bus_files.ts";
 import { until } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 const MANY = 1000;
 

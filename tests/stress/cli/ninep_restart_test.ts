@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { listenAt } from "../../../lib/ninep/server/listen.ts";
+import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
 import { until, within } from "../../support/deadline.ts";
+import { OLLIE, Running, startServer } from "../../support/ollie.ts";
 import { freePort } from "../../support/ports.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { OLLIE, Running, startServer } from "../../support/ollie.ts";
-import { namesIn, payloadsIn } from "../../backends/directory/bus_files.ts";
 
 /** `ollie serve9p`, killed and restarted at one address. */
 class Server implements AsyncDisposable {

@@ -1,10 +1,10 @@
 /** No event is lost or repeated under load, or when processes are killed or stopped. */
 import assert from "node:assert/strict";
-import { DirectoryPublisher } from "../../../lib/backends/directory/publish/publisher.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { DirectoryPublisher } from "../../../lib/backends/directory/publish/publisher.ts";
 import { until } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 function filesIn(path: string): string[] {
   return Array.from(Deno.readDirSync(path), ({ name }) => name);

@@ -1,6 +1,6 @@
 /** Servers read their tokens and their certificates again while they serve, and survive SIGHUP. */
 import assert from "node:assert/strict";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { openBus } from "../../../mod.ts";
 import { EventStream } from "../../hub/event_stream.ts";
 import { HubProcess } from "../../hub/hub_process.ts";

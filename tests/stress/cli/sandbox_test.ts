@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import { cpSync, globSync } from "node:fs";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
 import { BUNDLE, bundleArguments, IMPORT_MAP, ROOT } from "../../../tools/release/program.ts";
 import { TestRedis } from "../../integration/redis/redis_server.ts";
+import { end, ollie, Running, subcommandNames } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { ATTEMPT_COUNT } from "./attack.ts";
-import { end, ollie, Running, subcommandNames } from "../../support/ollie.ts";
 
 /** The functions that first get a message of a client: of 9P, a hub, MQTT and a worker. */
 const PARSERS = ["decodeMessage", "parseEnvelope", "parsePacket", "reply"];

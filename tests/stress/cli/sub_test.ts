@@ -1,8 +1,8 @@
 /** `ollie sub` with thousands of events. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 Deno.test("ollie sub prints stored events in larger writes", async () => {
   using directory = temporaryDirectory();

@@ -1,7 +1,7 @@
 /** Subscriptions to a directory while thousands of events arrive. */
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
 import { measuredBy } from "../../support/garbage.ts";
+import { REJECT, textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 

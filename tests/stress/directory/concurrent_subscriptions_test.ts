@@ -1,10 +1,10 @@
 /** Subscriptions to a large directory must not block their process. The clock of these tests only moves when work is done. */
 import assert from "node:assert/strict";
+import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
-import { textsOf } from "../../support/reading.ts";
 import { make, nameAt } from "../../backends/directory/bus_files.ts";
+import { textsOf } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, turnsDuring } from "../../support/turns.ts";
 
 steppedClock(0.1);

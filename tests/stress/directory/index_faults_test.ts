@@ -1,9 +1,9 @@
 /** No fault of the index loses an event, and the user gets a sentence where there is something to do. */
 import { DatabaseSync } from "node:sqlite";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
+import { INDEX, keyOf, make, nameAt, namesIn, readStored } from "../../backends/directory/bus_files.ts";
 import { AS_OTHERS, OLLIE, ollie, Running, shell, succeed } from "../../support/ollie.ts";
 import { exists, temporaryDirectory } from "../../support/temporary.ts";
-import { INDEX, keyOf, make, nameAt, namesIn, readStored } from "../../backends/directory/bus_files.ts";
 import assert from "node:assert/strict";
 
 const UNKNOWN_POSITION = /its index does not know the subscriber's position.*all stored events follow/;

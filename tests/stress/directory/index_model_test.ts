@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import type { Subscription } from "../../../mod.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { make, nameAt, namesIn } from "../../backends/directory/bus_files.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 
 const FILTERS = [">", "a.x", "a.*", "b"];

@@ -7,10 +7,10 @@ import fc from "fast-check";
 import { DirectoryBus, prune } from "../../../lib/backends/directory/mod.ts";
 import { timeOf, topicOfName } from "../../../lib/backends/directory/name.ts";
 import type { SubscribeOptions } from "../../../lib/bus/bus.ts";
-import { OLLIE, Running } from "../../support/ollie.ts";
-import { until, within } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { namesIn } from "../../backends/directory/bus_files.ts";
+import { until, within } from "../../support/deadline.ts";
+import { OLLIE, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 type Step =
   | { readonly publish: string }

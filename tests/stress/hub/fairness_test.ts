@@ -1,10 +1,10 @@
 /** A hub answers a client while others flood it. */
 import assert from "node:assert/strict";
-import { until } from "../../support/deadline.ts";
 import { writeAll } from "../../hub/bytes_reader.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { encodeFrame, envelopeFrame, OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
 import { useTransport } from "../../hub/transport.ts";
+import { until } from "../../support/deadline.ts";
 
 useTransport("ws");
 

@@ -3,11 +3,11 @@
  * order.
  */
 import assert from "node:assert/strict";
-import { OLLIE, Running } from "../../support/ollie.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { type Heard, RawWebSocket } from "../../hub/raw_websocket.ts";
-import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { OLLIE, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** The payload of the last event. */
 const LAST = -1;

@@ -44,7 +44,7 @@ Deno.test("a subscriber that pauses for 50 MB of events keeps some MB in memory 
   Deno.writeTextFileSync(
     program,
     `
-    import { HubBus } from ${JSON.stringify(new URL("../../../lib/hub/client/hub_bus.ts", import.meta.url).href)};
+    import { HubBus } from ${JSON.stringify(new URL("../../../lib/backends/hub/hub_bus.ts", import.meta.url).href)};
     const count = Number(Deno.args[1]);
     await using bus = new HubBus(Deno.args[0]);
     await using events = bus.subscribe("n");

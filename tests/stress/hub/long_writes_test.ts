@@ -1,8 +1,8 @@
 /** Connections whose clients do not read long frames or bodies. All connections of a server share a memory for these. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { SendBufferBudget } from "../../../lib/internal/memory.ts";
-import { NodeStream } from "../../../lib/internal/network/node_stream.ts";
+import { NodeStream } from "../../../lib/network/node_stream.ts";
+import { SendBufferBudget } from "../../../lib/runtime/memory_budget.ts";
 import { BytesReader } from "../../hub/bytes_reader.ts";
 import { until, within } from "../../support/deadline.ts";
 

@@ -1,12 +1,12 @@
 /** Clients that resume at the same time, as after a restart of their hub. */
 import assert from "node:assert/strict";
-import type { Published } from "../../../mod.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { Hub } from "../../../lib/hub/mod.ts";
 import { compileFilters } from "../../../lib/filter/filter.ts";
+import { Hub } from "../../../lib/hub/mod.ts";
+import type { Published } from "../../../mod.ts";
+import { ManualSocket } from "../../hub/manual_socket.ts";
 import { until } from "../../support/deadline.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { ManualSocket } from "../../hub/manual_socket.ts";
 
 /** The filters of the clients. */
 const FILTERS = [["user.1.a"], ["user.2.>"], ["user.*.b"], [">"], ["user.3.a", "user.3.b", "other"]];

@@ -1,14 +1,14 @@
 /** The events that clients of a hub receive when events have old names, connections are lost, and the hub is killed. */
 import assert from "node:assert/strict";
-import { formatName } from "../../../lib/backends/directory/name.ts";
 import { prune } from "../../../lib/backends/directory/mod.ts";
-import { systemClock } from "../../../lib/bus/event/time.ts";
+import { formatName } from "../../../lib/backends/directory/name.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
-import { within } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import { systemClock } from "../../../lib/time/clock.ts";
 import { EventStream } from "../../hub/event_stream.ts";
 import { RestartedHub } from "../../hub/running_hub.ts";
+import { within } from "../../support/deadline.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** Three publishers that write into one directory. The payload of each event is its number. */
 class Publishers {

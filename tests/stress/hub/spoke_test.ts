@@ -1,12 +1,12 @@
 /** A `Spoke` under load, while its hub is killed. */
 import assert from "node:assert/strict";
-import { Spoke } from "../../../lib/hub/spoke/mod.ts";
+import { Spoke } from "../../../lib/spoke/mod.ts";
+import { openBus } from "../../../mod.ts";
 import { RestartedHub } from "../../hub/running_hub.ts";
-import { announced } from "../../hub/spoke/announced.ts";
+import { announced } from "../../spoke/announced.ts";
 import { until, within } from "../../support/deadline.ts";
 import { OLLIE, ollie, Running } from "../../support/ollie.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
-import { openBus } from "../../../mod.ts";
 
 Deno.test("a Spoke receives every event once, in order, through 12 kills of the hub", async () => {
   using directory = temporaryDirectory();

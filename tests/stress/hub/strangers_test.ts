@@ -2,13 +2,13 @@
  * Clients that connect and send nothing, or never finish a request. They can neither stop a hub nor exhaust its memory.
  */
 import assert from "node:assert/strict";
-import { OLLIE, Running } from "../../support/ollie.ts";
-import { until, within } from "../../support/deadline.ts";
-import { temporaryDirectory } from "../../support/temporary.ts";
 import { BytesReader, writeAll } from "../../hub/bytes_reader.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { encodeFrame, handshakeText, OPCODE, RawWebSocket } from "../../hub/raw_websocket.ts";
 import { useTransport } from "../../hub/transport.ts";
+import { until, within } from "../../support/deadline.ts";
+import { OLLIE, Running } from "../../support/ollie.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
 
 /** The line of a server that has closed a connection to make room for another. */
 const EVICTION = /: closed (a connection|connection \d+) from \S+: there are too many connections/;

@@ -4,25 +4,25 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { yieldToEventLoop } from "../../../lib/internal/async/event_loop.ts";
-import { MemoryBudget } from "../../../lib/internal/memory.ts";
-import { Input } from "../../../lib/internal/network/input.ts";
 import { type ConnectionHost, MqttConnection } from "../../../lib/mqtt/connection.ts";
 import { SharedFeeds } from "../../../lib/mqtt/feed.ts";
 import { serveMqtt, Tokens } from "../../../lib/mqtt/mod.ts";
 import { PacketStream } from "../../../lib/mqtt/protocol/packet_stream.ts";
 import { Sessions } from "../../../lib/mqtt/sessions.ts";
-import { FilterQuota } from "../../../lib/serving/filter_quota.ts";
+import { Input } from "../../../lib/network/input.ts";
+import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
+import { FilterQuota } from "../../../lib/server/filter_quota.ts";
 import { MemoryBus } from "../../../mod.ts";
+import { TestClient } from "../../mqtt/mqtt_client.ts";
+import { CONNECT, ending, open, read } from "../../mqtt/raw_client.ts";
 import { within } from "../../support/deadline.ts";
 import { startListening } from "../../support/ollie.ts";
 import { textsOf } from "../../support/reading.ts";
 import { streamOf } from "../../support/stream_of.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, TurnCounter, turnsDuring } from "../../support/turns.ts";
-import { TestClient } from "../../mqtt/mqtt_client.ts";
-import { CONNECT, ending, open, read } from "../../mqtt/raw_client.ts";
 import mqtt from "mqtt-packet";
 
 Deno.test("a server closes the connection of a client that breaks a rule or a limit", async () => {

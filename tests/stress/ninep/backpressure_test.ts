@@ -1,17 +1,17 @@
 /** Limits of memory: neither a client nor a server can make the other one hold more than it should. */
 import assert from "node:assert/strict";
-import type { Published } from "../../../mod.ts";
+import type { ByteStream } from "../../../lib/network/input.ts";
 import { NinepBus } from "../../../lib/ninep/mod.ts";
-import { MemoryBudget } from "../../../lib/internal/memory.ts";
-import type { ByteStream } from "../../../lib/internal/network/input.ts";
 import type { Message } from "../../../lib/ninep/protocol/message.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { Session } from "../../../lib/ninep/server/session.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import { until } from "../../support/deadline.ts";
+import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
+import type { Published } from "../../../mod.ts";
+import { encodeMessage } from "../../ninep/encode_message.ts";
 import { event, ScriptedBus } from "../../ninep/scripted.ts";
 import { Conversation, parseMessage, serve } from "../../ninep/transcript.ts";
-import { encodeMessage } from "../../ninep/encode_message.ts";
+import { until } from "../../support/deadline.ts";
 
 /** A client that sends requests for as long as the server reads. Its socket accepts answers only if `takes` is true. */
 class Flood implements ByteStream {

@@ -4,16 +4,16 @@
  */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { MemoryBus } from "../../../mod.ts";
-import type { ByteStream } from "../../../lib/internal/network/input.ts";
+import type { ByteStream } from "../../../lib/network/input.ts";
 import { decodeMessage } from "../../../lib/ninep/protocol/codec.ts";
 import { type Dialect, dialectFor, FrameError, type Message } from "../../../lib/ninep/protocol/message.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
-import { within } from "../../support/deadline.ts";
+import { MemoryBus } from "../../../mod.ts";
 import { anyMessage, request } from "../../ninep/arbitrary.ts";
-import { parseMessage } from "../../ninep/transcript.ts";
 import { encodeMessage } from "../../ninep/encode_message.ts";
+import { parseMessage } from "../../ninep/transcript.ts";
+import { within } from "../../support/deadline.ts";
 
 /** A client that sends its bytes, reads the answers, and disconnects. It is in memory, since there are many. */
 class Piece implements ByteStream {

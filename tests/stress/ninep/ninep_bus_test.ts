@@ -1,7 +1,7 @@
 /** A `NinepBus` with thousands of events or subscriptions. */
 import { NinepBus } from "../../../lib/ninep/mod.ts";
-import { REJECT, textsOf } from "../../support/reading.ts";
 import { serve } from "../../ninep/transcript.ts";
+import { REJECT, textsOf } from "../../support/reading.ts";
 import assert from "node:assert/strict";
 
 Deno.test("a subscriber that does not read uses little memory, and receives every event in the end", async () => {

@@ -8,8 +8,8 @@ import { listenAt } from "../../../lib/ninep/server/listen.ts";
 import { NinepServer } from "../../../lib/ninep/server/server.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
 import { type Bus, BusError, GapError, MemoryBus, type SubscribeOptions } from "../../../mod.ts";
-import { payloadsOf, take, textsOf } from "../../support/reading.ts";
 import { until, within } from "../../support/deadline.ts";
+import { payloadsOf, take, textsOf } from "../../support/reading.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import assert from "node:assert/strict";
 

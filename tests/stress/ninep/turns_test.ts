@@ -4,14 +4,14 @@
  */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
-import { BusError, MemoryBus } from "../../../mod.ts";
-import { MemoryBudget } from "../../../lib/internal/memory.ts";
-import type { File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
 import { EventTree } from "../../../lib/ninep/tree/event_tree.ts";
+import type { File, OpenFile, OpenMode } from "../../../lib/ninep/tree/file.ts";
 import { SubscribedCatalog } from "../../../lib/ninep/tree/subscribed_catalog.ts";
+import { MemoryBudget } from "../../../lib/runtime/memory_budget.ts";
+import { BusError, MemoryBus } from "../../../mod.ts";
+import { event } from "../../ninep/scripted.ts";
 import { temporaryDirectory } from "../../support/temporary.ts";
 import { steppedClock, TurnCounter, turnsDuring } from "../../support/turns.ts";
-import { event } from "../../ninep/scripted.ts";
 
 steppedClock(0.5);
 

@@ -1,7 +1,7 @@
 /** The publishers and subscribers of a cluster. Each records its history, which is checked at the end. */
+import { sleep } from "../../../lib/async/timers.ts";
 import type { Published } from "../../../lib/bus/bus.ts";
-import type { Spoke } from "../../../lib/hub/spoke/mod.ts";
-import { sleep } from "../../../lib/internal/async/timers.ts";
+import type { Spoke } from "../../../lib/spoke/mod.ts";
 import { readEventStream } from "../soak/event_stream.ts";
 
 /** Time between two publishes or attempts of a client, in milliseconds. */

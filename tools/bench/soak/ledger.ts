@@ -3,9 +3,9 @@
  * and deliveries. It reads the directory and its index itself, without Ollie.
  */
 import { DatabaseSync } from "node:sqlite";
-import { isLocked } from "../../../lib/internal/sqlite.ts";
 import { SHARED_FILE } from "../../../lib/backends/directory/index/database.ts";
 import { nameOfKey, parseName } from "../../../lib/backends/directory/name.ts";
+import { isLocked } from "../../../lib/files/sqlite.ts";
 
 /** One event. */
 export interface KnownEvent {

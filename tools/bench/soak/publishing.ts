@@ -11,7 +11,7 @@
  * ```
  */
 import { formatName } from "../../../lib/backends/directory/name.ts";
-import { increasing, systemClock } from "../../../lib/bus/event/time.ts";
+import { increasing, systemClock } from "../../../lib/time/clock.ts";
 import { openBus } from "../../../mod.ts";
 import { readLines } from "../lines.ts";
 

@@ -4,21 +4,21 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import { byDueTime, type DelayedEvent, type DelayedEvents } from "../../../bus/delayed.ts";
-import { BusError } from "../../../bus/errors.ts";
-import type { EventParts } from "../../../bus/event/event.ts";
-import { momentOf } from "../../../bus/event/parse_time.ts";
-import { type Clock, systemClock } from "../../../bus/event/time.ts";
-import { isRecurringId } from "../../../bus/recurrence.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { openPlain } from "../../../internal/files/plain_file.ts";
-import { syncPath } from "../../../internal/files/writer.ts";
-import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
-import { messageOf, reasonOf } from "../../../internal/errors.ts";
+import { isRecurringId } from "../../../bus/publish/recurrence.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { EventParts } from "../../../event/event.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { openPlain } from "../../../files/plain_file.ts";
+import { syncPath } from "../../../files/writer.ts";
+import { messageOf, reasonOf } from "../../../runtime/errors.ts";
+import { type Clock, systemClock } from "../../../time/clock.ts";
+import { momentOf } from "../../../time/parse.ts";
 import { EventFiles } from "../event_files.ts";
-import { formatName, isLinked, mayHaveHeaders, parseName, timeOf } from "../name.ts";
 import { checkPart, isNameInUse, makePart, type Part } from "../layout.ts";
+import { formatName, isLinked, mayHaveHeaders, parseName, timeOf } from "../name.ts";
 import { EventWriter, findOrigin } from "../publish/event_writer.ts";
 import { RecurringEvents } from "./recurring_events.ts";
 

@@ -7,25 +7,18 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
 import type { PublishOptions } from "../../../bus/bus.ts";
 import type { DelayedEvent } from "../../../bus/delayed.ts";
-import {
-  type Clock,
-  formatTime,
-  MAX_SKEW_MS,
-  millisecondsOf,
-  systemClock,
-  type Timer,
-} from "../../../bus/event/time.ts";
-import { encodeTopic } from "../../../bus/event/topic.ts";
-import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
+import { encodeTopic } from "../../../event/topic.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { type Clock, formatTime, MAX_SKEW_MS, millisecondsOf, systemClock, type Timer } from "../../../time/clock.ts";
 import { EventFiles } from "../event_files.ts";
-import { formatName } from "../name.ts";
-import { DirectoryPublisher } from "../publish/publisher.ts";
-import { findOrigin } from "../publish/event_writer.ts";
-import { DirectoryDelayedEvents } from "./delayed_events.ts";
 import { SETTLED_MS } from "../layout.ts";
+import { formatName } from "../name.ts";
+import { findOrigin } from "../publish/event_writer.ts";
+import { DirectoryPublisher } from "../publish/publisher.ts";
+import { DirectoryDelayedEvents } from "./delayed_events.ts";
 
 /** Number of failures after which a call publishes no more. Most have the same reason, such as a full disk. */
 const MAX_FAILURES = 100;

@@ -22,18 +22,16 @@
  *
  * @module
  */
+import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import type { DelayedEvent } from "../../../bus/delayed.ts";
-import { BusError } from "../../../bus/errors.ts";
-import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
-import { type EventLine, parseEventLine } from "../../../bus/event/line.ts";
-import { type Clock, formatTime, MAX_SKEW_MS, millisecondsOf, timeAt } from "../../../bus/event/time.ts";
-import { checkTopic } from "../../../bus/event/topic.ts";
-import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../../bus/recurrence.ts";
-import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
-import { hasCode, reasonOf } from "../../../internal/errors.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { isSharedDirectory, readPlain } from "../../../internal/files/plain_file.ts";
+import { type EventLine, parseEventLine } from "../../../bus/publish/json_line.ts";
+import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../../bus/publish/recurrence.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
+import { checkTopic } from "../../../event/topic.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { isSharedDirectory, readPlain } from "../../../files/plain_file.ts";
 import {
   copyPermissions,
   createFile,
@@ -43,7 +41,9 @@ import {
   syncIfReadable,
   syncPath,
   temporaryPath,
-} from "../../../internal/files/writer.ts";
+} from "../../../files/writer.ts";
+import { hasCode, reasonOf } from "../../../runtime/errors.ts";
+import { type Clock, formatTime, MAX_SKEW_MS, millisecondsOf, timeAt } from "../../../time/clock.ts";
 import { checkPart, fewFilesIn, makePart } from "../layout.ts";
 
 const EVENT = "event.json";

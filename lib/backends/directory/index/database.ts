@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { isDiskFull } from "../../../internal/errors.ts";
-import { openLockFile } from "../../../internal/files/locked_file.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { isSame } from "../../../internal/files/plain_file.ts";
+import { openLockFile } from "../../../files/locked_file.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { isSame } from "../../../files/plain_file.ts";
+import { CorruptDatabaseError, isCorrupt, lacksRoom, Sqlite } from "../../../files/sqlite.ts";
 import {
   createFile,
   inheritPermissions,
@@ -15,8 +15,8 @@ import {
   syncParent,
   syncPath,
   temporaryPath,
-} from "../../../internal/files/writer.ts";
-import { CorruptDatabaseError, isCorrupt, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
+} from "../../../files/writer.ts";
+import { isDiskFull } from "../../../runtime/errors.ts";
 import {
   checkConnection,
   checkDatabaseFiles,

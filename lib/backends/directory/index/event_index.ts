@@ -8,12 +8,12 @@
  *
  * @module
  */
-import type { EventParts } from "../../../bus/event/event.ts";
-import { MAX_SKEW_MS, timeAt } from "../../../bus/event/time.ts";
-import { isRetained } from "../../../bus/retained.ts";
-import { unlessThrown } from "../../../internal/errors.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
+import type { EventParts } from "../../../event/event.ts";
+import { isRetained } from "../../../event/retained.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { unlessThrown } from "../../../runtime/errors.ts";
 import { EventTable, LOG_SCHEMA, MAX_INLINE_BYTES, type NewRow, PAGE } from "../../../store/event_table.ts";
+import { MAX_SKEW_MS, timeAt } from "../../../time/clock.ts";
 import { EventFiles, stampFile } from "../event_files.ts";
 import { checkPart } from "../layout.ts";
 import { FILE_NAMES, isEventName, keyBefore, keyOf, nameOfKey, topicOfName } from "../name.ts";

@@ -8,9 +8,9 @@
  *
  * @module
  */
-import { isOutOfFiles } from "../../../internal/errors.ts";
-import { readPlainText } from "../../../internal/files/plain_file.ts";
-import { discard, inheritPermissions, storeFile, syncPath, temporaryPath } from "../../../internal/files/writer.ts";
+import { readPlainText } from "../../../files/plain_file.ts";
+import { discard, inheritPermissions, storeFile, syncPath, temporaryPath } from "../../../files/writer.ts";
+import { isOutOfFiles } from "../../../runtime/errors.ts";
 import { makePart } from "../layout.ts";
 import { isEventName, topicOfName } from "../name.ts";
 

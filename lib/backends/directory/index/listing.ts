@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { EventParts } from "../../../bus/event/event.ts";
-import { formatTime, systemClock, timeAt } from "../../../bus/event/time.ts";
-import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
-import { sleep } from "../../../internal/async/timers.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
+import { sleep } from "../../../async/timers.ts";
+import type { EventParts } from "../../../event/event.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { isLocked, lacksRoom } from "../../../files/sqlite.ts";
+import { formatTime, systemClock, timeAt } from "../../../time/clock.ts";
 import { checkPart, SETTLED_MS } from "../layout.ts";
 import { isEventName, keyBefore, keyOf, nameOfKey } from "../name.ts";
 import type { EventIndex, Freshness } from "./event_index.ts";

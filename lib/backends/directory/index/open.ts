@@ -3,13 +3,12 @@
  *
  * @module
  */
-import { warn } from "../../../bus/subscription/subscription.ts";
-import { isOutOfFiles } from "../../../internal/errors.ts";
-import { isOnNetwork } from "../../../internal/files/network_file_system.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { NotPlainError, openPlain } from "../../../internal/files/plain_file.ts";
-import { createPrivateDirectory, isGranted } from "../../../internal/files/writer.ts";
-import { isCorrupt, isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { isOnNetwork } from "../../../files/network_file_system.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { NotPlainError, openPlain } from "../../../files/plain_file.ts";
+import { isCorrupt, isLocked, lacksRoom } from "../../../files/sqlite.ts";
+import { createPrivateDirectory, isGranted } from "../../../files/writer.ts";
+import { isOutOfFiles, warn } from "../../../runtime/errors.ts";
 import { MAX_DATABASE_PATH_BYTES, PlantedFileError, resolveDatabasePath } from "../database_file.ts";
 import { checkPart, makePart } from "../layout.ts";
 import { Database, SHARED_FILE } from "./database.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { reasonOf } from "../../../internal/errors.ts";
-import { isCorrupt, isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { isCorrupt, isLocked, lacksRoom } from "../../../files/sqlite.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
 import { PlantedFileError } from "../database_file.ts";
 import { fillReserve } from "./database.ts";
 import type { EventIndex } from "./event_index.ts";

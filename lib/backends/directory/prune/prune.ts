@@ -7,14 +7,13 @@
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
-import { warn } from "../../../bus/subscription/subscription.ts";
-import { isDiskFull, messageOf, reasonOf } from "../../../internal/errors.ts";
-import { openLockFile } from "../../../internal/files/locked_file.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { isSame } from "../../../internal/files/plain_file.ts";
-import { syncPath, UNFINISHED } from "../../../internal/files/writer.ts";
-import { isCorrupt, isLocked, lacksRoom } from "../../../internal/sqlite.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { openLockFile } from "../../../files/locked_file.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { isSame } from "../../../files/plain_file.ts";
+import { isCorrupt, isLocked, lacksRoom } from "../../../files/sqlite.ts";
+import { syncPath, UNFINISHED } from "../../../files/writer.ts";
+import { isDiskFull, messageOf, reasonOf, warn } from "../../../runtime/errors.ts";
 import type { EventTable, Row } from "../../../store/event_table.ts";
 import {
   type Pruned,

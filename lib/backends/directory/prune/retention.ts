@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { unlessMissing } from "../../../internal/files/paths.ts";
+import { unlessMissing } from "../../../files/paths.ts";
 import type { PruneRun, RunOptions } from "../../../store/retention/pruning.ts";
 import {
   type RetainOptions,

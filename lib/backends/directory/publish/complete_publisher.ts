@@ -4,18 +4,19 @@
  *
  * @module
  */
+import { isTurnOver } from "../../../async/event_loop.ts";
+import { Semaphore } from "../../../async/semaphore.ts";
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
-import { RefusedEventError } from "../../../bus/errors.ts";
-import { checkedHeaders } from "../../../bus/event/headers.ts";
-import { canonicalTime, dueTime, momentOf } from "../../../bus/event/parse_time.ts";
-import { checkedPayload, payloadBytes } from "../../../bus/event/payload.ts";
-import { checkTopic } from "../../../bus/event/topic.ts";
-import { recurrenceOf } from "../../../bus/recurrence.ts";
-import { isTurnOver } from "../../../internal/async/event_loop.ts";
-import { Semaphore } from "../../../internal/async/semaphore.ts";
-import { isOutOfFiles } from "../../../internal/errors.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { openPlain, readPlain } from "../../../internal/files/plain_file.ts";
+import { dueTime } from "../../../bus/publish/options.ts";
+import { recurrenceOf } from "../../../bus/publish/recurrence.ts";
+import { RefusedEventError } from "../../../errors/bus_error.ts";
+import { checkedHeaders } from "../../../event/headers.ts";
+import { checkedPayload, payloadBytes } from "../../../event/payload.ts";
+import { checkTopic } from "../../../event/topic.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { openPlain, readPlain } from "../../../files/plain_file.ts";
+import { isOutOfFiles } from "../../../runtime/errors.ts";
+import { canonicalTime, momentOf } from "../../../time/parse.ts";
 import { DirectoryDelayedEvents } from "../delayed/delayed_events.ts";
 import { formatName } from "../name.ts";
 import { ABANDONED_MS, type NewEvent } from "./event_writer.ts";

@@ -12,12 +12,11 @@
  * @module
  */
 import type * as NodeFs from "node:fs";
+import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
+import { Queue } from "../../../async/queue.ts";
 import type { PublishOptions } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
-import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
-import { Queue } from "../../../internal/async/queue.ts";
-import { isOutOfFiles, reasonOf } from "../../../internal/errors.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { unlessMissing } from "../../../files/paths.ts";
 import {
   createFile,
   discard,
@@ -26,7 +25,8 @@ import {
   syncIfReadable,
   syncPath,
   tryLinkFile,
-} from "../../../internal/files/writer.ts";
+} from "../../../files/writer.ts";
+import { isOutOfFiles, reasonOf } from "../../../runtime/errors.ts";
 import { checkPart, makePart } from "../layout.ts";
 import type { Origin } from "../name.ts";
 

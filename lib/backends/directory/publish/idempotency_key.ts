@@ -11,16 +11,16 @@
  *
  * @module
  */
-import { isTurnOver, yieldToEventLoop } from "../../../internal/async/event_loop.ts";
-import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
-import { formatTime, millisecondsOf } from "../../../bus/event/time.ts";
-import { writeAllSync } from "../../../internal/bytes.ts";
-import { openLocked, openLockFile, readLocked } from "../../../internal/files/locked_file.ts";
-import { directoryOf, unlessMissing } from "../../../internal/files/paths.ts";
-import { isSame, readPlainText } from "../../../internal/files/plain_file.ts";
-import { createFile, inheritPermissions, syncPath } from "../../../internal/files/writer.ts";
-import { isEventName, timeOf } from "../name.ts";
+import { isTurnOver, yieldToEventLoop } from "../../../async/event_loop.ts";
+import { WINDOW_SECONDS } from "../../../bus/publish/options.ts";
+import { writeAllSync } from "../../../encoding/bytes.ts";
+import { openLocked, openLockFile, readLocked } from "../../../files/locked_file.ts";
+import { directoryOf, unlessMissing } from "../../../files/paths.ts";
+import { isSame, readPlainText } from "../../../files/plain_file.ts";
+import { createFile, inheritPermissions, syncPath } from "../../../files/writer.ts";
+import { formatTime, millisecondsOf } from "../../../time/clock.ts";
 import { checkPart, makePart } from "../layout.ts";
+import { isEventName, timeOf } from "../name.ts";
 
 /** The directory of each window, and the form of the time that names a period between two removals of old files. */
 const WINDOWS = {

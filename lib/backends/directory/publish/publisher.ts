@@ -4,12 +4,12 @@
  * @module
  */
 import type { Published, Publisher, PublishOptions } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
-import type { EventParts } from "../../../bus/event/event.ts";
-import { payloadBytes } from "../../../bus/event/payload.ts";
-import { type Clock, increasing, systemClock } from "../../../bus/event/time.ts";
-import { checkTopic } from "../../../bus/event/topic.ts";
-import { reasonOf } from "../../../internal/errors.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { EventParts } from "../../../event/event.ts";
+import { payloadBytes } from "../../../event/payload.ts";
+import { checkTopic } from "../../../event/topic.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
+import { type Clock, increasing, systemClock } from "../../../time/clock.ts";
 import { formatName, timeOf } from "../name.ts";
 import { EventWriter, findOrigin, type NewEvent } from "./event_writer.ts";
 

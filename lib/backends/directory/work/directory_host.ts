@@ -11,12 +11,12 @@
  *
  * @module
  */
+import { SingleFlight } from "../../../async/single_flight.ts";
 import type { SubscribeOptions, Subscription } from "../../../bus/bus.ts";
-import type { BusEvent, EventHead } from "../../../bus/event/event.ts";
-import { SingleFlight } from "../../../internal/async/single_flight.ts";
-import { reasonOf } from "../../../internal/errors.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { isCorrupt } from "../../../internal/sqlite.ts";
+import type { BusEvent, EventHead } from "../../../event/event.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { isCorrupt } from "../../../files/sqlite.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
 import { TableHost } from "../../../store/work/table_host.ts";
 import type { GroupHost, GroupListener, GroupPlace } from "../../../work/group_host.ts";
 import type { Follower } from "../follower.ts";

@@ -4,15 +4,15 @@
  *
  * @module
  */
-import { warn } from "../../../bus/subscription/subscription.ts";
-import { sleep } from "../../../internal/async/timers.ts";
-import { writeAllSync } from "../../../internal/bytes.ts";
-import { openLockFile } from "../../../internal/files/locked_file.ts";
-import { isOnNetwork } from "../../../internal/files/network_file_system.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { isSame, openPlain } from "../../../internal/files/plain_file.ts";
-import { createLockFile, inheritPermissions, putFile, syncIfReadable } from "../../../internal/files/writer.ts";
-import { isLocked, lacksRoom, Sqlite } from "../../../internal/sqlite.ts";
+import { sleep } from "../../../async/timers.ts";
+import { writeAllSync } from "../../../encoding/bytes.ts";
+import { openLockFile } from "../../../files/locked_file.ts";
+import { isOnNetwork } from "../../../files/network_file_system.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { isSame, openPlain } from "../../../files/plain_file.ts";
+import { isLocked, lacksRoom, Sqlite } from "../../../files/sqlite.ts";
+import { createLockFile, inheritPermissions, putFile, syncIfReadable } from "../../../files/writer.ts";
+import { warn } from "../../../runtime/errors.ts";
 import type { GroupDatabase } from "../../../work/group_host.ts";
 import { JOB_SCHEMA } from "../../../work/job_store.ts";
 import { checkConnection, checkDatabaseFiles, padDatabaseName, resolveDatabasePath } from "../database_file.ts";

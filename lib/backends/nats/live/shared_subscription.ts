@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
-import { increasing, systemClock } from "../../../bus/event/time.ts";
 import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
 import { LiveSource } from "../../../bus/subscription/live_source.ts";
 import { queuedBytes } from "../../../bus/subscription/subscription.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { BusEvent } from "../../../event/event.ts";
 import { FilterTree } from "../../../filter/filter.ts";
+import { increasing, systemClock } from "../../../time/clock.ts";
 import { natsReason } from "../error_reason.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readLiveMessage } from "../message.ts";

@@ -7,10 +7,10 @@
  *
  * @module
  */
-import { waitAtMost } from "../../../internal/async/timers.ts";
-import type { Timer } from "../../../bus/event/time.ts";
-import { randomName } from "../subject.ts";
+import { waitAtMost } from "../../../async/timers.ts";
+import type { Timer } from "../../../time/clock.ts";
 import type { ServerConnection } from "../server_connection.ts";
+import { randomName } from "../subject.ts";
 
 /**
  * Maximum time to wait for the other servers, in milliseconds. A server that has just failed does not answer. After an

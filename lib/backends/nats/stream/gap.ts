@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { GapError } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
 import type { Entry, Page } from "../../../bus/subscription/page.ts";
+import { GapError } from "../../../event/errors.ts";
+import type { BusEvent } from "../../../event/event.ts";
 import { formatEventId, type Offset, offsetAfterEvent, offsetAt, parseEventId } from "../event_id.ts";
 import { storedEvent } from "../message.ts";
 import type { Stream, StreamState } from "./stream.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Timer } from "../../../bus/event/time.ts";
+import type { Timer } from "../../../time/clock.ts";
 import { covers, subjectOf, subjectOfFilter } from "../subject.ts";
 import type { Stream } from "./stream.ts";
 

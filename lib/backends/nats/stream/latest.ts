@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { BusEvent } from "../../../bus/event/event.ts";
 import type { LogQuery } from "../../../bus/subscription/log.ts";
+import { BusEvent } from "../../../event/event.ts";
 import { isLiteral } from "../../../filter/filter.ts";
 import { parseEventId } from "../event_id.ts";
 import { storedEvent } from "../message.ts";

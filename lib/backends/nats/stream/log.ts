@@ -7,12 +7,12 @@
  *
  * @module
  */
-import type { GapError } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
-import { millisecondsOf, timeAt } from "../../../bus/event/time.ts";
 import type { Log, LogQuery, Start } from "../../../bus/subscription/log.ts";
 import type { Page } from "../../../bus/subscription/page.ts";
 import type { Tails } from "../../../bus/subscription/tail.ts";
+import type { GapError } from "../../../event/errors.ts";
+import type { BusEvent } from "../../../event/event.ts";
+import { millisecondsOf, timeAt } from "../../../time/clock.ts";
 import {
   formatEventId,
   formatPosition,

@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { BusError, GapError } from "../../../bus/errors.ts";
-import { BusEvent } from "../../../bus/event/event.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { GapError } from "../../../event/errors.ts";
+import { BusEvent } from "../../../event/event.ts";
+import { natsReason } from "../error_reason.ts";
 import { parseEventId } from "../event_id.ts";
 import type { Msg } from "../library.ts";
-import { natsReason } from "../error_reason.ts";
-import type { ConnectionListener } from "../server_connection.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
+import type { ConnectionListener } from "../server_connection.ts";
 import { insertGap } from "./gap.ts";
 import type { ConsumerStart, Stream } from "./stream.ts";
 

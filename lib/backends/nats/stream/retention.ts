@@ -5,13 +5,13 @@
  * @see https://docs.nats.io/nats-concepts/jetstream/streams
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
-import { millisecondsOf } from "../../../bus/event/time.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { BusEvent } from "../../../event/event.ts";
 import { compileFilters } from "../../../filter/filter.ts";
 import type { Pruned, PruneOptions } from "../../../store/retention/pruning.ts";
 import type { RetainOptions } from "../../../store/retention/retention.ts";
 import { listRules } from "../../../store/retention/rules.ts";
+import { millisecondsOf } from "../../../time/clock.ts";
 import { parseEventId } from "../event_id.ts";
 import { DiscardPolicy } from "../library.ts";
 import { subjectOfFilter, topicOfSubject } from "../subject.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
+import { BusError } from "../../../errors/bus_error.ts";
 import { isUnavailable } from "../cluster.ts";
 import { isForbidden, isWithoutJetStream, natsReason } from "../error_reason.ts";
 import {

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
-import { Semaphore } from "../../../internal/async/semaphore.ts";
-import { sleep } from "../../../internal/async/timers.ts";
+import { Semaphore } from "../../../async/semaphore.ts";
+import { sleep } from "../../../async/timers.ts";
+import { BusError } from "../../../errors/bus_error.ts";
 import { checkLeader, isUnavailable, TOO_FEW_NODES } from "../cluster.ts";
 import { isForbidden, jetStreamReason } from "../error_reason.ts";
 import { type EventIdParts, normalTime, streamIdOf } from "../event_id.ts";

@@ -5,10 +5,11 @@
  * @see https://docs.nats.io/nats-concepts/jetstream/consumers
  * @module
  */
-import { BusError, type GapError } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
 import type { Page } from "../../../bus/subscription/page.ts";
 import type { TailListener } from "../../../bus/subscription/tail.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { GapError } from "../../../event/errors.ts";
+import type { BusEvent } from "../../../event/event.ts";
 import { natsReason } from "../error_reason.ts";
 import { formatEventId, type Offset, offsetAt } from "../event_id.ts";
 import { errors, type Msg, type Subscription } from "../library.ts";

@@ -6,11 +6,11 @@
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
-import { timeAt } from "../../../bus/event/time.ts";
-import type { JobAnswer, JobOwner } from "../../../bus/job.ts";
-import type { JobStatus, WorkOptions } from "../../../bus/work.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { BusEvent } from "../../../event/event.ts";
+import { timeAt } from "../../../time/clock.ts";
+import type { JobAnswer, JobOwner } from "../../../work/job.ts";
+import type { JobStatus, WorkOptions } from "../../../work/work.ts";
 import type { GroupConsumer } from "./group_consumer.ts";
 import { applyAnswer, type AttemptedJob, type JobRecord, type JobRecords } from "./job_records.ts";
 

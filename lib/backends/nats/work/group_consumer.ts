@@ -5,10 +5,11 @@
  *
  * @module
  */
-import { BusError, checkGroupFilters } from "../../../bus/errors.ts";
-import type { WorkOptions } from "../../../bus/work.ts";
+import { sleep } from "../../../async/timers.ts";
+import { BusError } from "../../../errors/bus_error.ts";
 import { compileFilters } from "../../../filter/filter.ts";
-import { sleep } from "../../../internal/async/timers.ts";
+import { checkGroupFilters } from "../../../work/errors.ts";
+import type { WorkOptions } from "../../../work/work.ts";
 import { natsReason } from "../error_reason.ts";
 import { AckPolicy, type ApiError, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";

@@ -9,11 +9,11 @@
  *
  * @module
  */
-import type { BusEvent } from "../../../bus/event/event.ts";
-import type { JobAnswer } from "../../../bus/job.ts";
-import type { OpenJobState, WorkOptions } from "../../../bus/work.ts";
-import { SingleFlight } from "../../../internal/async/single_flight.ts";
+import { SingleFlight } from "../../../async/single_flight.ts";
+import type { BusEvent } from "../../../event/event.ts";
+import type { JobAnswer } from "../../../work/job.ts";
 import { findDelay, formatFiniteJson, toExpiry } from "../../../work/outcomes.ts";
+import type { OpenJobState, WorkOptions } from "../../../work/work.ts";
 import { parseEventId } from "../event_id.ts";
 import { storedEvent } from "../message.ts";
 import { StreamReplay } from "../stream/replay.ts";

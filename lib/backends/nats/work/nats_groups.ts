@@ -4,10 +4,12 @@
  *
  * @module
  */
-import { BusError, groupInUse, missingGroup } from "../../../bus/errors.ts";
-import type { BusEvent } from "../../../bus/event/event.ts";
-import { timeAt } from "../../../bus/event/time.ts";
-import type { JobLease, JobStanding, LeaseAction } from "../../../bus/job.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { BusEvent } from "../../../event/event.ts";
+import { timeAt } from "../../../time/clock.ts";
+import { groupInUse, missingGroup } from "../../../work/errors.ts";
+import { RECENT_STATES } from "../../../work/format.ts";
+import type { JobLease, JobStanding, LeaseAction } from "../../../work/job.ts";
 import {
   compareJobs,
   type GroupStatus,
@@ -16,13 +18,12 @@ import {
   type JobStatus,
   OPEN_JOB_STATES,
   type WorkGroups,
-} from "../../../bus/work.ts";
-import { RECENT_STATES } from "../../../bus/work_words.ts";
+} from "../../../work/work.ts";
 import { isEventId, parseEventId } from "../event_id.ts";
 import type { ConsumerInfo } from "../library.ts";
 import { storedEvent } from "../message.ts";
-import type { Stream } from "../stream/stream.ts";
 import { StreamReplay } from "../stream/replay.ts";
+import type { Stream } from "../stream/stream.ts";
 import { notNow, type Workplace } from "./delivered_job.ts";
 import { consumerInfo, GroupConsumer, NEVER_MS } from "./group_consumer.ts";
 import { applyAnswer, findLease, type JobRecord, type JobRecords, toRecord } from "./job_records.ts";

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
-import { withinLimit } from "../../../bus/event/payload.ts";
-import type { Timer } from "../../../bus/event/time.ts";
-import { Job } from "../../../bus/job.ts";
-import { warn } from "../../../bus/subscription/subscription.ts";
-import { delayAfterFailure, type Jobs, type WorkOptions, type WorkRequest } from "../../../bus/work.ts";
-import { sleep, waitAtMost, Wakeup } from "../../../internal/async/timers.ts";
+import { sleep, waitAtMost, Wakeup } from "../../../async/timers.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { withinLimit } from "../../../event/payload.ts";
+import { warn } from "../../../runtime/errors.ts";
+import type { Timer } from "../../../time/clock.ts";
+import { Job } from "../../../work/job.ts";
 import { VANISHED } from "../../../work/outcomes.ts";
+import { delayAfterFailure, type Jobs, type WorkOptions, type WorkRequest } from "../../../work/work.ts";
 import { LEAVE_MS, WorkerJobs } from "../../../work/worker_jobs.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";

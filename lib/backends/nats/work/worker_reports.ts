@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { JobStatus } from "../../../bus/work.ts";
+import type { JobStatus } from "../../../work/work.ts";
 import { errors, type Subscription } from "../library.ts";
 import type { DeliveredJob } from "./delivered_job.ts";
 import type { GroupConsumer } from "./group_consumer.ts";

@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { partsOf, topicOf } from "../../../bus/event/type_and_id.ts";
+import { partsOf, topicOf } from "../../../event/type_and_id.ts";
 import { isLiteral } from "../../../filter/filter.ts";
 
 /**

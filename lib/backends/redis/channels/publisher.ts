@@ -5,14 +5,14 @@
  * @module
  */
 import type { Published, PublishOptions } from "../../../bus/bus.ts";
-import { RefusedEventError } from "../../../bus/errors.ts";
-import { unmarkedId } from "../../../bus/event/event.ts";
-import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
-import { channelOf } from "./name.ts";
-import { channelText } from "./text.ts";
+import { RefusedEventError } from "../../../errors/bus_error.ts";
+import { unmarkedId } from "../../../event/event.ts";
+import { formatTime, increasing, systemClock } from "../../../time/clock.ts";
 import { formOf } from "../address.ts";
 import type { RedisServer } from "../redis_server.ts";
 import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledged_events.ts";
+import { channelOf } from "./name.ts";
+import { channelText } from "./text.ts";
 
 const clock = increasing(systemClock);
 

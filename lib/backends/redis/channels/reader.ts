@@ -4,14 +4,15 @@
  *
  * @module
  */
-import { BusError, UnreadableEventError } from "../../../bus/errors.ts";
-import { BusEvent, unmarkedId } from "../../../bus/event/event.ts";
-import { formatTime, increasing, systemClock } from "../../../bus/event/time.ts";
-import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../bus/event/topic.ts";
 import { Interest, type Wanted } from "../../../bus/subscription/interest.ts";
 import { LiveSource } from "../../../bus/subscription/live_source.ts";
+import { strictTextOf } from "../../../encoding/bytes.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { UnreadableEventError } from "../../../event/errors.ts";
+import { BusEvent, unmarkedId } from "../../../event/event.ts";
+import { checkTopic, RESERVED_PREFIX, TopicError } from "../../../event/topic.ts";
 import { isLiteral } from "../../../filter/filter.ts";
-import { strictTextOf } from "../../../internal/bytes.ts";
+import { formatTime, increasing, systemClock } from "../../../time/clock.ts";
 import { ConnectionLostError, FORBIDDEN, isRefusal } from "../errors.ts";
 import type { RedisConnection, RedisServer } from "../redis_server.ts";
 import { plainBytes, textOf } from "../reply.ts";

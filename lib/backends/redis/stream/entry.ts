@@ -9,11 +9,11 @@
  * @module
  */
 import type { PublishOptions } from "../../../bus/bus.ts";
-import { BusEvent, type EventHeaders, type EventKey } from "../../../bus/event/event.ts";
-import { isHeaders } from "../../../bus/event/headers.ts";
-import { canonicalTime } from "../../../bus/event/parse_time.ts";
 import { parseVia } from "../../../bus/identity.ts";
-import { unlessThrown } from "../../../internal/errors.ts";
+import { BusEvent, type EventHeaders, type EventKey } from "../../../event/event.ts";
+import { isHeaders } from "../../../event/headers.ts";
+import { unlessThrown } from "../../../runtime/errors.ts";
+import { canonicalTime } from "../../../time/parse.ts";
 import { itemsOf, plainBytes, type Reply, textOf } from "../reply.ts";
 import { readId, timeOfId } from "./id.ts";
 

@@ -6,9 +6,9 @@
  * @see https://redis.io/docs/latest/develop/data-types/streams/#entry-ids
  * @module
  */
-import { BusError } from "../../../bus/errors.ts";
-import type { EventKey } from "../../../bus/event/event.ts";
-import { startOfMillisecond } from "../../../bus/event/time.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { EventKey } from "../../../event/event.ts";
+import { startOfMillisecond } from "../../../time/clock.ts";
 
 const ID = /^(\d{1,20})-(\d{1,20})$/;
 

@@ -4,11 +4,11 @@
  *
  * @module
  */
+import { Queue } from "../../../async/queue.ts";
 import type { Published } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
-import { WINDOW_SECONDS } from "../../../bus/event/publish_options.ts";
-import type { QueueOptions } from "../../../bus/publish_in_order.ts";
-import { Queue } from "../../../internal/async/queue.ts";
+import type { QueueOptions } from "../../../bus/publish/in_order.ts";
+import { WINDOW_SECONDS } from "../../../bus/publish/options.ts";
+import { BusError } from "../../../errors/bus_error.ts";
 import { channelOf } from "../channels/name.ts";
 import { channelText } from "../channels/text.ts";
 import type { Argument, RedisServer } from "../redis_server.ts";
@@ -17,8 +17,8 @@ import { type UnacknowledgedEvent, UnacknowledgedEvents } from "../unacknowledge
 import { extraFields } from "./entry.ts";
 import { BEFORE_FIRST, isAfterId, timeOfId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
-import { RETAIN_FUNCTION } from "./snapshots.ts";
 import type { Retention } from "./retention.ts";
+import { RETAIN_FUNCTION } from "./snapshots.ts";
 
 // The script that adds events to a stream. The server runs it as a whole or not at all.
 //

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import { GapError } from "../../../bus/errors.ts";
 import type { Entry } from "../../../bus/subscription/page.ts";
-import { parseEntries, type StreamEntry } from "./entry.ts";
+import { GapError } from "../../../event/errors.ts";
 import { type Argument, countInAttempt, type RedisServer } from "../redis_server.ts";
 import { itemsOf, type Reply, textOf } from "../reply.ts";
+import { parseEntries, type StreamEntry } from "./entry.ts";
 import { BEFORE_FIRST, idBefore, isAfterId, timeOfId } from "./id.ts";
 import type { StreamKeys } from "./keys.ts";
 

@@ -8,9 +8,9 @@
  *
  * @module
  */
-import { RETAIN_HEADER } from "../../../bus/retained.ts";
 import type { LogQuery } from "../../../bus/subscription/log.ts";
 import type { Page } from "../../../bus/subscription/page.ts";
+import { RETAIN_HEADER } from "../../../event/retained.ts";
 import { isLiteral } from "../../../filter/filter.ts";
 import { type Argument, countInAttempt, type RedisServer } from "../redis_server.ts";
 import { itemsOf, type Reply, textOf } from "../reply.ts";

@@ -5,15 +5,15 @@
  *
  * @module
  */
-import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../../options/args.ts";
 import { UsageError } from "../../errors.ts";
+import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../../options/args.ts";
 import { backendOptionsOf } from "../../options/backend.ts";
 import { type Command, describeAll, type DescribedCommand, type Subcommands } from "../../options/command.ts";
+import { printAnswer } from "../../output/stdout.ts";
+import { keepPermissions } from "../../sandbox/permissions.ts";
 import { bashCompletions } from "./bash.ts";
 import { fishCompletions } from "./fish.ts";
 import { zshCompletions } from "./zsh.ts";
-import { printAnswer } from "../../output/stdout.ts";
-import { keepPermissions } from "../../sandbox/permissions.ts";
 
 const SHELLS = { bash: "4 or later", zsh: "5 or later", fish: "3.4 or later" } as const;
 const MAKERS: Readonly<

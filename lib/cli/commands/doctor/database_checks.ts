@@ -7,7 +7,7 @@ import { MAX_WAL_BYTES } from "../../../backends/sqlite/checkpointer.ts";
 import { Connection } from "../../../backends/sqlite/connection.ts";
 import { describeError, findFile } from "../../../backends/sqlite/files.ts";
 import { SCHEMA_VERSION } from "../../../backends/sqlite/schema.ts";
-import { CorruptDatabaseError } from "../../../internal/sqlite.ts";
+import { CorruptDatabaseError } from "../../../files/sqlite.ts";
 import { checkTemporaryDirectory } from "./directory_checks.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 

@@ -3,16 +3,16 @@
  *
  * @module
  */
-import { millisecondsOf } from "../../../bus/event/time.ts";
-import { isLinked, timeOf } from "../../../backends/directory/name.ts";
-import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { directoryIdentity, hasIdentity } from "../../../backends/directory/identity.ts";
+import { repairIndex } from "../../../backends/directory/index/repair.ts";
 import { checkPart, type Part } from "../../../backends/directory/layout.ts";
+import { isLinked, timeOf } from "../../../backends/directory/name.ts";
 import { isBus } from "../../../backends/directory/presence.ts";
-import { resolvePath, unlessMissing } from "../../../internal/files/paths.ts";
-import { GROUP_WRITE, STICKY } from "../../../internal/files/writer.ts";
-import { reasonOf } from "../../../internal/errors.ts";
-import { formatDuration } from "../../../internal/text/duration.ts";
+import { resolvePath, unlessMissing } from "../../../files/paths.ts";
+import { GROUP_WRITE, STICKY } from "../../../files/writer.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
+import { millisecondsOf } from "../../../time/clock.ts";
+import { formatDuration } from "../../../time/duration.ts";
 import { ProgressBar } from "../../output/terminal.ts";
 import { type Finding, note, ok, problem } from "./finding.ts";
 import { checkPermissions } from "./permission_check.ts";

@@ -6,9 +6,9 @@
 import { openBus } from "../../../backends/open.ts";
 import { findBackend, locateBus } from "../../../backends/registry.ts";
 import { withoutSecrets } from "../../../bus/address.ts";
-import { messageOf } from "../../../internal/errors.ts";
-import { formatPortableJson } from "../../../internal/text/json.ts";
-import { printable } from "../../../internal/text/printable.ts";
+import { formatPortableJson } from "../../../encoding/json.ts";
+import { printable } from "../../../encoding/printable.ts";
+import { messageOf } from "../../../runtime/errors.ts";
 import { UsageError } from "../../errors.ts";
 import { checkOperands, formatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared, readBusOptions } from "../../options/backend.ts";

@@ -13,8 +13,8 @@ import type { NatsOptions } from "../../../backends/nats/options.ts";
 import { ServerConnection } from "../../../backends/nats/server_connection.ts";
 import { searchStream } from "../../../backends/nats/stream/search.ts";
 import { isMissing, requestStreamInfo } from "../../../backends/nats/stream/stream.ts";
-import { reasonOf } from "../../../internal/errors.ts";
-import { ANSWER_TIMEOUT_MS } from "../../../internal/network/answer_timeout.ts";
+import { ANSWER_TIMEOUT_MS } from "../../../network/answer_timeout.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
 import { explainError, type Finding, note, ok, problem } from "./finding.ts";
 
 /** The endings of the streams that a bus may have beside its own. `nats stream edit` changes each by itself. */

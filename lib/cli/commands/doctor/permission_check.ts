@@ -5,8 +5,8 @@
  * @module
  */
 import { abbreviatePath } from "../../../backends/directory/database_file.ts";
-import { unlessMissing } from "../../../internal/files/paths.ts";
-import { UNFINISHED } from "../../../internal/files/writer.ts";
+import { unlessMissing } from "../../../files/paths.ts";
+import { UNFINISHED } from "../../../files/writer.ts";
 import { type Finding, ok, problem } from "./finding.ts";
 import type { Account } from "./system_facts.ts";
 

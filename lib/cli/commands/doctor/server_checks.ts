@@ -3,14 +3,14 @@
  *
  * @module
  */
+import { parseHubAddress } from "../../../backends/hub/address.ts";
+import { requestFailureReason } from "../../../backends/hub/connect_error.ts";
+import { type HubResponse, requestTo } from "../../../backends/hub/http_request.ts";
 import type { Bus } from "../../../bus/bus.ts";
-import { parseHubAddress } from "../../../hub/client/address.ts";
-import { requestFailureReason } from "../../../hub/client/connect_error.ts";
-import { type HubResponse, requestTo } from "../../../hub/client/http_request.ts";
-import { awaitAnswer, isTimeout } from "../../../internal/network/answer_timeout.ts";
-import { VERSION } from "../../../internal/version.ts";
-import { messageOf, unlessThrown } from "../../../internal/errors.ts";
-import { proxyFor } from "../../../internal/network/proxy.ts";
+import { awaitAnswer, isTimeout } from "../../../network/answer_timeout.ts";
+import { proxyFor } from "../../../network/proxy.ts";
+import { messageOf, unlessThrown } from "../../../runtime/errors.ts";
+import { VERSION } from "../../../runtime/version.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
 import { explainError, type Finding, note, ok, problem } from "./finding.ts";
 

@@ -5,9 +5,9 @@
  * @module
  */
 import type { ServedIroh, ServeIrohOptions } from "../../../iroh/serve.ts";
-import type { DuplexStream } from "../../../internal/network/input.ts";
-import type { OptionTable } from "../../options/command.ts";
+import type { DuplexStream } from "../../../network/input.ts";
 import { UsageError } from "../../errors.ts";
+import type { OptionTable } from "../../options/command.ts";
 import { parseListenPort } from "../../options/network.ts";
 import { lendStream } from "../../sandbox/stream_port.ts";
 

@@ -4,19 +4,19 @@
  * @module
  */
 import { defaultTransport, type HubTransport, MAX_CONNECTIONS, SHORT_CONNECTIONS } from "../../../hub/options.ts";
-import { RESERVED_FILES } from "../../../internal/network/accept.ts";
-import { AddressRange, hostAndPort } from "../../../internal/network/address.ts";
-import { certificateProblem, isAnsweredWithoutTls } from "../../../internal/network/certificates.ts";
-import { formatNinepAddress } from "../../../ninep/address.ts";
+import { RESERVED_FILES } from "../../../network/accept.ts";
+import { AddressRange, hostAndPort } from "../../../network/address.ts";
+import { certificateProblem, isAnsweredWithoutTls } from "../../../network/certificates.ts";
+import { formatNinepAddress } from "../../../ninep/protocol/address.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { type GivenOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, readCa } from "../../options/backend.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { readOptionFile } from "../../options/file.ts";
 import { RETENTION_OPTION } from "../../options/limits.ts";
-import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { parseListen, parseListenPort, parseMode } from "../../options/network.ts";
 import { parseBytes, parseCount } from "../../options/quantity.ts";
+import { NO_SYNC_OPTION } from "../../options/sync.ts";
 import { logLine } from "../../output/failure.ts";
 import { LOG_OPTION, useLogFormat } from "../../output/log.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { groupNames, type JobDetails, type JobState, type WorkGroups } from "../../../bus/work.ts";
-import { RECENT_STATES } from "../../../bus/work_words.ts";
+import { RECENT_STATES } from "../../../work/format.ts";
+import { groupNames, type JobDetails, type JobState, type WorkGroups } from "../../../work/work.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { listed } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { payloadMembers, safeJson } from "../../../bus/event/json.ts";
-import { readPayload } from "../../../bus/event/readable_payload.ts";
-import type { Attempt, GroupStatus, JobDetails, JobStatus } from "../../../bus/work.ts";
-import { lacksAttempts, limitsText, resultText } from "../../../bus/work_words.ts";
-import { formatDuration } from "../../../internal/text/duration.ts";
-import { printable } from "../../../internal/text/printable.ts";
+import { printable } from "../../../encoding/printable.ts";
+import { payloadMembers, safeJson } from "../../../event/json.ts";
+import { readPayload } from "../../../event/readable_payload.ts";
+import { formatDuration } from "../../../time/duration.ts";
+import { lacksAttempts, limitsText, resultText } from "../../../work/format.ts";
+import type { Attempt, GroupStatus, JobDetails, JobStatus } from "../../../work/work.ts";
 import { tableInColumns, tableWithTabs } from "../../output/terminal.ts";
 
 /** Maximum characters of a payload in the text of a job. */

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Attempt } from "../../../bus/work.ts";
-import { hasEnded, lacksAttempts, resultText } from "../../../bus/work_words.ts";
-import { sleep } from "../../../internal/async/timers.ts";
-import { inOneLine, printable } from "../../../internal/text/printable.ts";
+import { sleep } from "../../../async/timers.ts";
+import { inOneLine, printable } from "../../../encoding/printable.ts";
+import { hasEnded, lacksAttempts, resultText } from "../../../work/format.ts";
+import type { Attempt } from "../../../work/work.ts";
 import { logLine } from "../../output/failure.ts";
 import { print } from "../../output/stdout.ts";
 import { type ChosenGroup, WHO } from "./chosen_group.ts";

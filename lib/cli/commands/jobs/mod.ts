@@ -5,9 +5,10 @@
  */
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../../bus/bus.ts";
-import { BusError, NO_WORK_GROUPS } from "../../../bus/errors.ts";
-import { safeJson } from "../../../bus/event/json.ts";
-import { JOB_STATES, type JobState, type WorkGroups } from "../../../bus/work.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { safeJson } from "../../../event/json.ts";
+import { NO_WORK_GROUPS } from "../../../work/errors.ts";
+import { JOB_STATES, type JobState, type WorkGroups } from "../../../work/work.ts";
 import { UsageError } from "../../errors.ts";
 import { splitAction } from "../../options/action.ts";
 import { formatOptions, HELP_OPTION, parseArgs } from "../../options/args.ts";

@@ -5,7 +5,7 @@
  */
 import { BACKENDS } from "../../../backends/registry.ts";
 import type { Backend } from "../../../bus/backend.ts";
-import { VERSION } from "../../../internal/version.ts";
+import { VERSION } from "../../../runtime/version.ts";
 import { checkOperands, HELP_OPTION, namesOf, parseArgs } from "../../options/args.ts";
 import {
   type Command,

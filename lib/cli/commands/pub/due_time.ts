@@ -4,9 +4,9 @@
  * @module
  */
 import type { PublishOptions } from "../../../bus/bus.ts";
-import { RefusedEventError } from "../../../bus/errors.ts";
-import { timeAt } from "../../../bus/event/time.ts";
-import { recurrenceOf, scheduleOf } from "../../../bus/recurrence.ts";
+import { recurrenceOf, scheduleOf } from "../../../bus/publish/recurrence.ts";
+import { RefusedEventError } from "../../../errors/bus_error.ts";
+import { timeAt } from "../../../time/clock.ts";
 import { UsageError } from "../../errors.ts";
 import { parseDuration } from "../../options/quantity.ts";
 import { parseMoment } from "../../options/time.ts";

@@ -4,10 +4,10 @@
  * @module
  */
 import type { Published, Publisher } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
-import { EventLineError, parseEventLine } from "../../../bus/event/line.ts";
-import { TopicError } from "../../../bus/event/topic.ts";
-import { publishInOrder, type SeriesEvent } from "../../../bus/publish_in_order.ts";
+import { publishInOrder, type SeriesEvent } from "../../../bus/publish/in_order.ts";
+import { EventLineError, parseEventLine } from "../../../bus/publish/json_line.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { TopicError } from "../../../event/topic.ts";
 import { CommandError } from "../../errors.ts";
 import { inputLineBatches } from "../../input.ts";
 

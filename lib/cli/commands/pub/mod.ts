@@ -6,18 +6,18 @@
  */
 import { DirectoryPublisher } from "../../../backends/directory/publish/publisher.ts";
 import type { Published, Publisher, PublishOptions } from "../../../bus/bus.ts";
-import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
-import { checkTopic } from "../../../bus/event/topic.ts";
-import { RETAIN_HEADER } from "../../../bus/retained.ts";
-import { writeAllSync } from "../../../internal/bytes.ts";
-import { reasonOf } from "../../../internal/errors.ts";
+import { writeAllSync } from "../../../encoding/bytes.ts";
+import { type EventHeaders, MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
+import { RETAIN_HEADER } from "../../../event/retained.ts";
+import { checkTopic } from "../../../event/topic.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
+import { CommandError, UsageError } from "../../errors.ts";
+import { readInput } from "../../input.ts";
 import { HELP_OPTION, JSON_OPTION } from "../../options/args.ts";
 import { BUS_VARIABLE, busAddress, findBus, looksLikeBus, parseBusArgs, shellWord } from "../../options/bus.ts";
-import { CommandError, UsageError } from "../../errors.ts";
 import type { Command, OptionValues } from "../../options/command.ts";
 import { optionalVariable, traceOf } from "../../options/environment.ts";
 import { NO_SYNC_OPTION, parseSync } from "../../options/sync.ts";
-import { readInput } from "../../input.ts";
 import { keepPermissions } from "../../sandbox/permissions.ts";
 
 const options = {
@@ -121,7 +121,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const lines = values.json || values.lines ? await loadLines() : undefined;
   const shown = values.verbose && found.path === undefined && Deno.stdout.isTerminal()
     // A server chose the id, and could put control characters into it.
-    ? (await import("../../../internal/text/printable.ts")).printable
+    ? (await import("../../../encoding/printable.ts")).printable
     : (id: string) => id;
   keepPermissions(...found.permissions);
 

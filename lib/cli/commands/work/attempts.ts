@@ -14,9 +14,9 @@
  *
  * @module
  */
-import { sleep } from "../../../internal/async/timers.ts";
-import { awaitFiles } from "../../../internal/files/await_files.ts";
-import { cString } from "../../../internal/libc.ts";
+import { sleep } from "../../../async/timers.ts";
+import { awaitFiles } from "../../../files/await_files.ts";
+import { cString } from "../../../runtime/libc.ts";
 import type { Child, Children } from "./children.ts";
 import { Descriptor, IS_LINUX, libc, openNamelessFile, openPipe, SystemError, type Variable } from "./system.ts";
 

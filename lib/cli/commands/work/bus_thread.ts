@@ -4,17 +4,17 @@
  *
  * @module
  */
+import { sleep } from "../../../async/timers.ts";
 import { DirectoryBus } from "../../../backends/directory/directory_bus.ts";
 import type { Bus } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
-import type { EventParts } from "../../../bus/event/event.ts";
 import { identityOf } from "../../../bus/identity.ts";
-import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../bus/job.ts";
 import { reply } from "../../../bus/request.ts";
-import { TopicError } from "../../../bus/event/topic.ts";
-import { sleep } from "../../../internal/async/timers.ts";
-import { oncePerMinute } from "../../../internal/network/accept.ts";
-import { JobSession, type TakenJob } from "../../../serving/job_session.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import type { EventParts } from "../../../event/event.ts";
+import { TopicError } from "../../../event/topic.ts";
+import { oncePerMinute } from "../../../network/accept.ts";
+import { JobSession, type TakenJob } from "../../../server/job_session.ts";
+import { isAnswer, type Job, type JobAction, type JobAnswer } from "../../../work/job.ts";
 import { logLine } from "../../output/failure.ts";
 import { serveSandboxed } from "../../sandbox/worker.ts";
 import { beginDrain, type CountDeaths } from "./drain.ts";

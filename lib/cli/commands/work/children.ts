@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { reasonOf } from "../../../internal/errors.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
 import { CommandError } from "../../errors.ts";
 import { onSignal } from "../../signals.ts";
 import { type Descriptor, type Descriptors, libc, openPipe, spawn, SystemError, type Variable } from "./system.ts";

@@ -4,7 +4,8 @@
  * @module
  */
 import type { Bus } from "../../../bus/bus.ts";
-import { BusError, NO_WORK_GROUPS } from "../../../bus/errors.ts";
+import { BusError } from "../../../errors/bus_error.ts";
+import { NO_WORK_GROUPS } from "../../../work/errors.ts";
 
 /**
  * Returns the number of jobs that have died in this run, with any worker. Returns `undefined` while a job is waiting,

@@ -5,10 +5,10 @@
  */
 import { locateBus } from "../../../backends/registry.ts";
 import { CA_VARIABLE } from "../../../bus/ca_option.ts";
-import type { EventHeaders } from "../../../bus/event/event.ts";
-import { wordOfTopic } from "../../../bus/event/topic.ts";
-import type { Job } from "../../../bus/job.ts";
-import { cString } from "../../../internal/libc.ts";
+import type { EventHeaders } from "../../../event/event.ts";
+import { wordOfTopic } from "../../../event/topic.ts";
+import { cString } from "../../../runtime/libc.ts";
+import type { Job } from "../../../work/job.ts";
 import type { GivenOptions } from "../../options/args.ts";
 import { BUS_VARIABLE } from "../../options/bus.ts";
 import { optionalVariable, traceOf } from "../../options/environment.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Job, type JobAction } from "../../../bus/job.ts";
+import { Job, type JobAction } from "../../../work/job.ts";
 import { CommandError } from "../../errors.ts";
 import type { Handled, NewWorker, ReceivedJob, WorkerEnd, WorkerMessage, WorkerReport } from "./bus_thread.ts";
 import type { Handler } from "./handler.ts";

@@ -4,12 +4,12 @@
  *
  * @module
  */
-import { checkGroupName, HISTORY, type WorkOptions } from "../../../bus/work.ts";
-import { messageOf } from "../../../internal/errors.ts";
+import { messageOf } from "../../../runtime/errors.ts";
 import { parseWorkOptions } from "../../../work/fields.ts";
+import { checkGroupName, HISTORY, type WorkOptions } from "../../../work/work.ts";
+import { UsageError } from "../../errors.ts";
 import type { OptionTable, OptionValues } from "../../options/command.ts";
 import { FILTER_OPTION, parseFilters } from "../../options/filters.ts";
-import { UsageError } from "../../errors.ts";
 import { parseCount, parseTimeout } from "../../options/quantity.ts";
 
 /** Highest exit status of a command. */

@@ -9,11 +9,11 @@
  *
  * @module
  */
+import { sleep } from "../../../async/timers.ts";
 import { isBus } from "../../../backends/directory/presence.ts";
-import { sleep } from "../../../internal/async/timers.ts";
-import { messageOf, reasonOf } from "../../../internal/errors.ts";
-import { resolvePath, unlessMissing } from "../../../internal/files/paths.ts";
-import { isSharedDirectory, openPlain } from "../../../internal/files/plain_file.ts";
+import { resolvePath, unlessMissing } from "../../../files/paths.ts";
+import { isSharedDirectory, openPlain } from "../../../files/plain_file.ts";
+import { messageOf, reasonOf } from "../../../runtime/errors.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { checkOperands, parseArgs } from "../../options/args.ts";
 import { logLine } from "../../output/failure.ts";

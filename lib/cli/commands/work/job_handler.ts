@@ -13,15 +13,15 @@
  *
  * @module
  */
-import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
-import { wordOfTopic } from "../../../bus/event/topic.ts";
-import type { Job, JobOutcome } from "../../../bus/job.ts";
-import { delayAfterFailure } from "../../../bus/work.ts";
-import { sleep } from "../../../internal/async/timers.ts";
-import { reasonOf } from "../../../internal/errors.ts";
-import { awaitFiles } from "../../../internal/files/await_files.ts";
-import { oncePerMinute } from "../../../internal/network/accept.ts";
-import { inOneLine } from "../../../internal/text/printable.ts";
+import { sleep } from "../../../async/timers.ts";
+import { inOneLine } from "../../../encoding/printable.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
+import { wordOfTopic } from "../../../event/topic.ts";
+import { awaitFiles } from "../../../files/await_files.ts";
+import { oncePerMinute } from "../../../network/accept.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
+import type { Job, JobOutcome } from "../../../work/job.ts";
+import { delayAfterFailure } from "../../../work/work.ts";
 import { CommandError } from "../../errors.ts";
 import { logLine } from "../../output/failure.ts";
 import type { Attempts } from "./attempts.ts";

@@ -7,8 +7,8 @@
  * @module
  */
 import { locateBus } from "../../../backends/registry.ts";
-import type { Job } from "../../../bus/job.ts";
-import { resolvePath, unlessMissing } from "../../../internal/files/paths.ts";
+import { resolvePath, unlessMissing } from "../../../files/paths.ts";
+import type { Job } from "../../../work/job.ts";
 import { CommandError, UsageError } from "../../errors.ts";
 import { HELP_OPTION, parseArgs } from "../../options/args.ts";
 import { BACKEND_OPTIONS, checkShared } from "../../options/backend.ts";

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { MAX_PAYLOAD_BYTES } from "../../../bus/event/event.ts";
-import { sleep, waitAtMost } from "../../../internal/async/timers.ts";
-import { concatenated } from "../../../internal/bytes.ts";
-import { reasonOf } from "../../../internal/errors.ts";
+import { sleep, waitAtMost } from "../../../async/timers.ts";
+import { concatenated } from "../../../encoding/bytes.ts";
+import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
+import { reasonOf } from "../../../runtime/errors.ts";
 import { logLine } from "../../output/failure.ts";
 import { writeAll } from "../../output/stdout.ts";
 import type { Attempt } from "./attempts.ts";

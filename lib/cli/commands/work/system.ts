@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { withoutPermission } from "../../../internal/errors.ts";
-import { cString, LIBRARY } from "../../../internal/libc.ts";
+import { withoutPermission } from "../../../runtime/errors.ts";
+import { cString, LIBRARY } from "../../../runtime/libc.ts";
 import { CommandError } from "../../errors.ts";
 
 /** Whether the system has `/proc`, files in memory, and names of sockets that are not files. */

@@ -5,7 +5,7 @@
  * @module
  */
 import type { SubscribeOptions } from "../../../bus/bus.ts";
-import { millisecondsOf } from "../../../bus/event/time.ts";
+import { millisecondsOf } from "../../../time/clock.ts";
 import type { Period } from "./link.ts";
 import { type PageEvent, Ring } from "./ring.ts";
 import type { ReadStored } from "./stored.ts";

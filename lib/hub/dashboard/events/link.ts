@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { parseTime } from "../../../bus/event/parse_time.ts";
+import { parseTime } from "../../../time/parse.ts";
 
 /** The time of the listed events: ISO 8601, UTC. The latest events, as they are published, have neither member. */
 export interface Period {

@@ -4,7 +4,7 @@
  * @module
  */
 import { signal } from "@preact/signals";
-import { messageOf } from "../../../internal/errors.ts";
+import { messageOf } from "../../../runtime/errors.ts";
 import { things, timeText } from "../words.ts";
 import { type EventPage, History, type Selection } from "./history.ts";
 import type { Period } from "./link.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { strictTextOf } from "../../../internal/bytes.ts";
-import { exactJson, JsonText, parseJson } from "../../../internal/text/json.ts";
+import { strictTextOf } from "../../../encoding/bytes.ts";
+import { exactJson, JsonText, parseJson } from "../../../encoding/json.ts";
 import { parseEnvelope, payloadOf } from "../../protocol/envelope.ts";
 
 /** Usual maximum of characters of a payload on its line. */

@@ -3,12 +3,12 @@
  *
  * @module
  */
+import type { HubAddress } from "../../../backends/hub/address.ts";
+import { HubClient } from "../../../backends/hub/hub_client.ts";
+import { readAnswer } from "../../../backends/hub/received.ts";
+import { transportTo } from "../../../backends/hub/transport.ts";
 import type { SubscribeOptions } from "../../../bus/bus.ts";
-import { BusError } from "../../../bus/errors.ts";
-import type { HubAddress } from "../../client/address.ts";
-import { HubClient } from "../../client/hub_client.ts";
-import { readAnswer } from "../../client/received.ts";
-import { transportTo } from "../../client/transport.ts";
+import { BusError } from "../../../errors/bus_error.ts";
 import type { PageEvent } from "./ring.ts";
 
 /** Some events of a bus. */

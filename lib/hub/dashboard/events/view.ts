@@ -6,7 +6,7 @@
  * @module
  */
 import { computed, signal } from "@preact/signals";
-import { messageOf } from "../../../internal/errors.ts";
+import { messageOf } from "../../../runtime/errors.ts";
 import type { Selection } from "./history.ts";
 import { hashOf, type Period, type View, viewOf } from "./link.ts";
 import { parseSearch } from "./search.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { signal } from "@preact/signals";
-import type { GroupStatus } from "../../../bus/work.ts";
-import { messageOf } from "../../../internal/errors.ts";
+import { messageOf } from "../../../runtime/errors.ts";
+import type { GroupStatus } from "../../../work/work.ts";
 import { connection } from "../state.ts";
 import { things } from "../words.ts";
 

@@ -6,8 +6,8 @@
  */
 import { useSignal } from "@preact/signals";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { GroupStatus, JobState, JobStatus } from "../../../bus/work.ts";
-import { limitsText, RECENT_STATES } from "../../../bus/work_words.ts";
+import { limitsText, RECENT_STATES } from "../../../work/format.ts";
+import type { GroupStatus, JobState, JobStatus } from "../../../work/work.ts";
 import { usePoll } from "../poll.ts";
 import { connection } from "../state.ts";
 import { Button, Choice, Dialog, Name } from "../widgets/controls.tsx";

@@ -4,8 +4,8 @@
  * @module
  */
 import { useEffect, useState } from "preact/hooks";
-import type { GroupStatus } from "../../../bus/work.ts";
-import { limitsText } from "../../../bus/work_words.ts";
+import { limitsText } from "../../../work/format.ts";
+import type { GroupStatus } from "../../../work/work.ts";
 import { usePoll } from "../poll.ts";
 import { DoneRates } from "../rates.ts";
 import { connection } from "../state.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { Attempt, JobDetails, JobState } from "../../../bus/work.ts";
-import { hasEnded, lacksAttempts, resultText } from "../../../bus/work_words.ts";
+import { hasEnded, lacksAttempts, resultText } from "../../../work/format.ts";
+import type { Attempt, JobDetails, JobState } from "../../../work/work.ts";
 import { envelopeOf } from "../../protocol/envelope.ts";
 import { Payload } from "../events/detail.tsx";
 import { payloadInFull } from "../events/payload.ts";

@@ -1,7 +1,7 @@
 /** The events that each limit of prune selects. */
 import assert from "node:assert/strict";
-import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { prune, type PruneLimits } from "../../../../lib/backends/directory/mod.ts";
+import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { make, nameAt, namesIn } from "../bus_files.ts";
 

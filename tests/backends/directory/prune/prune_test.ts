@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import { formatName } from "../../../../lib/backends/directory/name.ts";
 import { BusError } from "../../../../mod.ts";
-import { textsOf } from "../../../support/reading.ts";
 import { within } from "../../../support/deadline.ts";
+import { textsOf } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { cursorAtStart, make, nameAt, namesIn, readStored } from "../bus_files.ts";
 

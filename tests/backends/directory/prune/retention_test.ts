@@ -1,9 +1,9 @@
 /** Retention: a server prunes its directory while it runs. */
 import { REJECT } from "../../../support/reading.ts";
 import assert from "node:assert/strict";
+import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { retain } from "../../../../lib/backends/directory/prune/retention.ts";
 import { GapError } from "../../../../mod.ts";
-import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
 import { until } from "../../../support/deadline.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { countListings, keyOf, make, nameAt, namesIn } from "../bus_files.ts";

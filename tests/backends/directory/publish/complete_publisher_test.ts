@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../../../lib/backends/directory/mod.ts";
 import { newIdentity } from "../../../../lib/bus/identity.ts";
 import { BusError, RefusedEventError } from "../../../../mod.ts";
-import { take, textsOf } from "../../../support/reading.ts";
 import { within } from "../../../support/deadline.ts";
+import { take, textsOf } from "../../../support/reading.ts";
 import { exists, temporaryDirectory } from "../../../support/temporary.ts";
 import { namesIn, payloadsIn } from "../bus_files.ts";
 

@@ -1,8 +1,8 @@
 /** Events that are published at the same time. */
 import assert from "node:assert/strict";
+import { yieldToEventLoop } from "../../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../../lib/backends/directory/mod.ts";
-import { publishInOrder } from "../../../../lib/bus/publish_in_order.ts";
-import { yieldToEventLoop } from "../../../../lib/internal/async/event_loop.ts";
+import { publishInOrder } from "../../../../lib/bus/publish/in_order.ts";
 import { take } from "../../../support/reading.ts";
 import { temporaryDirectory } from "../../../support/temporary.ts";
 import { make, nameAt, namesIn, payloadsIn, readStored } from "../bus_files.ts";

@@ -1,5 +1,5 @@
 // A worker of a group, by a Spoke: prints each job, and acknowledges it. It ends when the hub has recorded a job with the payload "last".
-import { Spoke } from "../../../../lib/hub/spoke/mod.ts";
+import { Spoke } from "../../../../lib/spoke/mod.ts";
 
 const [url, group, filter] = process.argv.slice(2);
 const spoke = new Spoke(url);

@@ -1,0 +1,74 @@
+/**
+ * The address of a hub: its URL and a token for it.
+ *
+ * @module
+ */
+import { quoteAddress } from "../../bus/address.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { percentDecoded } from "../../network/address.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
+import { denoNetwork } from "./deno_network.ts";
+
+/** The parts of a hub's address. */
+export interface HubAddress {
+  /** URL of the hub, without the token and the query, so that errors can show it. */
+  readonly url: string;
+  /** The query to connect with, such as `?key=secret`, if there is one. A proxy before the hub may ask for it. */
+  readonly query?: string;
+  /** Token for the hub, if there is one. */
+  readonly token: string | undefined;
+  /** Further certificates to trust, PEM. */
+  readonly ca?: string;
+}
+
+/** Characters of a WebSocket's subprotocol: the client sends the token as the end of one. */
+const SUBPROTOCOL = /^[\w!#$%&'*+.^`|~-]+$/;
+
+/**
+ * Parses a hub's address.
+ *
+ * @param address `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`
+ * @param token the token, if the address has none
+ * @param ca further certificates to trust, PEM
+ * @throws {BusError} If it is not such an address, the token cannot be sent, or the certificates cannot be used.
+ *
+ * @example
+ * ```ts
+ * import { parseHubAddress } from "./address.ts";
+ * import assert from "node:assert/strict";
+ *
+ * assert.deepEqual(parseHubAddress("ws://:secret@127.0.0.1:8080"), { url: "ws://127.0.0.1:8080/", token: "secret" });
+ * ```
+ */
+export function parseHubAddress(address: string | URL, token?: string, ca?: string): HubAddress {
+  const url = unlessThrown(() => new URL(address));
+  if (url === undefined) throw notAnAddress(address, "it is not a URL");
+  if (url.protocol !== "ws:" && url.protocol !== "wss:") {
+    throw notAnAddress(address, "its scheme is neither ws: nor wss:");
+  }
+  if (url.hash !== "") throw notAnAddress(address, "a WebSocket's URL cannot have a #");
+  // The error does not show the user name: it may be the token.
+  if (url.username !== "") {
+    throw new BusError(`a hub has no user names: write a colon before the token`);
+  }
+  token ??= url.password === "" ? undefined : percentDecoded(url.password);
+  const query = url.search === "" ? {} : { query: url.search };
+  url.password = url.search = "";
+  if (token !== undefined && !SUBPROTOCOL.test(token)) {
+    throw new BusError(
+      `cannot send the token for ${url.href}: it must have one or more letters, digits or !#$%&'*+-.^_\`|~, and nothing else`,
+    );
+  }
+  if (ca === undefined) return { url: url.href, token, ...query };
+  const problem = denoNetwork === undefined
+    ? "only Deno has it; in Node and Bun, set NODE_EXTRA_CA_CERTS"
+    : denoNetwork.caProblem(ca);
+  if (problem !== undefined) throw new BusError(`cannot use the option ca for ${url.href}: ${problem}`);
+  return { url: url.href, token, ca, ...query };
+}
+
+function notAnAddress(address: string | URL, reason: string): BusError {
+  return new BusError(
+    `${quoteAddress(`${address}`)} is not a hub's address: ${reason}; use ws://HOST:PORT/ or wss://HOST/`,
+  );
+}

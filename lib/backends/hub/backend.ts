@@ -1,0 +1,58 @@
+/**
+ * Describes the hub backend, for `lib/backends/registry.ts`.
+ *
+ * @module
+ */
+import { quoteAddress, withoutSecrets } from "../../bus/address.ts";
+import type { Backend } from "../../bus/backend.ts";
+import { CA_OPTION } from "../../bus/ca_option.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { hostsToReach, proxyFor } from "../../network/proxy.ts";
+
+/** A hub as a bus, over WebSocket. */
+export const hub: Backend<{ readonly ca?: string }> = {
+  name: "hub",
+  summary: "a hub, such as ollie hub",
+  addresses: ["ws://HOST:PORT", "wss://HOST"],
+  pattern: /^(ws|http)s?:/i,
+  description: `wss:// is for a hub that speaks TLS. Where the hub asks for a token, write it before the host, as in
+ws://:TOKEN@HOST:PORT.
+
+ws:// goes through the proxy in $HTTP_PROXY, and wss:// through that in $HTTPS_PROXY; without it, through that in $ALL_PROXY. This
+machine and the hosts in $NO_PROXY are reached directly.`,
+  needsDeno: false,
+  isShared: true,
+  options: { ca: CA_OPTION },
+  examples: [
+    ["ollie hub --listen 8080 /tmp/a", "serve the directory /tmp/a"],
+    ["ollie pub -d red ws://127.0.0.1:8080 color", "publish an event there"],
+  ],
+  async access(address) {
+    checkScheme(address);
+    const { parseHubAddress } = await import("./address.ts");
+    return { hosts: hostsToReach(new URL(parseHubAddress(address).url)) };
+  },
+  async open(address, { ca }) {
+    checkScheme(address);
+    const { HubBus } = await import("./hub_bus.ts");
+    const parsed = (await import("./address.ts")).parseHubAddress(address, undefined, ca);
+    const proxy = tunnelProxyOf(parsed.url);
+    if (proxy === undefined) return new HubBus(address, { ca });
+    // `tunnel.ts` brings a package. If its name stood in the import, Deno and bundlers would always load it.
+    const url = new URL("./tunnel.ts", import.meta.url).href;
+    const { transportThrough }: typeof import("./tunnel.ts") = await import(url);
+    return new HubBus(transportThrough(parsed, proxy));
+  },
+};
+
+/** Returns the URL of the proxy through which only `client/tunnel.ts` can reach an address, if there is one. */
+export function tunnelProxyOf(address: string): URL | undefined {
+  const url = /^ws:/i.test(address) && URL.canParse(address) ? proxyFor(new URL(address))?.url : undefined;
+  return url?.protocol.startsWith("http") ? url : undefined;
+}
+
+function checkScheme(address: string): void {
+  if (!/^http/i.test(address)) return;
+  const meant = withoutSecrets(address).replace(/^http/i, "ws");
+  throw new BusError(`${quoteAddress(address)} is not the address of a hub: write ${meant}`);
+}

@@ -1,0 +1,90 @@
+/**
+ * The events and filters that a client can exchange with a bare server, which knows only the founding protocol. The
+ * client refuses all others itself, since such a server would ignore them without an answer.
+ *
+ * @module
+ */
+import { ExactJson } from "../../encoding/json.ts";
+import { RefusedEventError } from "../../errors/bus_error.ts";
+import { RESERVED_PREFIX } from "../../event/topic.ts";
+import { partsOf, topicOf, topicOfJoined } from "../../event/type_and_id.ts";
+import { isLiteral } from "../../filter/filter.ts";
+import { membersOf, payloadOf } from "../../hub/protocol/envelope.ts";
+import { foundingEnvelopeOf } from "../../hub/protocol/founding.ts";
+import { type Received, receivedIn } from "./received.ts";
+
+const utf8 = new TextEncoder();
+
+/** The members of an envelope that must not be left out, with their names in errors. */
+const EXTENSIONS = { headers: "headers", due: "delayed events", cron: "recurring events", via: "links" };
+
+/**
+ * Returns the reason and the remedy of an error about an extension.
+ *
+ * @param extension such as `headers`
+ * @param remedy besides another server
+ */
+export function lacks(extension: string, remedy?: string): string {
+  return `the server has not agreed to Ollie's extensions, so it has no ${extension}; ` +
+    `${remedy === undefined ? "" : `${remedy}, or `}use ollie hub`;
+}
+
+/** Returns why a client cannot subscribe to a filter; `undefined` if it can. */
+export function filterRefusal(filter: string, isFromNow: boolean): string | undefined {
+  const failure = `cannot subscribe to ${JSON.stringify(filter)}`;
+  if (!isFromNow) return `${failure}: ${lacks("stored events or end times", "subscribe to new events only")}`;
+  if (filter.startsWith(RESERVED_PREFIX)) return `${failure}: ${lacks("presence")}`;
+  return isLiteral(filter) ? undefined : `${failure}: ${lacks("wildcards", "name each topic")}`;
+}
+
+/**
+ * Rewrites the envelope of an event for a bare server.
+ *
+ * @param server name of the server in errors
+ * @param topic topic of the event
+ * @param envelope as a hub takes it
+ * @returns the frame, or the error if the server cannot carry the event
+ */
+export function bareFrameOf(server: string, topic: string, envelope: string): string | RefusedEventError {
+  const refusal = (extension: string) =>
+    new RefusedEventError(`cannot publish ${JSON.stringify(topic)} to ${server}: ${lacks(extension)}`);
+  const members = membersOf(JSON.parse(envelope));
+  for (const [member, extension] of Object.entries(EXTENSIONS)) if (member in members) return refusal(extension);
+  const payload = bytesIn(envelope);
+  return (payload && foundingEnvelopeOf({ topic, payload })) ?? refusal("binary or deeply nested payloads");
+}
+
+/** Returns the payload of an envelope, with its numbers as they were written; `undefined` if it cannot be read. */
+function bytesIn(envelope: string): Uint8Array | undefined {
+  try {
+    const json = new ExactJson(envelope);
+    const received = receivedIn(json.value);
+    const payload = received && payloadOf({ ...received, payload: json.exact(received.payload, "payload") });
+    return typeof payload === "string" ? utf8.encode(payload) : payload;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Reads an event. Further members of its envelope belong to the application, even if Ollie uses their names.
+ *
+ * @param text a frame
+ * @param parse parses JSON
+ * @returns `undefined` if the frame is not an envelope
+ */
+export function readBareEvent(
+  text: string,
+  parse: (text: string) => unknown,
+): { readonly topic: string; readonly received: Received } | undefined {
+  try {
+    const { type, id, payload } = membersOf(parse(text));
+    const received = receivedIn({ type, id: typeof id === "number" ? String(id) : id, payload });
+    if (received === undefined) return undefined;
+    // The server compares the joined text. So the type `chat:room` with the id `7` is for subscribers of `chat:room:7`.
+    const hasId = partsOf(received.type).id !== "";
+    return { topic: hasId ? topicOfJoined(`${received.type}:${received.id}`) : topicOf(received), received };
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,176 @@
+/**
+ * The reason why a client could not connect to a hub. A browser's `WebSocket` reports none, and others report little,
+ * so the client asks the hub's HTTP server.
+ *
+ * @module
+ */
+import { BusError } from "../../errors/bus_error.ts";
+import { UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
+import { isTimeout, NO_ANSWER } from "../../network/answer_timeout.ts";
+import { detailOf, messageOf, missingPermission } from "../../runtime/errors.ts";
+import type { HubAddress } from "./address.ts";
+import { denoNetwork } from "./deno_network.ts";
+import { TOKEN_REMEDY } from "./http_request.ts";
+
+/** Maximum time for the HTTP server to answer, in milliseconds. */
+const PROBE_MS = 5000;
+
+/** The reason if the server answers this client, and the platform does not report why its WebSocket failed. */
+const REFUSED_WEBSOCKET =
+  "the server there answers, but not to a WebSocket: it has too many connections, a proxy in front of it passes on " +
+  "no WebSockets, or it is not a hub";
+
+/** Whether the hub refused this client, so that another attempt would fail, too. */
+export function isForbidden({ status, code }: { readonly status?: number; readonly code?: number }): boolean {
+  return status === 401 || status === 403 || code === UNAUTHORIZED;
+}
+
+/** A hub has closed a connection with {@linkcode UNAUTHORIZED}. */
+export class RevokedError extends BusError {
+  /** The code and the reason that the hub has given. */
+  readonly status: { readonly reason: string; readonly code: number };
+
+  constructor(hub: string, reason: string) {
+    super(`${hub} has closed the connection: ${reason}; ask its operator for another token`);
+    this.status = { reason, code: UNAUTHORIZED };
+  }
+}
+
+/** The server that a client could not connect to. */
+interface Unreachable {
+  /** Its name in errors. */
+  readonly name: string;
+  /** Finds out the reason, as {@linkcode connectFailureReason} does. */
+  readonly explain?: (reason: string, status: number | undefined) => Promise<string>;
+}
+
+/**
+ * Finds out why a client could not connect. The client makes no further attempt meanwhile.
+ *
+ * @param hub the client's transport
+ * @param client the client
+ * @param ending how the attempt ended
+ */
+export async function connectError(
+  hub: Unreachable,
+  client: { pause(): void },
+  ending: { readonly opened: boolean; readonly reason: string; readonly status?: number; readonly code?: number },
+): Promise<BusError> {
+  client.pause();
+  const { opened, reason, status, code } = ending;
+  if (code === UNAUTHORIZED) return new RevokedError(hub.name, reason);
+  const explained = opened ? undefined : await hub.explain?.(reason, status);
+  return new BusError(`cannot connect to ${hub.name}: ${explained ?? reason}`);
+}
+
+/**
+ * Finds out why a connection could not be made.
+ *
+ * @param address address of the hub
+ * @param reason as the platform reports it
+ * @param status the HTTP status with which the hub refused the connection, where the platform reports it
+ * @returns the reason, in words that can follow a colon
+ */
+export async function connectFailureReason(
+  address: HubAddress,
+  reason: string,
+  status: number | undefined,
+): Promise<string> {
+  // A proxy may refuse a tunnel, and still pass the request below.
+  const known = missingPermission(reason) ?? denoNetwork?.webSocketReason(address.url, reason);
+  if (known !== undefined) return known;
+  const proxy = denoNetwork?.proxyName(address.url);
+  let answered: number;
+  try {
+    // Through a proxy, the status of a WebSocket does not show who has sent it.
+    answered = status === undefined || proxy !== undefined ? await statusOf(address) : status;
+  } catch (error) {
+    // Deno's `WebSocket` tries a second time by HTTP/2, and `reason` is only about that attempt. A server without
+    // HTTP/2 refuses it before it shows its certificate. So look for a wrong certificate in the error of this request.
+    return await requestFailureReason(address, error, reason);
+  }
+  // Web servers answer so to a plain request at their port for TLS.
+  const wrongScheme = answered === 400 ? await reasonOfScheme(address) : undefined;
+  if (wrongScheme !== undefined) return wrongScheme;
+  const refused = answered === 200 ? status : answered;
+  const refusal = refused === undefined ? REFUSED_WEBSOCKET : refusalReason(refused, address.token);
+  if (proxy === undefined || answered === 401) return refusal;
+  return `${refusal}; if ${proxy} is the cause, use wss://, or add the host to NO_PROXY`;
+}
+
+/**
+ * Finds out why an HTTP request to a hub has got no answer.
+ *
+ * @param address address of the hub
+ * @param error the value that the request has thrown
+ * @param reason the words of the platform, to show if nothing more is known
+ * @returns the reason, in words that can follow a colon
+ */
+export async function requestFailureReason(
+  address: HubAddress,
+  error: unknown,
+  reason: string = detailOf(error),
+): Promise<string> {
+  // A further request would take as long again.
+  if (isTimeout(error)) return formatSilence(address);
+  return missingPermission(messageOf(error)) ?? denoNetwork?.requestReason(address.url, error) ??
+    await reasonOfScheme(address) ?? `no hub answers there (${reason})`;
+}
+
+function formatSilence({ url }: HubAddress): string {
+  const proxy = denoNetwork?.proxyName(url);
+  return proxy === undefined ? NO_ANSWER : `${NO_ANSWER} and of ${proxy}`;
+}
+
+/**
+ * Describes an HTTP status with which a server has refused a WebSocket.
+ *
+ * @param status the status
+ * @param token the token that the client has sent, if any
+ * @returns the reason, in words that can follow a colon
+ */
+export function refusalReason(status: number, token: string | undefined): string {
+  if (status === 401) {
+    return token === undefined
+      ? `the hub requires a token, and none was given (401); ${TOKEN_REMEDY}`
+      : "the hub does not accept the token (401)";
+  }
+  if (status === 403) {
+    return "the hub refuses this host name or origin; its operator can allow it with --allow-origin (403)";
+  }
+  if (status === 503) return "the hub accepts no more connections; retry later (503)";
+  if (status === 502 || status === 504) return `the proxy there gets no answer from the hub; start the hub (${status})`;
+  if (status >= 300 && status < 400) {
+    return `the server there names another address (status ${status}); the path of a hub ends with a /`;
+  }
+  return `the server there accepts no WebSocket (status ${status}): it is not a hub, or the path is wrong`;
+}
+
+/** Finds out whether the address has the scheme `ws:` for a server with TLS. Sends no token. */
+async function reasonOfScheme({ url, ca }: HubAddress): Promise<string | undefined> {
+  if (!url.startsWith("ws:")) return undefined;
+  const { href } = new URL(url.replace("ws:", "wss:"));
+  const hasTls = await statusOf({ url: href, token: undefined, ca }).then(
+    () => true,
+    (error) => denoNetwork?.certificateProblem(error) !== undefined,
+  );
+  return hasTls ? `the server there requires TLS; use ${href}` : undefined;
+}
+
+/**
+ * Asks for the HTTP status with which the hub answers this client: 401 if the token is missing or wrong.
+ *
+ * @param address address of the hub
+ * @throws {Error} If there is no answer, or the browser hides it from this page.
+ */
+export async function statusOf({ url, token, ca }: HubAddress): Promise<number> {
+  // Behind a proxy, paths outside the hub's URL may lead to another server, which must not get the token.
+  const probe = new URL("access", url.replace("ws", "http"));
+  const response = await (denoNetwork?.fetchByRule ?? fetch)(probe, {
+    headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+    redirect: "manual",
+    signal: AbortSignal.timeout(PROBE_MS),
+  }, ca);
+  await response.body?.cancel();
+  return response.status;
+}

@@ -1,0 +1,63 @@
+/**
+ * Requests to the HTTP server of a hub.
+ *
+ * @module
+ */
+import { awaitAnswer, readAnswer } from "../../network/answer_timeout.ts";
+import type { HubAddress } from "./address.ts";
+import { denoNetwork } from "./deno_network.ts";
+
+/** The answer of a hub to a request. */
+export interface HubResponse {
+  /** The HTTP status. */
+  readonly status: number;
+  /** The body. */
+  readonly bytes: Uint8Array;
+  /** The body as text. */
+  readonly text: string;
+}
+
+/** The remedy for a missing token. It has no example, since a log removes the login of each address. */
+export const TOKEN_REMEDY = "in the address, write :TOKEN@ before the host";
+
+/** Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets. */
+export function refusalOf({ status, text }: HubResponse): string {
+  return text.trimEnd().replace(/(?<=; )send it as Authorization.*/, TOKEN_REMEDY) || `the answer was ${status}`;
+}
+
+/**
+ * Sends a request.
+ *
+ * @param address address of the hub
+ * @param method such as `GET`
+ * @param path relative to the address: a proxy may serve the hub under a path of its own
+ * @param body text
+ * @throws {Error} If the hub cannot be reached.
+ * @throws {DOMException} If the hub is silent for too long, before its answer or within it.
+ */
+export async function requestTo(
+  { url, token, ca }: HubAddress,
+  method: string,
+  path: string,
+  body: string | undefined,
+): Promise<HubResponse> {
+  const target = new URL(path, url);
+  target.protocol = target.protocol === "wss:" ? "https:" : "http:";
+  const abandon = new AbortController();
+  try {
+    const response = await awaitAnswer((denoNetwork?.fetchByRule ?? fetch)(target, {
+      method,
+      body,
+      headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+      // A WebSocket sends the cookie of `/login` to another origin, too.
+      credentials: "include",
+      redirect: "manual",
+      signal: abandon.signal,
+    }, ca));
+    const bytes = await readAnswer(response.body);
+    return { status: response.status, bytes, text: new TextDecoder().decode(bytes) };
+  } catch (error) {
+    abandon.abort();
+    throw error;
+  }
+}

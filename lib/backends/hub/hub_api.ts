@@ -1,0 +1,69 @@
+/**
+ * Asks a hub over its HTTP, for what a WebSocket does not carry: its work groups and its delayed events.
+ *
+ * @module
+ */
+import { BusError } from "../../errors/bus_error.ts";
+import { reasonOf } from "../../runtime/errors.ts";
+import { type HubResponse, refusalOf } from "./http_request.ts";
+import type { Transport } from "./transport.ts";
+
+/** The requests to one hub about one subject. Each failure is a {@linkcode BusError}. */
+export class HubApi {
+  readonly #transport: Transport;
+  readonly #subject: string;
+
+  /**
+   * @param transport transport to the hub
+   * @param subject for errors, such as `work groups`
+   */
+  constructor(transport: Transport, subject: string) {
+    this.#transport = transport;
+    this.#subject = subject;
+  }
+
+  /** Sends a request, and parses its response. */
+  async ask<Answer>(method: string, path: string, body?: string): Promise<Answer> {
+    return this.parse(this.#checked(await this.#request(method, path, body)));
+  }
+
+  /** Sends a request. Returns `undefined` if the hub responds with 404. */
+  async find(method: string, path: string): Promise<HubResponse | undefined> {
+    const response = await this.#request(method, path);
+    return response.status === 404 ? undefined : this.#checked(response);
+  }
+
+  /** Sends a request, and returns its status: one of success, or one of the `expected` others. */
+  async findStatus(method: string, path: string, body: string, expected: readonly number[]): Promise<number> {
+    const response = await this.#request(method, path, body);
+    return expected.includes(response.status) ? response.status : this.#checked(response).status;
+  }
+
+  /** Parses a response. A hub responds with the types of its bus, and without a body for `void`. */
+  parse<Answer>({ text }: HubResponse): Answer {
+    const { name } = this.#transport;
+    try {
+      return text === "" ? undefined as Answer : JSON.parse(text);
+    } catch (error) {
+      throw new BusError(`${name} has answered with a text that is not JSON, so it is not a hub`, { cause: error });
+    }
+  }
+
+  async #request(method: string, path: string, body?: string): Promise<HubResponse> {
+    const failure = `cannot ask ${this.#transport.name} for its ${this.#subject}`;
+    let answer;
+    try {
+      answer = await this.#transport.request?.(method, path, body);
+    } catch (error) {
+      const reason = await this.#transport.explainRequest?.(error) ?? reasonOf(error);
+      throw new BusError(`${failure}: ${reason}`, { cause: error });
+    }
+    if (answer === undefined) throw new BusError(`${failure}: use the hub's URL`);
+    return answer;
+  }
+
+  #checked(response: HubResponse): HubResponse {
+    if (response.status >= 200 && response.status <= 299) return response;
+    throw new BusError(`${this.#transport.name}: ${refusalOf(response)}`);
+  }
+}

@@ -1,0 +1,365 @@
+/**
+ * A hub as a bus. Each subscription has a connection of its own, and so its own order, position and pace. Publishing
+ * takes one more.
+ *
+ * @module
+ */
+import { AbstractBus } from "../../bus/abstract_bus.ts";
+import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { DelayedEvents } from "../../bus/delayed.ts";
+import type { Position } from "../../bus/position/position.ts";
+import { dueTime } from "../../bus/publish/options.ts";
+import { recurrenceOf } from "../../bus/publish/recurrence.ts";
+import { outageGap } from "../../bus/subscription/live_source.ts";
+import { RemoteSubscription } from "../../bus/subscription/remote.ts";
+import type { Arrival } from "../../bus/subscription/subscription.ts";
+import { ExactJson } from "../../encoding/json.ts";
+import { BusError, SlowConsumerError } from "../../errors/bus_error.ts";
+import { GapError, UnreadableEventError } from "../../event/errors.ts";
+import { BusEvent } from "../../event/event.ts";
+import { checkedHeaders } from "../../event/headers.ts";
+import { checkedPayload, withinLimit } from "../../event/payload.ts";
+import { checkTopic, RESERVED_PREFIX } from "../../event/topic.ts";
+import { envelopeOf, withOptions } from "../../hub/protocol/envelope.ts";
+import { formatTime, increasing, systemClock } from "../../time/clock.ts";
+import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
+import { parseHubAddress } from "./address.ts";
+import { connectError, isForbidden } from "./connect_error.ts";
+import type { Ending } from "./connection.ts";
+import { HubClient } from "./hub_client.ts";
+import { HubDelayedEvents } from "./hub_delayed_events.ts";
+import { HubGroups } from "./hub_groups.ts";
+import { workAtHub } from "./hub_worker.ts";
+import type { HubGap } from "./options.ts";
+import { eventPartsOf, type Received } from "./received.ts";
+import { type Transport, transportTo } from "./transport.ts";
+
+/** Maximum bytes queued for a subscriber. Beyond it, the subscription disconnects until they have been read. */
+const MAX_AHEAD_BYTES = 4 * 1024 * 1024;
+/**
+ * Default maximum of unacknowledged bytes. It can be large: a caller that waits for the result of `publish` does not
+ * get far ahead of the hub.
+ */
+const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
+
+const clock = increasing(systemClock);
+
+/** Options of a {@linkcode HubBus}. */
+export interface HubBusOptions {
+  /** Token for the hub, if the address has none. */
+  readonly token?: string;
+  /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
+  readonly ca?: string;
+  /**
+   * Maximum bytes of published events that the hub has not acknowledged.
+   *
+   * @default {16_777_216}
+   */
+  readonly maxQueueBytes?: number;
+}
+
+/**
+ * A bus at a hub, such as `ollie hub` serves.
+ *
+ * Published events are queued while the hub is away. An event that the hub had not acknowledged is sent again. It may
+ * be on the bus twice, but is never lost.
+ *
+ * A subscription reconnects and resumes without an error. On a hub whose bus stores no events (`mem:`) it cannot
+ * resume, and fails with a {@linkcode BusError}. A slow subscriber loses no event and has some MiB in memory at most.
+ *
+ * A server that knows only the founding protocol carries new events of single topics, at most once. After a reconnect,
+ * a subscription reports a gap and continues. All that needs an extension fails with a {@linkcode BusError}.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { Hub, HubBus } from "@ollie/ollie/hub";
+ * import assert from "node:assert/strict";
+ *
+ * // A server as `ollie hub`, in short.
+ * await using memory = new MemoryBus();
+ * const hub = new Hub(memory);
+ * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
+ *   const { socket, response } = Deno.upgradeWebSocket(request, { protocol: "ollie.batch.v1" });
+ *   socket.onopen = () => hub.addConnection(socket);
+ *   return response;
+ * });
+ *
+ * const bus = new HubBus(`ws://localhost:${server.addr.port}`);
+ * const colors = bus.subscribe("color");
+ * await colors.ready;
+ * await bus.publish("color", "red");
+ * const { value } = await colors.next();
+ * assert.equal(new TextDecoder().decode(value?.payload), "red");
+ *
+ * await bus[Symbol.asyncDispose]();
+ * await hub.close();
+ * await server.shutdown();
+ * ```
+ */
+export class HubBus extends AbstractBus {
+  readonly #transport: Transport;
+  readonly #maxQueueBytes: number;
+  readonly #subscriptions = new Set<HubSubscription>();
+  readonly #workers = new Set<Jobs>();
+  /** The work groups of the hub's bus. A hub that is not served by `serveHub` or `ollie hub` does not report them. */
+  readonly groups: WorkGroups;
+  /** The delayed and the recurring events of the hub's bus, as far as the token may subscribe to their topics. */
+  readonly later: DelayedEvents;
+  /** The hub replaces the header with the name of this bus's own token. */
+  readonly keepsPublisher = false;
+  #publisher: HubClient | undefined;
+  #closed = false;
+
+  /**
+   * Creates the bus. It connects when it is first used.
+   *
+   * @param hub `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or a transport that can
+   * reconnect, such as that of `irohTransport`
+   * @param options token and queue
+   * @throws {BusError} If it is not such an address, or the token cannot be sent.
+   */
+  constructor(hub: string | URL | Transport, options: HubBusOptions = {}) {
+    super();
+    this.#transport = typeof hub === "object" && "connect" in hub
+      ? hub
+      : transportTo(parseHubAddress(hub, options.token, options.ca));
+    this.#maxQueueBytes = options.maxQueueBytes ?? MAX_QUEUE_BYTES;
+    this.later = new HubDelayedEvents(this.#transport);
+    this.groups = new HubGroups(this.#transport);
+  }
+
+  /**
+   * Publishes one event. Resolves when the hub has acknowledged it, however long the hub is away.
+   *
+   * @throws {TopicError} If the topic breaks a rule.
+   * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
+   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or the hub refuses the event for good.
+   * @throws {BusError} If the hub's bus fails, the first connection cannot be made, or the queue is full.
+   */
+  override async publish(
+    topic: string,
+    payload: Uint8Array | string,
+    options: PublishOptions = {},
+  ): Promise<Published> {
+    checkTopic(topic);
+    const content = checkedPayload(topic, payload);
+    const envelope = envelopeOf({ topic, payload: content, headers: checkedHeaders(topic, options.headers) });
+    const recurrence = recurrenceOf(topic, options);
+    const due = dueTime(topic, options);
+    return await this.#connectedPublisher().publish(topic, withOptions(envelope, { ...options, ...recurrence, due }));
+  }
+
+  /**
+   * Returns the identity of the hub's bus.
+   *
+   * @throws {BusError} If the hub cannot report it, or the first connection cannot be made.
+   */
+  override async identity(): Promise<string> {
+    return await this.#connectedPublisher().identity();
+  }
+
+  /** Subscribes, on a connection of its own. */
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const subscription = new HubSubscription(this.#transport, filters, options, () => {
+      this.#subscriptions.delete(subscription);
+    });
+    this.#subscriptions.add(subscription);
+    if (this.#closed) subscription.fail(this.#closedError());
+    if (options.signal?.aborted) subscription.end();
+    return subscription;
+  }
+
+  /**
+   * Adds a worker to a work group. If its connection closes, the hub gives its jobs to other workers, and the worker
+   * joins the group again. The `signal` of each job is then aborted, and an answer to it is rejected.
+   */
+  protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
+    if (this.#closed) throw this.#closedError();
+    const jobs = workAtHub({ transport: this.#transport, group, filters }, options, () => this.#workers.delete(jobs));
+    this.#workers.add(jobs);
+    return jobs;
+  }
+
+  /** Asks whether the hub is ready, on the connection that publishes. Waits for a hub that is away. */
+  override async ping(): Promise<void> {
+    await this.#connectedPublisher().ping();
+  }
+
+  /** Closes every subscription and cancels every worker. Published events are still sent, for some seconds at most. */
+  protected override async closeBackend(): Promise<void> {
+    this.#closed = true;
+    await Promise.all(Array.from([...this.#subscriptions, ...this.#workers], (open) => open.return()));
+    await this.#publisher?.close();
+  }
+
+  #closedError(): BusError {
+    return new BusError(`the bus at ${this.#transport.name} was closed`);
+  }
+
+  /** Returns the client that publishes. Connects it first if needed. */
+  #connectedPublisher(): HubClient {
+    if (this.#closed) throw this.#closedError();
+    return this.#publisher ??= this.#connectPublisher();
+  }
+
+  #connectPublisher(): HubClient {
+    let isKnown = false;
+    const client: HubClient = new HubClient(this.#transport, {
+      opened: () => isKnown = true,
+      ended: async (ending) => {
+        if (isKnown && !isForbidden(ending)) return;
+        const error = await connectError(this.#transport, client, ending);
+        if (this.#publisher === client) this.#publisher = undefined;
+        client.fail(error);
+      },
+    }, { maxQueueBytes: this.#maxQueueBytes });
+    return client;
+  }
+}
+
+class HubSubscription extends RemoteSubscription {
+  readonly #transport: Transport;
+  readonly #client: HubClient;
+  readonly #release: () => void;
+  #hasBegun = false;
+  /**
+   * Whether it has disconnected because its queue was full, and has received no event since. It connects again once the
+   * queue is empty.
+   */
+  #isPaused = false;
+
+  constructor(
+    transport: Transport,
+    filters: readonly string[],
+    options: SubscribeOptions,
+    release: () => void,
+  ) {
+    super(options);
+    const { from, until } = options;
+    this.#transport = transport;
+    this.#release = release;
+    this.#client = new HubClient(transport, {
+      event: (topic, received) => this.#receive(topic, received),
+      opened: () => {
+        if (filters.length === 0) this.#beganWithoutFilters(until);
+      },
+      began: () => this.#began(),
+      moved: (position) => this.putPosition(position),
+      finished: () => this.#finish(),
+      ended: (ending) => this.#disconnected(ending),
+      refused: (_filters, reason) => this.fail(new BusError(`${transport.name}: ${reason}`)),
+      missed: (reason) => this.#missed(reason),
+      gap: (gap) => this.put(gapErrorOf(transport.name, gap), gap.position),
+      error: (reason) => this.put(new UnreadableEventError(`${transport.name}: ${reason}`)),
+    }, { from, until, via: true, parse: parseExactly });
+    for (const filter of filters) this.#client.add(filter);
+  }
+
+  #began(): void {
+    this.#hasBegun = true;
+    this.begun();
+  }
+
+  /** There is nothing to ask the hub for. */
+  #beganWithoutFilters(until: SubscribeOptions["until"]): void {
+    this.#began();
+    if (until !== undefined) this.#finish();
+  }
+
+  /** The hub has sent the last event. */
+  #finish(): void {
+    this.#client.close();
+    this.putEnd();
+  }
+
+  #receive(topic: string, received: Received): void {
+    let event;
+    try {
+      event = new BusEvent(
+        eventPartsOf(this.#transport.name, topic, received.at === undefined ? dated(received) : received),
+      );
+    } catch (error) {
+      if (!(error instanceof BusError)) throw error;
+      return this.fail(error);
+    }
+    this.#isPaused = false;
+    this.put(withinLimit(this.#transport.name, event), received.position);
+  }
+
+  protected override put(arrival: Arrival, position?: Position): void {
+    super.put(arrival, position);
+    if (this.aheadBytes <= MAX_AHEAD_BYTES) return;
+    // There is no other way to make a WebSocket wait.
+    this.#isPaused = true;
+    this.#client.pause();
+  }
+
+  protected override taken(): void {
+    if (this.#isPaused && this.aheadBytes === 0) this.#client.resume();
+  }
+
+  async #disconnected(ending: Ending): Promise<void> {
+    if (this.#hasBegun && !isForbidden(ending)) return;
+    this.fail(await connectError(this.#transport, this.#client, ending));
+  }
+
+  #missed(reason: string): void {
+    if (this.#client.isBare && !this.#isPaused) return this.put(outageGap(this.#transport.name));
+    this.fail(
+      this.#isPaused
+        ? new SlowConsumerError(
+          `this subscriber read too slowly: more than ${MAX_AHEAD_BYTES} bytes were queued for it, and ${this.#transport.name} ` +
+            `cannot resume after the last of them (${reason})`,
+        )
+        : new BusError(
+          `the connection to ${this.#transport.name} closed and the subscription cannot resume (${reason}): ` +
+            "events may have been missed",
+        ),
+    );
+  }
+
+  /** Fails the subscription and closes its connection at once: further events would follow a gap. */
+  override fail(error: unknown): void {
+    this.#client.close();
+    super.fail(error);
+  }
+
+  /** Ends the subscription. Resolves when its connection has closed, too. */
+  override async return(): Promise<IteratorResult<BusEvent, undefined>> {
+    const result = await super.return();
+    await this.#client.close();
+    return result;
+  }
+
+  protected override release(): void {
+    this.#client.close();
+    super.release();
+    this.#release();
+  }
+}
+
+/** Adds an id and a time to an event from a bare server, as other buses without storage do. */
+function dated(received: Received): Received {
+  const time = formatTime(clock());
+  return { ...received, at: `${time}-unmarked`, time };
+}
+
+function gapErrorOf(hub: string, gap: HubGap): GapError {
+  const error = new GapError(hub, gap);
+  // A gap that names no event may have another cause than removed events.
+  if (gap.until.id === "") error.message = `${hub}: ${gap.reason}`;
+  return error;
+}
+
+/**
+ * Parses an envelope so that its payload can be written again byte for byte. That takes several times as long as
+ * `JSON.parse`, so this does it only if the payload may hold a number.
+ */
+function parseExactly(text: string): unknown {
+  const said: unknown = JSON.parse(text);
+  if (typeof said !== "object" || said === null || "payload_base64" in said || !("payload" in said)) return said;
+  const isPlain = typeof said.payload === "string" || said.payload === null;
+  const isAnswer = "type" in said && String(said.type).startsWith(RESERVED_PREFIX);
+  return isPlain || isAnswer ? said : { ...said, payload: new ExactJson(text).exact(said.payload, "payload") };
+}

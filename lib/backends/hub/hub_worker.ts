@@ -1,0 +1,308 @@
+/**
+ * A worker of a group on a hub's bus. It has a connection of its own: if that is lost, the attempts have failed, and
+ * the hub gives the jobs to other workers after the worker's `graceMs`.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../async/timers.ts";
+import { ExactJson } from "../../encoding/json.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { TopicError } from "../../event/topic.ts";
+import { topicOf } from "../../event/type_and_id.ts";
+import { membersOf } from "../../hub/protocol/envelope.ts";
+import type { Timer } from "../../time/clock.ts";
+import { formatJobAction, formatWorkOptions } from "../../work/fields.ts";
+import { Job, type JobAnswer, JobCancelledError, type JobOutput } from "../../work/job.ts";
+import type { Jobs, WorkOptions } from "../../work/work.ts";
+import { LEAVE_MS, WorkerJobs } from "../../work/worker_jobs.ts";
+import { lacks } from "./bare_server.ts";
+import { connectError, isForbidden } from "./connect_error.ts";
+import type { Ending } from "./connection.ts";
+import { HubClient } from "./hub_client.ts";
+import { TIMING } from "./options.ts";
+import { eventPartsOf, receivedIn } from "./received.ts";
+import type { Transport } from "./transport.ts";
+
+/** `ref` of the `__work` that joins the group. */
+const JOIN = "join";
+
+/**
+ * Shares of the time after which the hub gives up a silent client. The worker sends a ping after each `ping`, whatever
+ * it hears. So after a cut in the network, the hub waits for 0.9 of that time or more. The worker aborts its jobs after
+ * `idle` and `answer`, which is sooner.
+ */
+const SILENCE = { ping: 0.1, idle: 0.5, answer: 0.3 };
+
+/** Maximum bytes of an action besides its text, and of one character of that text in JSON. */
+const ACTION_BYTES = 200;
+const CHARACTER_BYTES = 6;
+
+/** The group that a worker joins, and the transport to its hub. */
+export interface HubGroup {
+  /** Transport to the hub, which can reconnect. */
+  readonly transport: Transport;
+  /** Name of the group. */
+  readonly group: string;
+  /** The events of the group; `undefined` stands for those that it has. */
+  readonly filters: readonly string[] | undefined;
+}
+
+/**
+ * Adds a worker to a group. It reconnects, and joins the group again.
+ *
+ * @param target the hub and the group
+ * @param options of the worker
+ * @param onLeft is called when the worker has left
+ */
+export function workAtHub(target: HubGroup, options: WorkOptions, onLeft: () => void): Jobs {
+  return new HubWorker(target, options, onLeft).jobs;
+}
+
+/** A job of the worker. */
+interface HubJob {
+  /** Name that the hub has given to it. */
+  readonly name: string;
+  /** Id of its event. */
+  readonly id: string;
+  /** Aborted when the job is cancelled or lost. */
+  readonly stopped: AbortController;
+  /** Why the job is not this worker's any more. A cancelled job can be lost, too. */
+  loss?: BusError;
+}
+
+/** A request that the hub has yet to answer, and the job that it is about. */
+type PendingRequest = PromiseWithResolvers<void> & { readonly job: HubJob | undefined };
+
+class HubWorker {
+  readonly jobs: WorkerJobs;
+  readonly #target: HubGroup;
+  /** The options of the worker, as the hub takes them. */
+  readonly #fields: Readonly<Record<string, string>>;
+  readonly #client: HubClient;
+  readonly #joined = Promise.withResolvers<void>();
+  #hasJoined = false;
+  readonly #pings: Timer;
+  /** Maximum characters of a text in one message, once the hub has reported its limit. */
+  #maxText = Infinity;
+  /** The jobs that this worker has not answered, by their names. */
+  readonly #held = new Map<unknown, HubJob>();
+  /** Maximum number of jobs at once, as the hub was last told. */
+  #capacity = 0;
+  /** The requests that the hub has yet to answer, by their `ref`. */
+  readonly #requests = new Map<unknown, PendingRequest>();
+  #lastRef = 0;
+
+  constructor(target: HubGroup, options: WorkOptions, onLeft: () => void) {
+    this.#target = target;
+    this.#fields = formatWorkOptions(options);
+    const silenceMs = 2 * (target.transport.idleMs ?? TIMING.idleMs);
+    const timing = { idleMs: SILENCE.idle * silenceMs, answerMs: SILENCE.answer * silenceMs };
+    this.#client = new HubClient(target.transport, {
+      opened: () => this.#join(),
+      control: (type, payload) => this.#receive(type, payload),
+      error: (reason, ref, isRefused) => this.#receiveError(reason, ref, isRefused),
+      ended: (ending) => this.#disconnected(ending),
+    }, { parse: parseExactly, timing });
+    this.#pings = setInterval(() => this.#client.tell("__ping", null), SILENCE.ping * silenceMs);
+    this.jobs = new WorkerJobs({
+      join: () => this.#joined.promise,
+      wanted: () => this.#updateCapacity(),
+      leave: () => this.#leave().then(onLeft),
+    }, options.signal);
+  }
+
+  get #url(): string {
+    return this.#target.transport.name;
+  }
+
+  // Joining and leaving.
+
+  #join(): void {
+    const { group, filters } = this.#target;
+    this.#capacity = this.#wanted;
+    if (this.#client.isBare) {
+      return this.#fail(new BusError(`cannot join the group ${group} at ${this.#url}: ${lacks("work groups")}`));
+    }
+    this.#client.tell("__work", { ...this.#fields, group, topic: filters, jobs: this.#capacity }, JOIN);
+  }
+
+  /** The connection has closed, and the hub gives the jobs back. The client reconnects. */
+  async #disconnected(ending: Ending): Promise<void> {
+    this.#loseAllJobs();
+    const closed = `the connection to ${this.#url} closed before the hub had recorded the answer`;
+    for (const { reject } of this.#requests.values()) reject(new BusError(`${closed}; another worker may get the job`));
+    if (this.#hasJoined && !isForbidden(ending)) return;
+    this.#fail(await connectError(this.#target.transport, this.#client, ending));
+  }
+
+  #fail(error: BusError): void {
+    this.#joined.reject(error);
+    this.jobs.fail(error);
+  }
+
+  async #leave(): Promise<void> {
+    clearInterval(this.#pings);
+    // The time to stop them begins when the hub receives the request.
+    this.#loseJobs([...this.#held.values()]);
+    // Requests are answered in order, so the answers to jobs are recorded first.
+    if (this.#hasJoined && this.#client.isOpen) {
+      await waitAtMost(LEAVE_MS, this.#request("__leave", { group: this.#target.group }).catch(() => {}));
+    }
+    this.#loseAllJobs();
+    await this.#client.close();
+    this.#joined.resolve();
+  }
+
+  /** Also loses the jobs whose answers the hub has yet to record. */
+  #loseAllJobs(): void {
+    this.#loseJobs([...this.#held.values(), ...[...this.#requests.values()].flatMap(({ job }) => job ?? [])]);
+  }
+
+  /** The hub gives back the jobs of a connection that has closed. */
+  #loseJobs(jobs: readonly HubJob[]): void {
+    const reason = new BusError(
+      `cannot answer a job of the group ${this.#target.group}: its connection to ${this.#url} has closed, ` +
+        "and the hub has given the job back",
+    );
+    for (const job of jobs) this.#lose(job, reason);
+  }
+
+  #lose(job: HubJob, reason: BusError): void {
+    job.loss ??= reason;
+    if (this.#held.delete(job.name)) this.#updateCapacity();
+    job.stopped.abort(reason);
+  }
+
+  // The number of jobs.
+
+  /** Number of jobs that the worker has asked for and not answered. */
+  get #wanted(): number {
+    return this.jobs.wanted + this.#held.size;
+  }
+
+  /** Tells the hub how many jobs the worker wants to have at once, after all calls of this turn. */
+  #updateCapacity(): void {
+    queueMicrotask(() => {
+      // After a `__leave`, this request would join the group again.
+      if (!this.#client.isOpen || this.jobs.signal.aborted || this.#capacity === this.#wanted) return;
+      this.#capacity = this.#wanted;
+      this.#client.tell("__work", { group: this.#target.group, jobs: this.#capacity });
+    });
+  }
+
+  // Jobs.
+
+  #receive(type: string, payload: unknown): void {
+    const members = membersOf(payload);
+    if (type === "__job") return this.#receiveJob(members);
+    if (type === "__cancelled" || type === "__lost") return this.#stop(type, members.job);
+    if (members.ref === JOIN) {
+      const { max_message_bytes: bytes } = members;
+      if (typeof bytes === "number") this.#maxText = Math.max(1, Math.floor((bytes - ACTION_BYTES) / CHARACTER_BYTES));
+      this.#hasJoined = true;
+      this.#joined.resolve();
+    } else this.#requests.get(members.ref)?.resolve();
+  }
+
+  #receiveJob({ job: name, attempt, event }: Readonly<Record<string, unknown>>): void {
+    const received = receivedIn(event);
+    if (typeof name !== "string" || received === undefined) {
+      return this.#fail(new BusError(`${this.#url} sent a job without an event, so it is not a hub`));
+    }
+    try {
+      const parts = eventPartsOf(this.#url, topicOf(received), received);
+      const job: HubJob = { name, id: parts.id, stopped: new AbortController() };
+      this.#held.set(name, job);
+      this.jobs.deliver(
+        new Job(parts, {
+          group: this.#target.group,
+          attempt: Number(attempt),
+          signal: job.stopped.signal,
+          answer: (answer) => this.#answer(job, answer),
+          extend: () => this.#send("__extend", job, {}),
+          log: (output) => this.#log(job, output),
+        }),
+      );
+    } catch (error) {
+      if (!(error instanceof BusError || error instanceof TopicError)) throw error;
+      this.#fail(new BusError(error.message, { cause: error }));
+    }
+  }
+
+  /** Aborts a job, unless the worker has answered it meanwhile. */
+  #stop(type: "__cancelled" | "__lost", name: unknown): void {
+    const job = this.#held.get(name);
+    if (job === undefined) return;
+    if (type === "__cancelled") job.stopped.abort(new JobCancelledError(job.id));
+    else this.#lose(job, new BusError(`${this.#url}: the job ${JSON.stringify(job.id)} is not this worker's any more`));
+  }
+
+  /** Sends all pieces at once, so that an answer cannot come between them. */
+  async #log(job: HubJob, output: JobOutput): Promise<void> {
+    await Promise.all(splitOutput(output, this.#maxText).map((piece) => this.#send("__log", job, piece)));
+  }
+
+  async #answer(job: HubJob, answer: JobAnswer): Promise<void> {
+    this.#held.delete(job.name);
+    this.#capacity = this.#wanted;
+    const fields = formatJobAction(answer);
+    const reason = fields.reason?.slice(-this.#maxText);
+    try {
+      await this.#send(`__${answer.type}`, job, { ...fields, reason, jobs: this.#capacity });
+    } catch (error) {
+      // The job can be answered again, unless another worker may have it.
+      if (job.loss === undefined) this.#held.set(job.name, job);
+      throw error;
+    }
+  }
+
+  /** Sends a request about a job. */
+  async #send(type: string, job: HubJob, members: object): Promise<void> {
+    if (job.loss !== undefined) throw job.loss;
+    await this.#request(type, { job: job.name, ...members }, job);
+  }
+
+  // Requests.
+
+  #request(type: string, payload: unknown, job?: HubJob): Promise<void> {
+    const ref = `work ${++this.#lastRef}`;
+    const request = { ...Promise.withResolvers<void>(), job };
+    this.#requests.set(ref, request);
+    this.#client.tell(type, payload, ref);
+    return request.promise.finally(() => this.#requests.delete(ref));
+  }
+
+  #receiveError(reason: string, ref: unknown, isRefused: boolean | undefined): void {
+    const error = new BusError(`${this.#url}: ${reason}`);
+    if (ref === JOIN) return this.#fail(error);
+    const pending = this.#requests.get(ref);
+    if (isRefused && pending?.job !== undefined) this.#lose(pending.job, error);
+    pending?.reject(error);
+  }
+}
+
+/** Splits output into pieces that each fit in a message. No cut splits a surrogate pair. */
+function splitOutput({ text, skipped }: JobOutput, length: number): JobOutput[] {
+  const pieces: JobOutput[] = [];
+  for (let start = 0, end; start < text.length; start = end) {
+    end = start + Math.max(2, length);
+    if (/[\udc00-\udfff]/.test(text.charAt(end))) end--;
+    pieces.push({ text: text.slice(start, end), skipped: start === 0 ? skipped : 0 });
+  }
+  return pieces;
+}
+
+/**
+ * Parses an envelope so that the payload of a job can be written again byte for byte. That takes longer if the payload
+ * may hold a number.
+ */
+function parseExactly(text: string): unknown {
+  const parsed: unknown = JSON.parse(text);
+  const { payload: job } = membersOf(parsed);
+  const { event } = membersOf(job);
+  const { payload, payload_base64 } = membersOf(event);
+  const isPlain = payload === null || !["object", "number"].includes(typeof payload) || payload_base64 !== undefined;
+  if (isPlain) return parsed;
+  const exact = { ...membersOf(event), payload: new ExactJson(text).exact(payload, "payload", "event", "payload") };
+  return { ...membersOf(parsed), payload: { ...membersOf(job), event: exact } };
+}

@@ -1,0 +1,137 @@
+/**
+ * The callbacks and options of a `HubClient`.
+ *
+ * @module
+ */
+import { MAX_RETRY_MS, RETRY_MS } from "../../async/timers.ts";
+import type { SubscribeOptions } from "../../bus/bus.ts";
+import type { Position } from "../../bus/position/position.ts";
+import type { BusError } from "../../errors/bus_error.ts";
+import type { GapError } from "../../event/errors.ts";
+import { ANSWER_TIMEOUT_MS } from "../../network/answer_timeout.ts";
+import type { ConnectionTiming, Ending } from "./connection.ts";
+import type { Received } from "./received.ts";
+
+/** A filter with callbacks of its own. It receives its events once and in order, whatever else the client receives. */
+export interface Subscriber {
+  /** A valid filter. */
+  readonly filter: string;
+  /**
+   * Where it begins.
+   *
+   * @default that of the client
+   */
+  readonly from?: SubscribeOptions["from"];
+  /**
+   * Whether it begins again at `from` after a reconnect, instead of resuming.
+   *
+   * @default {false}
+   */
+  readonly restarts?: boolean;
+  /** An event has been received. `text` is its envelope as the hub sent it. */
+  event(topic: string, received: Received, text: string): void;
+  /** Events were removed, could not be read, or may have been missed. */
+  gap?(reason: string): void;
+  /** The hub has refused the filter, or the client has closed. */
+  fail?(error: BusError): void;
+}
+
+/** Callbacks of a client. */
+export interface HubClientHandlers {
+  /** An event has been received. `text` is its envelope as the hub sent it. */
+  event?(topic: string, received: Received, text: string): void;
+  /** A connection has opened. */
+  opened?(): unknown;
+  /** Filters that the client has asked for cannot miss an event any more. Their stored events may follow. */
+  began?(): void;
+  /** The hub has reported a position without an event. It is that of all filters, if they were added together. */
+  moved?(position: Position): void;
+  /**
+   * A connection has closed or could not be made.
+   *
+   * @param ending the code and the reason
+   * @param retryMs milliseconds until the client tries again; `undefined` if it does not, and has closed
+   */
+  ended?(ending: Ending, retryMs?: number): unknown;
+  /** The hub refused some filters. The client asks for them again on the next connection. */
+  refused?(filters: readonly string[], reason: string): void;
+  /** The client could not resume, so it may have missed events. */
+  missed?(reason: string): void;
+  /** Events that the client should have received had been removed. */
+  gap?(gap: HubGap): void;
+  /** The hub has sent the last event before {@linkcode HubClientOptions.until}. */
+  finished?(): void;
+  /**
+   * The hub reported an error that concerns no filter and no event that the client has published.
+   *
+   * @param reason a sentence
+   * @param ref `ref` of the request that it answers, if there is one
+   * @param isRefused whether the same request would fail again
+   */
+  error?(reason: string, ref?: unknown, isRefused?: boolean): void;
+  /** The hub sent a control message that the client itself does not read. */
+  control?(type: string, payload: unknown): void;
+}
+
+/** A gap, as a hub reports it. */
+export interface HubGap extends Pick<GapError, "after" | "until" | "topics"> {
+  /** The position after the gap, if the bus has positions. */
+  readonly position: Position | undefined;
+  /** A sentence that describes the gap. */
+  readonly reason: string;
+}
+
+/** Options of a {@linkcode HubClient}. */
+export interface HubClientOptions {
+  /**
+   * Maximum bytes of published events that the hub has not acknowledged.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxQueueBytes?: number;
+  /**
+   * Position where the subscriptions begin.
+   *
+   * @default {"now"}
+   */
+  readonly from?: SubscribeOptions["from"];
+  /** Where the subscriptions end, if they do. The client stays connected. */
+  readonly until?: SubscribeOptions["until"];
+  /** Texts that an event must contain. They need an `until`. */
+  readonly texts?: readonly string[];
+  /**
+   * Whether the hub sends `via` with each event.
+   *
+   * @default {false}
+   */
+  readonly via?: boolean;
+  /**
+   * Parses an envelope.
+   *
+   * @default {JSON.parse}
+   */
+  readonly parse?: (text: string) => unknown;
+  /** Timeouts that differ from the defaults. */
+  readonly timing?: Partial<ClientTiming>;
+}
+
+/** Timeouts of a client, in milliseconds. */
+export interface ClientTiming extends ConnectionTiming {
+  /** Wait before the first attempt to reconnect. It doubles with each further attempt. */
+  readonly retryMs: number;
+  /** Maximum wait between two attempts. */
+  readonly maxRetryMs: number;
+  /** Maximum time that `HubClient.close` waits for the hub to acknowledge events. */
+  readonly drainMs: number;
+}
+
+/** The default timeouts. */
+export const TIMING: ClientTiming = {
+  connectMs: ANSWER_TIMEOUT_MS,
+  agreeMs: 1000,
+  idleMs: 15_000,
+  answerMs: ANSWER_TIMEOUT_MS,
+  retryMs: RETRY_MS,
+  maxRetryMs: MAX_RETRY_MS,
+  drainMs: 5000,
+};

@@ -1,0 +1,173 @@
+/**
+ * The events that a client has published and the hub has not acknowledged. The client sends them again if the
+ * connection closes.
+ *
+ * @module
+ */
+import type { Published } from "../../bus/bus.ts";
+import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
+
+/** Maximum bytes in flight. They bound the `bufferedAmount` of the socket, and the load of a hub whose bus is slow. */
+const WINDOW_BYTES = 256 * 1024;
+
+const utf8 = new TextEncoder();
+
+/** An event in the queue. */
+interface Unacknowledged {
+  readonly topic: string;
+  readonly frame: string;
+  readonly bytes: number;
+  resolve(published: Published): void;
+  reject(error: BusError): void;
+}
+
+/** A queue of published events. */
+export class PublishQueue {
+  readonly #hub: string;
+  readonly #maxBytes: number;
+  /** By their numbers, in order. The number is the `ref` of the envelope. */
+  readonly #events = new Map<number, Unacknowledged>();
+  #last = 0;
+  /** Number of the first event that has not been sent on this connection. */
+  #unsent = 1;
+  /** Number of the last event that has been sent on any connection. */
+  #lastSent = 0;
+  #bytes = 0;
+  #sentBytes = 0;
+  #oneByOne = false;
+  #drained: PromiseWithResolvers<void> | undefined;
+
+  /**
+   * @param hub name of the hub in errors
+   * @param maxBytes maximum bytes of the frames
+   */
+  constructor(hub: string, maxBytes: number) {
+    this.#hub = hub;
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Number of events. */
+  get size(): number {
+    return this.#events.size;
+  }
+
+  /** Resolves when the queue is empty. */
+  get drained(): Promise<void> {
+    if (this.size === 0) return Promise.resolve();
+    this.#drained ??= Promise.withResolvers();
+    return this.#drained.promise;
+  }
+
+  /**
+   * Adds an event.
+   *
+   * @param topic topic of the event, for errors
+   * @param envelope envelope of the event
+   * @returns id and time of the event, once the hub has acknowledged it
+   * @throws {BusError} If the queue is full.
+   */
+  add(topic: string, envelope: string): Promise<Published> {
+    const ref = this.#last + 1;
+    // The `ref` comes last. There a hub finds it even in an envelope that is too large to parse.
+    const frame = `${envelope.slice(0, -1)},"ref":${ref}}`;
+    const bytes = utf8.encode(frame).length;
+    if (bytes > this.#maxBytes) {
+      throw new RefusedEventError(
+        `${this.#failureOf(topic)}: it has ${bytes} bytes, and the queue holds ${this.#maxBytes}; raise maxQueueBytes`,
+      );
+    }
+    if (this.#bytes + bytes > this.#maxBytes) {
+      throw new BusError(
+        `${this.#failureOf(topic)}: the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
+          "publish more slowly or raise maxQueueBytes",
+      );
+    }
+    this.#last = ref;
+    this.#bytes += bytes;
+    const { promise, resolve, reject } = Promise.withResolvers<Published>();
+    this.#events.set(ref, { topic, frame, bytes, resolve, reject });
+    return promise;
+  }
+
+  /** Sends events until the maximum is in flight. */
+  flush(send: (frame: string, topic: string, ref: number) => void): void {
+    for (; this.#unsent <= this.#last; this.#unsent++) {
+      const event = this.#events.get(this.#unsent);
+      if (event === undefined) continue;
+      if (this.#sentBytes > 0 && (this.#oneByOne || this.#sentBytes + event.bytes > WINDOW_BYTES)) return;
+      this.#sentBytes += event.bytes;
+      this.#lastSent = Math.max(this.#lastSent, this.#unsent);
+      send(event.frame, event.topic, this.#unsent);
+    }
+  }
+
+  /**
+   * The hub has answered a request.
+   *
+   * @param ref `ref` of the request
+   * @param answer id and time of the event, or the reason for which the hub refused it
+   * @returns whether the request was an event of this queue
+   */
+  answered(ref: unknown, answer: Published | BusError): boolean {
+    if (typeof ref !== "number" || ref >= this.#unsent) return false;
+    const event = this.#events.get(ref);
+    if (event === undefined) return false;
+    this.#sentBytes -= event.bytes;
+    this.#remove(ref, event);
+    if (answer instanceof BusError) event.reject(answer);
+    else event.resolve(answer);
+    return true;
+  }
+
+  /**
+   * The connection has closed. All events are to be sent again.
+   *
+   * @param wasTooLarge whether the hub closed it for a frame that is too large. To find the event, the queue then sends
+   * one at a time
+   */
+  reset(wasTooLarge: boolean): void {
+    const [first] = this.#events.keys();
+    const event = this.#events.get(first);
+    if (event !== undefined && wasTooLarge && this.#sentBytes === event.bytes) {
+      this.#remove(first, event);
+      const reason = `its ${event.bytes} bytes are more than the hub accepts`;
+      event.reject(new RefusedEventError(`${this.#failureOf(event.topic)}: ${reason}`));
+    }
+    this.#oneByOne ||= wasTooLarge;
+    this.#sentBytes = 0;
+    const [next = this.#last + 1] = this.#events.keys();
+    this.#unsent = next;
+  }
+
+  /**
+   * Rejects the events in flight, so that they are not sent again.
+   *
+   * @param reason why they may not have arrived, and the remedy
+   */
+  abandonSent(reason: string): void {
+    for (const [ref, { topic }] of this.#events) {
+      if (ref < this.#unsent) this.answered(ref, new BusError(`${this.#failureOf(topic)}: ${reason}`));
+    }
+  }
+
+  /** Rejects all events. */
+  fail(error: BusError): void {
+    for (const [ref, event] of this.#events) {
+      this.#remove(ref, event);
+      event.reject(ref <= this.#lastSent ? toUnacknowledgedError(error) : error);
+    }
+  }
+
+  #failureOf(topic: string): string {
+    return `cannot publish ${JSON.stringify(topic)} to ${this.#hub}`;
+  }
+
+  #remove(ref: number, event: Unacknowledged): void {
+    this.#events.delete(ref);
+    this.#bytes -= event.bytes;
+    if (this.size > 0) return;
+    this.#oneByOne = false;
+    this.#drained?.resolve();
+    this.#drained = undefined;
+  }
+}

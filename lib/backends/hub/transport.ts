@@ -1,0 +1,128 @@
+/**
+ * The connections of a client to a hub: either by a URL, to which the client reconnects, or one socket that the program
+ * has opened.
+ *
+ * @module
+ */
+import { TOKEN_PROTOCOL_PREFIX } from "../../auth/credentials.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { BATCH_PROTOCOL, PLAIN_PROTOCOL } from "../../hub/protocol/subprotocols.ts";
+import type { HubAddress } from "./address.ts";
+import { connectFailureReason, requestFailureReason } from "./connect_error.ts";
+import { denoNetwork } from "./deno_network.ts";
+import { type HubResponse, requestTo } from "./http_request.ts";
+
+/** A socket between a client and a hub. */
+export type ClientSocket = WebSocket | OtherWebSocket | MessagePort | Worker;
+
+/**
+ * A client's end of a WebSocket that is not the platform's own. It dispatches `open`, `message`, `error` and `close`,
+ * as any does.
+ */
+export interface OtherWebSocket {
+  /** Adds a listener. */
+  addEventListener(type: "open" | "message" | "error" | "close", listener: (event: object) => void): void;
+  /** 0 while it connects, 1 while it is open, 2 while it closes, 3 once it has closed. */
+  readonly readyState: number;
+  /** The subprotocol that the hub has chosen. */
+  readonly protocol: string;
+  /** Sends one frame. */
+  send(text: string): void;
+  /** Closes the connection. */
+  close(code?: number, reason?: string): void;
+}
+
+/** A source of connections to one hub. */
+export interface Transport {
+  /** Name of the hub in errors. */
+  readonly name: string;
+  /** Name of the proxy that the connections pass, if there is one. */
+  readonly proxy?: string;
+  /** Whether another connection can follow one that has closed. */
+  readonly canReconnect: boolean;
+  /**
+   * Returns the socket of a connection, which may still have to open.
+   *
+   * @throws If the platform refuses to connect.
+   */
+  connect(): ClientSocket;
+  /**
+   * Does the same without offering a subprotocol. Browsers and Node fail a handshake in which the server selects none
+   * of those that they have offered.
+   */
+  connectWithoutSubprotocol?(): ClientSocket;
+  /**
+   * Finds out why a connection could not be made.
+   *
+   * @param reason as its socket has reported it
+   * @param status the HTTP status with which the hub refused it, if that is known
+   * @returns the reason, in words that can follow a colon
+   */
+  explain?(reason: string, status: number | undefined): Promise<string>;
+  /**
+   * Sends an HTTP request to the hub. This is how a client manages work groups.
+   *
+   * @param method such as `GET`
+   * @param path relative to the hub's address
+   * @param body text
+   * @throws If there is no answer.
+   */
+  request?(method: string, path: string, body?: string): Promise<HubResponse>;
+  /**
+   * Finds out why a request has got no answer.
+   *
+   * @param error the value that `request` has thrown
+   * @returns the reason, in words that can follow a colon
+   */
+  explainRequest?(error: unknown): Promise<string>;
+  /**
+   * Time without a frame from the hub before the client asks whether it is there, in milliseconds. The hub
+   * gives up a silent client after twice this time.
+   *
+   * @default {15_000}
+   */
+  readonly idleMs?: number;
+}
+
+/**
+ * Connects to a hub's address, each time by a new WebSocket.
+ *
+ * @param address address of the hub
+ * @param open returns a WebSocket to a URL that offers some subprotocols; by default, that of the platform
+ * @throws {BusError} If the platform has no `WebSocket`.
+ */
+export function transportTo(
+  address: HubAddress,
+  open: (url: string, protocols: string[]) => ClientSocket = (url, protocols) =>
+    denoNetwork?.openWebSocket(url, protocols, address.ca) ?? new WebSocket(url, protocols),
+): Transport {
+  const { url, query = "", token } = address;
+  if (typeof WebSocket === "undefined") {
+    throw new BusError(`cannot connect to ${url}: this runtime has no WebSocket; use Node 22 or later`);
+  }
+  // Some servers select the first subprotocol without knowing it. Only a hub selects the second.
+  const protocols = [PLAIN_PROTOCOL, BATCH_PROTOCOL];
+  if (token !== undefined) protocols.push(`${TOKEN_PROTOCOL_PREFIX}${token}`);
+  return {
+    name: url,
+    proxy: denoNetwork?.proxyName(url),
+    canReconnect: true,
+    connect: () => open(url + query, protocols),
+    // Without its token, the client might be let in as an anonymous one.
+    connectWithoutSubprotocol: token === undefined ? () => open(url + query, []) : undefined,
+    explain: (reason, status) => connectFailureReason(address, reason, status),
+    request: (method, path, body) => requestTo(address, method, path, body),
+    // Other runtimes do not report enough, and a browser would log each further attempt as an error.
+    explainRequest: denoNetwork && ((error) => requestFailureReason(address, error)),
+  };
+}
+
+/** Uses a socket that the program has opened, once. */
+export function transportOver(socket: ClientSocket): Transport {
+  return { name: nameOf(socket), canReconnect: false, connect: () => socket };
+}
+
+function nameOf(socket: ClientSocket): string {
+  if ("send" in socket) return "the given WebSocket";
+  return "terminate" in socket ? "the given Worker" : "the given MessagePort";
+}

@@ -1,0 +1,454 @@
+/**
+ * A 9P2000 client. It opens, reads and writes files of a server, with any number of requests at once.
+ *
+ * @module
+ */
+import { BusError } from "../../errors/bus_error.ts";
+import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../network/answer_timeout.ts";
+import type { ByteStream } from "../../network/input.ts";
+import {
+  ConnectionLostError,
+  connectTo,
+  formatNinepAddress,
+  type NinepAddress,
+  parseNinepAddress,
+} from "../../ninep/protocol/address.ts";
+import { decodeMessage, decodeStats } from "../../ninep/protocol/codec.ts";
+import { NinepError, refusal } from "../../ninep/protocol/error.ts";
+import { FrameReader, FrameWriter } from "../../ninep/protocol/frames.ts";
+import {
+  type Fields,
+  FrameError,
+  IOHDRSZ,
+  MAXWELEM,
+  type Message,
+  type MessageName,
+  type MessageOf,
+  NOFID,
+  NOTAG,
+  ORDWR,
+  OREAD,
+  OTRUNC,
+  OWRITE,
+  type Stat,
+} from "../../ninep/protocol/message.ts";
+import type { Timer } from "../../time/clock.ts";
+
+/** The mode in which to open a file. `"overwrite"` empties it first. */
+export type OpenFor = "read" | "write" | "overwrite" | "readwrite";
+
+type Request = Extract<MessageName, `T${string}`>;
+type ReplyTo<Name extends Request> = Name extends `T${infer Rest}` ? MessageOf<Extract<MessageName, `R${Rest}`>>
+  : never;
+
+/** A request that waits for its reply. */
+interface Pending {
+  readonly resolve: (reply: Message) => void;
+  readonly reject: (error: unknown) => void;
+  /** Whether a Tflush is in flight. The tag is in use until it is answered. */
+  flushing: boolean;
+}
+
+/** Time between two looks at whether the server has sent anything, in milliseconds. */
+const LOOK_MS = 10_000;
+/** Number of looks in a row without a byte from the server after which the connection is lost. */
+const MAX_SILENT_LOOKS = 3;
+
+const MESSAGE_BYTES = 1024 * 1024;
+const ROOT = 0;
+const SPARE_TAGS = 4096;
+const MODES: Readonly<Record<OpenFor, number>> = {
+  read: OREAD,
+  write: OWRITE,
+  overwrite: OWRITE | OTRUNC,
+  readwrite: ORDWR,
+};
+
+/**
+ * A connection to a server.
+ *
+ * It speaks plain 9P2000, as every server does. This also shows Ollie's own server that the client is not a mount.
+ */
+export class NinepClient implements AsyncDisposable {
+  readonly #stream: ByteStream;
+  readonly #where: string;
+  readonly #frames: FrameReader;
+  readonly #output: FrameWriter;
+  readonly #pending = new Map<number, Pending>();
+  #iounit = MESSAGE_BYTES - IOHDRSZ;
+  #nextTag = 0;
+  #nextFid = ROOT + 1;
+  #ended: BusError | undefined;
+  #reading: Promise<void> | undefined;
+  /** Whether the server has sent anything since the last look. */
+  #isHeard = false;
+  #looks: Timer | undefined;
+  readonly #signal: AbortSignal | undefined;
+  readonly #abort = () => this.#end(undefined);
+
+  private constructor(stream: ByteStream, where: string, signal: AbortSignal | undefined) {
+    this.#stream = stream;
+    this.#where = where;
+    this.#signal = signal;
+    this.#frames = new FrameReader(stream, MESSAGE_BYTES);
+    this.#output = new FrameWriter(stream, (error) => this.#lose(error));
+  }
+
+  /**
+   * Connects, and attaches to the root of the server.
+   *
+   * @param address `unix:PATH` or `tcp:HOST:PORT`
+   * @param signal closes the connection when aborted, also before the server has answered
+   * @param connectMs maximum time for the server to answer, in milliseconds
+   * @throws {ConnectionLostError} If no server answers, or it closes the connection.
+   * @throws {BusError} If the server does not speak 9P2000.
+   *
+   * @example
+   * ```ts
+   * import { NinepClient } from "./client.ts";
+   *
+   * async function printEvents(filter: string): Promise<void> {
+   *   await using client = await NinepClient.connect("unix:/run/ollie");
+   *   const event = await client.open("event", "readwrite");
+   *   await event.write(new TextEncoder().encode(filter));
+   *   for (;;) console.log(new TextDecoder().decode(await event.read()));
+   * }
+   * ```
+   */
+  static async connect(
+    address: string | NinepAddress,
+    signal?: AbortSignal,
+    connectMs = ANSWER_TIMEOUT_MS,
+  ): Promise<NinepClient> {
+    const parsed = typeof address === "string" ? parseNinepAddress(address) : address;
+    const client = new NinepClient(await connectTo(parsed), formatNinepAddress(parsed), signal);
+    client.#reading = client.#read();
+    if (signal?.aborted) client.#end(undefined);
+    else signal?.addEventListener("abort", client.#abort);
+    const timer = setTimeout(() => client.#lose(NO_ANSWER), connectMs);
+    try {
+      const { msize, version } = await client.#call("Tversion", { msize: MESSAGE_BYTES, version: "9P2000" });
+      if (version !== "9P2000") {
+        throw new BusError(`${client.#where} does not speak 9P2000, but ${JSON.stringify(version)}`);
+      }
+      if (msize > MESSAGE_BYTES || msize <= IOHDRSZ) {
+        throw new BusError(
+          `${client.#where} answered with messages of ${msize} bytes, which is not between ${
+            IOHDRSZ + 1
+          } and ${MESSAGE_BYTES}`,
+        );
+      }
+      client.#iounit = msize - IOHDRSZ;
+      await client.#call("Tattach", { fid: ROOT, afid: NOFID, uname: "ollie", aname: "" });
+      return client;
+    } catch (error) {
+      await client[Symbol.asyncDispose]();
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /**
+   * Closes the connection once the server does not answer any more. A broken network reports nothing, so a read would
+   * wait for ever. The server must answer a request while others wait, as Ollie's does.
+   *
+   * @param lookMs a third of the time after which a silent server is lost, in milliseconds
+   */
+  watch(lookMs = LOOK_MS): void {
+    if (this.#ended !== undefined) return;
+    let silent = 0;
+    this.#looks = setInterval(() => {
+      silent = this.#isHeard ? 0 : silent + 1;
+      this.#isHeard = false;
+      if (silent === MAX_SILENT_LOOKS) this.#lose(NO_ANSWER);
+      else if (silent === 1) this.#call("Tstat", { fid: ROOT }).catch(() => {});
+    }, lookMs);
+  }
+
+  /**
+   * Opens a file.
+   *
+   * @param path from the root, with `/` between names
+   * @param mode how to open it
+   * @throws {NinepError} If the server refuses.
+   */
+  async open(path: string, mode: OpenFor): Promise<RemoteFile> {
+    const fid = await this.#walk(path);
+    try {
+      const { iounit } = await this.#call("Topen", { fid, mode: MODES[mode] });
+      const most = iounit === 0 ? this.#iounit : Math.min(iounit, this.#iounit);
+      return new RemoteFile(most, (type, fields, signal) =>
+        // The fid and the others are all fields of the request, which TypeScript cannot infer for a generic type.
+        this.#call(type, { fid, ...fields } as unknown as Fields<typeof type>, signal));
+    } catch (error) {
+      await this.#clunk(fid);
+      throw error;
+    }
+  }
+
+  /**
+   * Returns the attributes of a file.
+   *
+   * @param path from the root
+   * @throws {NinepError} If the server refuses.
+   */
+  async stat(path: string): Promise<Stat> {
+    const fid = await this.#walk(path);
+    try {
+      return (await this.#call("Tstat", { fid })).stat;
+    } finally {
+      await this.#clunk(fid);
+    }
+  }
+
+  /**
+   * Returns the attributes of the files in a directory.
+   *
+   * @param path from the root
+   * @throws {NinepError} If the server refuses.
+   */
+  async list(path: string): Promise<Stat[]> {
+    const directory = await this.open(path, "read");
+    try {
+      const stats: Stat[] = [];
+      for (let offset = 0n;;) {
+        const data = await directory.read({ offset });
+        if (data.length === 0) return stats;
+        stats.push(...decodeStats(data, "9P2000"));
+        offset += BigInt(data.length);
+      }
+    } finally {
+      await directory[Symbol.asyncDispose]();
+    }
+  }
+
+  /** Whether the connection has closed. Every request then fails. */
+  get ended(): boolean {
+    return this.#ended !== undefined;
+  }
+
+  /** Closes the connection. Unanswered requests reject. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#end(undefined);
+    await this.#reading;
+  }
+
+  async #walk(path: string): Promise<number> {
+    const names = path.split("/").filter((name) => name !== "" && name !== ".");
+    const newfid = this.#nextFid++;
+    let fid = ROOT;
+    do {
+      const wname = names.splice(0, MAXWELEM);
+      try {
+        const { wqid } = await this.#call("Twalk", { fid, newfid, wname });
+        if (wqid.length < wname.length) throw refusal("missing");
+      } catch (error) {
+        if (fid === newfid) await this.#clunk(fid);
+        throw error;
+      }
+      fid = newfid;
+    } while (names.length > 0);
+    return newfid;
+  }
+
+  /** Clunks a fid, unless the connection has closed, which clunks all. */
+  async #clunk(fid: number): Promise<void> {
+    await this.#call("Tclunk", { fid }).catch(() => {});
+  }
+
+  /**
+   * Sends a request.
+   *
+   * @param signal cancels the request at the server. The promise then rejects with the signal's reason, unless the
+   * server has answered first
+   */
+  async #call<Name extends Request>(type: Name, fields: Fields<Name>, signal?: AbortSignal): Promise<ReplyTo<Name>> {
+    signal?.throwIfAborted();
+    const tag = type === "Tversion" ? NOTAG : this.#freeTag(type);
+    const abort = () => this.#flush(tag, signal?.reason);
+    // A type and its fields make a message, which TypeScript cannot infer for a generic type.
+    const replied = this.#send(tag, { type, tag, ...fields } as MessageOf<Name> & Message);
+    signal?.addEventListener("abort", abort);
+    try {
+      const reply = await replied;
+      if (reply.type === "Rerror") throw new NinepError(reply.ename, reply.errno ?? 0);
+      if (reply.type !== `R${type.slice(1)}`) throw this.#end(`it answered ${type} with ${reply.type}`);
+      // The line before has checked the type.
+      return reply as ReplyTo<Name>;
+    } finally {
+      signal?.removeEventListener("abort", abort);
+    }
+  }
+
+  // deno-lint-ignore require-await -- so that what it throws is a rejection
+  async #send(tag: number, message: Message): Promise<Message> {
+    if (this.#ended !== undefined) throw this.#ended;
+    // Send it first: this throws if a name is too long, and then no reply will come.
+    this.#output.send(message);
+    const { promise, resolve, reject } = Promise.withResolvers<Message>();
+    this.#pending.set(tag, { resolve, reject, flushing: false });
+    return promise;
+  }
+
+  /** Cancels a request at the server. An answer that comes before Rflush counts. */
+  async #flush(tag: number, reason: unknown): Promise<void> {
+    const pending = this.#pending.get(tag);
+    if (pending === undefined || pending.flushing) return;
+    pending.flushing = true;
+    try {
+      await this.#call("Tflush", { oldtag: tag });
+    } catch {
+      // The connection has closed, and the request has rejected.
+      return;
+    }
+    this.#pending.delete(tag);
+    pending.reject(reason);
+  }
+
+  #freeTag(type: Request): number {
+    // Keep tags for the requests that free others.
+    const most = type === "Tflush" || type === "Tclunk" ? NOTAG : NOTAG - SPARE_TAGS;
+    if (this.#pending.size >= most) {
+      throw new BusError(`too many requests: ${most} wait for ${this.#where}; send more when it has answered`);
+    }
+    for (;;) {
+      const tag = this.#nextTag;
+      this.#nextTag = (tag + 1) % NOTAG;
+      if (!this.#pending.has(tag)) return tag;
+    }
+  }
+
+  async #read(): Promise<void> {
+    try {
+      while (await this.#frames.fill()) {
+        this.#isHeard = true;
+        for (let frame; (frame = this.#frames.take()) !== undefined;) this.#receive(decodeMessage(frame, "9P2000"));
+      }
+      this.#lose("it hung up");
+    } catch (error) {
+      if (error instanceof FrameError) this.#end(error);
+      else this.#lose(error);
+    }
+  }
+
+  #receive(message: Message): void {
+    const pending = this.#pending.get(message.tag);
+    if (pending === undefined) {
+      this.#end(`it sent ${message.type} without a request`);
+      return;
+    }
+    if (!pending.flushing) this.#pending.delete(message.tag);
+    // The next frame overwrites this one.
+    pending.resolve(message.type === "Rread" ? { ...message, data: message.data.slice() } : message);
+  }
+
+  /** Closes a connection that was lost. Another attempt may succeed. */
+  #lose(cause: unknown): void {
+    this.#end(cause, ConnectionLostError);
+  }
+
+  /** Closes the connection, and returns the error with which unanswered and later requests reject. */
+  #end(cause: unknown, Failure = BusError): BusError {
+    if (this.#ended !== undefined) return this.#ended;
+    const why = cause === undefined ? "was closed" : `ended: ${cause instanceof Error ? cause.message : cause}`;
+    this.#ended = new Failure(`the connection to ${this.#where} ${why}`, { cause });
+    for (const { reject } of this.#pending.values()) reject(this.#ended);
+    this.#pending.clear();
+    clearInterval(this.#looks);
+    // The signal may outlive many connections.
+    this.#signal?.removeEventListener("abort", this.#abort);
+    this.#stream.close();
+    return this.#ended;
+  }
+}
+
+/** Options of {@linkcode RemoteFile.read}. */
+export interface RemoteReadOptions {
+  /**
+   * Where to read. A stream ignores it.
+   *
+   * @default {0n}
+   */
+  readonly offset?: bigint;
+  /**
+   * Maximum bytes to read.
+   *
+   * @default the `iounit` of the file
+   */
+  readonly count?: number;
+  /**
+   * Cancels the read at the server. The promise then rejects with the signal's reason, unless the server has answered
+   * first.
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** Sends a request about the fid of a {@linkcode RemoteFile}. */
+type CallAbout = <Name extends "Tread" | "Twrite" | "Tclunk">(
+  type: Name,
+  fields: Omit<Fields<Name>, "fid">,
+  signal?: AbortSignal,
+) => Promise<ReplyTo<Name>>;
+
+/** An open file of a server. Disposing of it clunks its fid, and reads that wait reject. */
+export class RemoteFile implements AsyncDisposable {
+  /** Maximum bytes of one read or write. */
+  readonly iounit: number;
+  readonly #call: CallAbout;
+
+  /**
+   * @param iounit maximum bytes of one read or write
+   * @param call sends a request about the file
+   */
+  constructor(iounit: number, call: CallAbout) {
+    this.iounit = iounit;
+    this.#call = call;
+  }
+
+  /**
+   * Sends one read.
+   *
+   * @param options where and how much to read
+   * @returns the bytes; none at the end of the file
+   * @throws {NinepError} If the server refuses.
+   */
+  async read({ offset = 0n, count = this.iounit, signal }: RemoteReadOptions = {}): Promise<Uint8Array> {
+    const most = Math.min(count, this.iounit);
+    const { data } = await this.#call("Tread", { offset, count: most }, signal);
+    if (data.length > most) throw new BusError(`the server sent ${data.length} bytes in answer to a read of ${most}`);
+    return data;
+  }
+
+  /**
+   * Writes all bytes, in as many writes as that takes.
+   *
+   * @param data the bytes
+   * @param offset where to write them
+   * @throws {NinepError} If the server refuses.
+   */
+  async write(data: Uint8Array, offset = 0n): Promise<void> {
+    let done = 0;
+    do {
+      const piece = data.subarray(done, done + this.iounit);
+      const { count } = await this.#call("Twrite", { offset: offset + BigInt(done), data: piece });
+      if (count > piece.length || (count === 0 && piece.length > 0)) {
+        throw new BusError(`the server reported a write of ${count} bytes where ${piece.length} were sent`);
+      }
+      done += count;
+    } while (done < data.length);
+  }
+
+  /**
+   * Clunks the file.
+   *
+   * @throws {NinepError} If the server could not keep the last write.
+   */
+  async close(): Promise<void> {
+    await this.#call("Tclunk", {});
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close().catch(() => {});
+  }
+}

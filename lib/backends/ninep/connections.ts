@@ -1,0 +1,111 @@
+/**
+ * The connection of a bus to its 9P server. It connects at the first use, and reconnects when the connection is lost.
+ *
+ * @module
+ */
+import { retryDelay, sleep } from "../../async/timers.ts";
+import { ConnectionLostError } from "../../ninep/protocol/address.ts";
+import { NinepError, SERVER_ENDING } from "../../ninep/protocol/error.ts";
+import { NinepClient, type RemoteFile } from "./client.ts";
+
+/** A connection, with the open `pub.json` and the identity of the bus, once they are requested. */
+export interface NinepConnection {
+  readonly client: NinepClient;
+  pub: Promise<RemoteFile> | undefined;
+  identity: Promise<string> | undefined;
+}
+
+/** One connection at a time. */
+export class Connections {
+  readonly #address: string;
+  readonly #signal: AbortSignal;
+  #connecting: Promise<NinepConnection> | undefined;
+  #connected: NinepConnection | undefined;
+  /** Whether there has been a connection. Then the bus waits for a server that is away. */
+  #isKnown = false;
+  #attempts = 0;
+  /** When the last connection was lost or could not be made, on the clock of `performance.now()`. */
+  #failedAt = -Infinity;
+
+  /**
+   * @param address the address of the server
+   * @param signal closes the connection, and ends the wait for one
+   */
+  constructor(address: string, signal: AbortSignal) {
+    this.#address = address;
+    this.#signal = signal;
+  }
+
+  /** Whether a server that was reached before is away, as far as this process knows. */
+  get isAway(): boolean {
+    return this.#isKnown && (this.#connected === undefined || this.#connected.client.ended);
+  }
+
+  /**
+   * Returns the connection, or connects. If the server was reached before, retries until it is back.
+   *
+   * @throws {BusError} If the server was never reached and cannot be, if it is not a 9P server, or if the bus is
+   * closed.
+   */
+  async get(): Promise<NinepConnection> {
+    this.#signal.throwIfAborted();
+    if (this.#connected?.client.ended) this.#forget(this.#connected);
+    const connecting = this.#connecting ??= this.#connect();
+    try {
+      return await connecting;
+    } catch (error) {
+      if (this.#connecting === connecting) this.#connecting = undefined;
+      throw error;
+    }
+  }
+
+  /** Records that the server has answered. So the next delay is short again. */
+  worked(): void {
+    this.#attempts = 0;
+  }
+
+  /**
+   * Whether to retry a failed request on another connection.
+   *
+   * @param error why it failed
+   * @param connection the connection that it failed on; `undefined` if there was none
+   */
+  isLost(error: unknown, connection: NinepConnection | undefined): boolean {
+    const isEnding = error instanceof NinepError && error.message === SERVER_ENDING;
+    if (!isEnding && !(error instanceof ConnectionLostError)) return false;
+    if (connection !== undefined) this.#forget(connection);
+    return this.#isKnown && !this.#signal.aborted;
+  }
+
+  /** Closes the connection. The caller has aborted the signal before. */
+  async close(): Promise<void> {
+    const connection = await this.#connecting?.catch(() => undefined);
+    await connection?.client[Symbol.asyncDispose]();
+  }
+
+  /** Sends no more requests on a connection. A server that is stopping closes it after its last answers. */
+  #forget(connection: NinepConnection): void {
+    if (this.#connected !== connection) return;
+    this.#connected = this.#connecting = undefined;
+    this.#failedAt = performance.now();
+  }
+
+  async #connect(): Promise<NinepConnection> {
+    for (;;) {
+      const delay = this.#isKnown ? this.#failedAt + retryDelay(this.#attempts++) - performance.now() : 0;
+      if (delay > 0) await sleep(delay, this.#signal);
+      this.#signal.throwIfAborted();
+      try {
+        const client = await NinepClient.connect(this.#address, this.#signal);
+        client.watch();
+        this.#isKnown = true;
+        return this.#connected = { client, pub: undefined, identity: undefined };
+      } catch (error) {
+        this.#failedAt = performance.now();
+        if (this.isLost(error, undefined)) continue;
+        this.#isKnown = false;
+        throw error;
+      }
+    }
+  }
+}

@@ -1,0 +1,245 @@
+/**
+ * A bus at a 9P server. It uses these files of an {@linkcode EventTree}: `id`, `event.json` and `pub.json`. The
+ * files in JSON keep each byte of a payload.
+ *
+ * @module
+ */
+import { AbstractBus } from "../../bus/abstract_bus.ts";
+import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import { isIdentity } from "../../bus/identity.ts";
+import { dueTime } from "../../bus/publish/options.ts";
+import { recurrenceOf } from "../../bus/publish/recurrence.ts";
+import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
+import { checkedHeaders } from "../../event/headers.ts";
+import { checkedPayload } from "../../event/payload.ts";
+import { checkTopic } from "../../event/topic.ts";
+import { parseNinepAddress } from "../../ninep/protocol/address.ts";
+import { toBusError } from "../../ninep/protocol/bus_error.ts";
+import { NinepError, SERVER_ENDING } from "../../ninep/protocol/error.ts";
+import { isOption } from "../../ninep/protocol/request.ts";
+import type { NinepClient, RemoteFile } from "./client.ts";
+import { Connections, type NinepConnection } from "./connections.ts";
+import { recordOf } from "./record.ts";
+import { NinepSubscription } from "./subscription.ts";
+
+/**
+ * Number of reads of a subscription that wait at the server, so that it can send the next events at once. A connection
+ * has at most 65,535 unanswered requests. So where there are many subscriptions, each has fewer reads.
+ */
+const READS = 16;
+const FEW_READS = 2;
+const MANY_SUBSCRIPTIONS = 1000;
+/** Maximum bytes of events that wait to be published while the server is away. */
+const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
+
+const utf8 = new TextEncoder();
+
+/**
+ * A bus at a 9P server, over one connection. It connects at the first use.
+ *
+ * A subscription can do all that the bus of the server can. If that is a directory, the subscription can begin with
+ * stored events, and a slow subscriber loses none. After the server has restarted, the subscription resumes, and each
+ * event is delivered once. If the bus keeps no events (`mem:`), the subscription cannot resume, and fails with a
+ * {@linkcode BusError}.
+ *
+ * While a known server is away, published events wait. If the connection closes before the server has answered, the
+ * event is published again. So it may be on the bus twice, but it is never lost.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { NinepBus, serveNinep } from "@ollie/ollie/ninep";
+ * import assert from "node:assert/strict";
+ *
+ * // What `ollie serve9p` does.
+ * await using memory = new MemoryBus();
+ * await using served = await serveNinep(memory, { listen: "tcp:127.0.0.1:0" });
+ *
+ * await using bus = new NinepBus(served.addresses[0]);
+ * await using colors = bus.subscribe("color");
+ * await colors.ready;
+ * const { id } = await bus.publish("color", "red");
+ * const { value } = await colors.next();
+ * assert.equal(value?.id, id);
+ * ```
+ */
+export class NinepBus extends AbstractBus {
+  readonly #address: string;
+  readonly #subscriptions = new Set<NinepSubscription>();
+  readonly #closed = new AbortController();
+  readonly #connections: Connections;
+  /** Resolves when the server has answered for all earlier events. */
+  #publishing: Promise<unknown> = Promise.resolve();
+  /** Bytes of the events that wait for that. */
+  #queuedBytes = 0;
+
+  /**
+   * Does not connect yet.
+   *
+   * @param address `unix:PATH` or `tcp:HOST:PORT`
+   * @throws {BusError} If it is another address.
+   */
+  constructor(address: string) {
+    super();
+    parseNinepAddress(address);
+    this.#address = address;
+    this.#connections = new Connections(address, this.#closed.signal);
+  }
+
+  /**
+   * Publishes one event. Resolves when the server has answered. If the server was reached before and is away, waits for
+   * it.
+   *
+   * @throws {TopicError} If the topic breaks a rule.
+   * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
+   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or than the server accepts.
+   * @throws {BusError} If the server refuses the event, if it was never reached and cannot be, or if too many bytes
+   * wait for it.
+   */
+  async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
+    checkTopic(topic);
+    const payload_base64 = checkedPayload(topic, payload).toBase64();
+    const { via, time, deduplicationId: deduplication_id } = options;
+    const headers = checkedHeaders(topic, options.headers);
+    const { cron, timeZone: tz } = recurrenceOf(topic, options) ?? {};
+    const due = dueTime(topic, options);
+    const line = utf8.encode(
+      `${JSON.stringify({ topic, payload_base64, via, headers, time, deduplication_id, due, cron, tz })}\n`,
+    );
+    if (this.#connections.isAway && this.#queuedBytes > 0 && this.#queuedBytes + line.length > MAX_QUEUE_BYTES) {
+      throw new BusError(
+        `cannot publish to ${this.#address}: the server is away and ${this.#queuedBytes} bytes wait for it; publish later`,
+      );
+    }
+    this.#queuedBytes += line.length;
+    // A line may take several writes, and other lines must not come between them.
+    const publishing = this.#publishing.then(() => this.#publishLine(line)).finally(() => {
+      this.#queuedBytes -= line.length;
+    });
+    this.#publishing = publishing.catch(() => {});
+    return await publishing;
+  }
+
+  /**
+   * Subscribes.
+   *
+   * @throws {BusError} If the server would take one of the filters for something else.
+   */
+  protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
+    const odd = filters.find((filter) => /\s/.test(filter) || isOption(filter));
+    if (odd !== undefined) {
+      throw new BusError(
+        `the filter ${JSON.stringify(odd)} cannot be sent to a 9P server: white space separates filters there, ` +
+          "and words such as after= and since= begin options",
+      );
+    }
+    const subscription = new NinepSubscription({
+      filters,
+      options,
+      reads: this.#subscriptions.size < MANY_SUBSCRIPTIONS ? READS : FEW_READS,
+      address: this.#address,
+      connections: this.#connections,
+      release: () => this.#subscriptions.delete(subscription),
+    });
+    this.#subscriptions.add(subscription);
+    if (options.signal?.aborted) subscription.end();
+    else subscription.follow();
+    return subscription;
+  }
+
+  /** Refuses a worker. Over 9P, a program takes jobs from the files in `work/`. */
+  protected override workOn(group: string): never {
+    throw new BusError(
+      `cannot work on the group ${group}: a 9P server offers jobs only as files; use the directory or a hub on it, ` +
+        `or read the file work/${group}`,
+    );
+  }
+
+  /**
+   * Returns the identity of the bus that the server serves. If the server was reached before and is away, waits for it.
+   *
+   * @throws {BusError} If the server was never reached and cannot be, or does not report the identity.
+   */
+  override async identity(): Promise<string> {
+    return await this.#retried(async (connection) => {
+      connection.identity ??= this.#readIdentity(connection.client).catch((error) => {
+        connection.identity = undefined;
+        throw error;
+      });
+      return await connection.identity;
+    });
+  }
+
+  /** Reads the file `id` again, for which the server pings its own bus. Waits for a server that is away. */
+  override async ping(): Promise<void> {
+    await this.#retried(({ client }) => this.#readIdentity(client));
+  }
+
+  /** Cancels all subscriptions, and closes the connection. */
+  protected override async closeBackend(): Promise<void> {
+    this.#closed.abort(new BusError(`the bus at ${this.#address} was closed`));
+    for (const subscription of this.#subscriptions) subscription.end();
+    await this.#connections.close();
+  }
+
+  /** Runs an action that can be repeated, on one connection after another until it succeeds. */
+  async #retried<Result>(work: (connection: NinepConnection) => Promise<Result>): Promise<Result> {
+    for (;;) {
+      let connection: NinepConnection | undefined;
+      try {
+        connection = await this.#connections.get();
+        const result = await work(connection);
+        this.#connections.worked();
+        return result;
+      } catch (error) {
+        if (!this.#connections.isLost(error, connection)) throw toBusError(error, this.#address);
+      }
+    }
+  }
+
+  async #readIdentity(client: NinepClient): Promise<string> {
+    const unknown = `${this.#address} does not report the identity of its bus`;
+    let file: RemoteFile | undefined;
+    try {
+      file = await client.open("id", "read");
+      const identity = new TextDecoder().decode(await file.read()).trim();
+      if (isIdentity(identity)) return identity;
+    } catch (error) {
+      if (!(error instanceof NinepError) || error.message === SERVER_ENDING) throw error;
+      throw new BusError(`${unknown}: ${error.message}`, { cause: error });
+    } finally {
+      await file?.[Symbol.asyncDispose]();
+    }
+    throw new BusError(unknown);
+  }
+
+  #publishLine(line: Uint8Array): Promise<Published> {
+    let unansweredWrites = 0;
+    return this.#retried(async (connection) => {
+      const refused = new AbortController();
+      try {
+        connection.pub ??= connection.client.open("pub.json", "readwrite").catch((error) => {
+          connection.pub = undefined;
+          throw error;
+        });
+        const pub = await connection.pub;
+        // Send both requests at once, so that they take one round trip. A refused line has no answer to read.
+        const published = pub.read({ signal: refused.signal });
+        published.catch(() => {});
+        unansweredWrites++;
+        await pub.write(line).catch((error) => {
+          if (error instanceof NinepError) unansweredWrites--;
+          throw error;
+        });
+        const { id, time } = recordOf(await published, ["id", "time"], this.#address);
+        return { id, time };
+      } catch (error) {
+        refused.abort();
+        throw error;
+      }
+    }).catch((error) => {
+      const isUnknown = unansweredWrites > 0 && !(error instanceof RefusedEventError);
+      throw isUnknown ? toUnacknowledgedError(error) : error;
+    });
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The lines of JSON that a 9P server sends from `event.json` and `pub.json`.
+ *
+ * @module
+ */
+import { isVia } from "../../bus/identity.ts";
+import type { Position } from "../../bus/position/position.ts";
+import { parseBase64 } from "../../encoding/base64.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { BusEvent } from "../../event/event.ts";
+import { isHeaders } from "../../event/headers.ts";
+import { unlessThrown } from "../../runtime/errors.ts";
+
+/** The members that each event has. */
+const EVENT_KEYS = ["id", "time", "topic", "payload_base64"] as const;
+
+const utf8 = new TextDecoder();
+
+/**
+ * Parses a line.
+ *
+ * @param line JSON
+ * @param keys the required members, each a string
+ * @param address the server, for the error
+ * @throws {BusError} If one of them is missing.
+ */
+export function recordOf<Key extends string>(
+  line: Uint8Array,
+  keys: readonly Key[],
+  address: string,
+): Record<Key, string> & Readonly<Record<string, unknown>> {
+  // Text that is not JSON has no members.
+  const record: Readonly<Record<string, unknown>> | null = unlessThrown(() => JSON.parse(utf8.decode(line))) ?? null;
+  const missing = keys.find((key) => typeof record?.[key] !== "string");
+  if (missing !== undefined) {
+    throw new BusError(`${address} sent a line without "${missing}": it is not a bus of Ollie`);
+  }
+  // The check above has established the type.
+  return record as Record<Key, string>;
+}
+
+/**
+ * Parses a line of `event.json` that was requested with `payload=base64`.
+ *
+ * @param line JSON
+ * @param address the server, for errors
+ * @returns the event, and the position after it, if the bus keeps events
+ * @throws {BusError} If it is not an event.
+ */
+export function eventIn(line: Uint8Array, address: string): { event: BusEvent; position?: Position } {
+  const record = recordOf(line, EVENT_KEYS, address);
+  const { id, time, original_time, topic, payload_base64, via, headers, position } = record;
+  const payload = parseBase64(payload_base64);
+  if (payload === undefined) {
+    throw new BusError(`${address} sent a payload that is not base64: it is not a bus of Ollie`);
+  }
+  const event = new BusEvent({
+    id,
+    time,
+    originalTime: asText(original_time),
+    topic,
+    payload,
+    via: isVia(via) ? via : undefined,
+    headers: isHeaders(headers) ? headers : undefined,
+  });
+  return { event, position: asText(position) };
+}
+
+/**
+ * Parses the first line of `event.json` that was requested with `tell=position`.
+ *
+ * @param line JSON
+ * @param address the server, for errors
+ * @returns the position where the events begin, and the end of the stored events, as far as the server reports them
+ * @throws {BusError} If it is not a JSON object.
+ */
+export function parseBounds(line: Uint8Array, address: string): { position?: Position; end?: Position } {
+  const record = recordOf(line, [], address);
+  if (typeof record === "object" && record !== null) {
+    return { position: asText(record.position), end: asText(record.end) };
+  }
+  throw new BusError(`${address} sent a line that is not a position: it is not a bus of Ollie`);
+}
+
+function asText(member: unknown): string | undefined {
+  return typeof member === "string" ? member : undefined;
+}

@@ -1,0 +1,101 @@
+/**
+ * An event that is to be published, as JSON on a line: `{"topic","payload"}`, or what {@linkcode jsonOf} and
+ * {@linkcode base64JsonOf} have written. So the events of one bus can be published on another.
+ *
+ * @module
+ */
+import { parseBase64 } from "../../encoding/base64.ts";
+import { parsePlainJson, textOfMember } from "../../encoding/json.ts";
+import { isHeaders } from "../../event/headers.ts";
+import { payloadOfJson } from "../../event/readable_payload.ts";
+import { messageOf } from "../../runtime/errors.ts";
+import { canonicalTime, parseDue } from "../../time/parse.ts";
+import type { PublishOptions } from "../bus.ts";
+import { isVia, MAX_HOPS } from "../identity.ts";
+import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "./options.ts";
+
+/** An event that is to be published. */
+export interface EventLine
+  extends Pick<PublishOptions, "via" | "headers" | "time" | "deduplicationId" | "due" | "cron" | "timeZone"> {
+  readonly topic: string;
+  readonly payload: Uint8Array | string;
+}
+
+/** A line is not an event. The message says why. */
+export class EventLineError extends Error {
+  /** `"EventLineError"`. */
+  override name = "EventLineError";
+}
+
+const EXPECTED = 'an event is {"topic": ..., "payload": ...}, or has "payload_base64" in place of "payload"';
+
+/**
+ * Parses a line. Members that it does not know, such as the `id` on another bus, are ignored.
+ *
+ * @param line JSON
+ * @returns the event; its topic has not been checked
+ * @throws {EventLineError} If the line is not JSON, or a member is missing or wrong.
+ */
+export function parseEventLine(line: string): EventLine {
+  let said: unknown;
+  try {
+    said = parsePlainJson(line);
+  } catch (error) {
+    throw new EventLineError(`this is not JSON, or too complex: ${EXPECTED}`, { cause: messageOf(error) });
+  }
+  const members = typeof said === "object" && said !== null ? said as Readonly<Record<string, unknown>> : {};
+  const { topic, payload, payload_base64, via, headers, time, original_time = time, deduplication_id, due } = members;
+  if (typeof topic !== "string") throw new EventLineError(`the topic is missing: ${EXPECTED}`);
+  if (payload_base64 === undefined && !("payload" in members)) {
+    throw new EventLineError(`the payload is missing: ${EXPECTED}`);
+  }
+  if (via !== undefined && !isVia(via)) {
+    throw new EventLineError(`via takes a list of identities of buses, ${MAX_HOPS} at most`);
+  }
+  if (headers !== undefined && !isHeaders(headers)) {
+    throw new EventLineError("headers takes an object with a text for each name in lower case");
+  }
+  if (deduplication_id !== undefined && !isDeduplicationId(deduplication_id)) {
+    throw new EventLineError(`deduplication_id takes a text of 1 to ${MAX_DEDUPLICATION_CHARACTERS} characters`);
+  }
+  const content = payload_base64 === undefined ? payloadIn(line, payload) : parseBase64(payload_base64);
+  if (content === undefined) throw new EventLineError("payload_base64 is not base64");
+  return {
+    topic,
+    payload: content,
+    ...via === undefined ? {} : { via },
+    ...headers === undefined ? {} : { headers },
+    ...original_time === undefined
+      ? {}
+      : { time: timeIn(original_time, original_time === time ? "time" : "original_time") },
+    ...deduplication_id === undefined ? {} : { deduplicationId: deduplication_id },
+    ...due === undefined ? {} : { due: dueIn(due) },
+    ...members.cron === undefined ? {} : { cron: textIn(members.cron, "cron", "0 3 * * *") },
+    ...members.tz === undefined ? {} : { timeZone: textIn(members.tz, "tz", "Europe/Berlin") },
+  };
+}
+
+/**
+ * Returns the payload. If it is JSON other than a string, it has the same characters as in the line, white space
+ * included.
+ */
+function payloadIn(line: string, value: unknown): string {
+  return (typeof value === "string" ? undefined : textOfMember(line, "payload")) ?? payloadOfJson(value);
+}
+
+function timeIn(text: unknown, name: string): string {
+  const time = typeof text === "string" ? canonicalTime(text) : undefined;
+  if (time !== undefined) return time;
+  throw new EventLineError(`${name} takes a time such as 2026-12-01T08:00:00Z, not ${JSON.stringify(text)}`);
+}
+
+function textIn(value: unknown, name: string, example: string): string {
+  if (typeof value === "string") return value;
+  throw new EventLineError(`${name} takes a text such as "${example}", not ${JSON.stringify(value)}`);
+}
+
+function dueIn(text: unknown): string {
+  const due = typeof text === "string" ? parseDue(text) : undefined;
+  if (due !== undefined) return due;
+  throw new EventLineError(`due takes a time, or a length of time such as 10m, not ${JSON.stringify(text)}`);
+}

@@ -1,0 +1,97 @@
+/**
+ * Recurring events: delayed events that a bus publishes at each time of a cron expression. This module checks their
+ * options and names them, in the same way for each backend.
+ *
+ * @module
+ */
+import { RefusedEventError } from "../../errors/bus_error.ts";
+import type { CronSchedule } from "../../time/cron.ts";
+import { localTimeZone } from "../../time/parse.ts";
+import type { PublishOptions } from "../bus.ts";
+
+/** When an event recurs. */
+export interface Recurrence {
+  /** The cron expression, with one space between its fields. */
+  readonly cron: string;
+  /** The zone of its times, such as `Europe/Berlin`. */
+  readonly timeZone: string;
+}
+
+/**
+ * Returns when an event recurs. {@linkcode scheduleOf} checks the expression and the zone.
+ *
+ * @param topic the event's topic, for the error
+ * @param options of the event
+ * @returns `undefined` if it does not recur
+ * @throws {RefusedEventError} If the options do not go together, or the local time zone is needed and unknown.
+ */
+export function recurrenceOf(topic: string, { cron, timeZone, due, time }: PublishOptions): Recurrence | undefined {
+  if (cron === undefined) {
+    if (timeZone === undefined) return undefined;
+    throw cannotRepeat(topic, "it has a time zone but no cron expression; add one, or leave out the zone");
+  }
+  if (due !== undefined || time !== undefined) {
+    throw cannotRepeat(topic, `the cron expression sets its times; leave out "${due === undefined ? "time" : "due"}"`);
+  }
+  const zone = timeZone ?? localTimeZone();
+  if (zone === undefined) {
+    throw cannotRepeat(topic, "the local time zone is unknown; name a zone, such as Europe/Berlin or UTC");
+  }
+  return { cron: cron.trim().replace(/\s+/g, " "), timeZone: zone };
+}
+
+/**
+ * Returns the times of a recurring event. The first call loads `croner`.
+ *
+ * @param topic the event's topic, for the error
+ * @param recurrence of the event
+ * @throws {RefusedEventError} If the expression or the zone is invalid, or the expression never occurs.
+ */
+export async function scheduleOf(topic: string, { cron, timeZone }: Recurrence): Promise<CronSchedule> {
+  // If the name stood in the import, Deno and bundlers would always load the package.
+  const { CronSchedule }: typeof import("../../time/cron.ts") = await import(
+    new URL("../../time/cron.ts", import.meta.url).href
+  );
+  try {
+    return new CronSchedule(cron, timeZone);
+  } catch (error) {
+    throw error instanceof RangeError ? cannotRepeat(topic, error.message) : error;
+  }
+}
+
+/** Returns the error for a recurring event that a bus refuses. */
+export function cannotRepeat(topic: string, reason: string): RefusedEventError {
+  return new RefusedEventError(`cannot publish ${JSON.stringify(topic)} repeatedly: ${reason}`);
+}
+
+/**
+ * Returns the id of a recurring event. An event that is published again gets the same id, and replaces itself. The
+ * topic always counts, so a client cannot replace an event on a topic that its token does not allow.
+ *
+ * @param topic the event's topic
+ * @param payload of the event
+ * @param options of the event, which have been checked, with its recurrence
+ */
+export function recurringIdOf(
+  topic: string,
+  payload: Uint8Array,
+  { cron, timeZone, headers = {}, deduplicationId }: PublishOptions & Recurrence,
+): Promise<string> {
+  return keyedIdOf(topic, deduplicationId ?? [cron, timeZone, Object.entries(headers).sort(), payload.toBase64()]);
+}
+
+/**
+ * Returns the id of the recurring event with a topic and a key.
+ *
+ * @param topic the event's topic
+ * @param key its `deduplicationId`, or else the parts that identify it
+ */
+export async function keyedIdOf(topic: string, key: string | readonly unknown[]): Promise<string> {
+  const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify([topic, key])));
+  return `cron-${new Uint8Array(hash, 0, 10).toHex()}`;
+}
+
+/** Whether a text is the id of a recurring event. */
+export function isRecurringId(text: string): boolean {
+  return /^cron-[0-9a-f]{20}$/.test(text);
+}

@@ -1,0 +1,43 @@
+/**
+ * Base64 for modules that also run in Node 22 and in browsers. The others call the methods of `Uint8Array`.
+ *
+ * @module
+ */
+import { unlessThrown } from "../runtime/errors.ts";
+
+/** These are ten times as fast as `btoa` and `atob`. Node 22 lacks them, and its types do, too. */
+const native: { toBase64?(this: Uint8Array): string } = Uint8Array.prototype as object;
+const { fromBase64: nativeFromBase64 }: { fromBase64?(text: string): Uint8Array } = Uint8Array as object;
+
+/**
+ * Encodes bytes in base64.
+ *
+ * @param bytes any bytes
+ * @returns the text, with its padding
+ */
+export function base64(bytes: Uint8Array): string {
+  if (native.toBase64 !== undefined) return native.toBase64.call(bytes);
+  let characters = "";
+  // An engine limits the arguments of one call.
+  for (let at = 0; at < bytes.length; at += 8192) characters += String.fromCharCode(...bytes.subarray(at, at + 8192));
+  return btoa(characters);
+}
+
+/**
+ * Decodes base64.
+ *
+ * @param text base64, with its padding or without
+ * @throws {Error} If the text is not base64.
+ */
+export function fromBase64(text: string): Uint8Array {
+  if (nativeFromBase64 !== undefined) return nativeFromBase64.call(Uint8Array, text);
+  const characters = atob(text);
+  const bytes = new Uint8Array(characters.length);
+  for (let i = 0; i < characters.length; i++) bytes[i] = characters.charCodeAt(i);
+  return bytes;
+}
+
+/** Decodes a member of a JSON object. Returns `undefined` if it is not a text in base64. */
+export function parseBase64(member: unknown): Uint8Array | undefined {
+  return typeof member === "string" ? unlessThrown(() => fromBase64(member)) : undefined;
+}

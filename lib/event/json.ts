@@ -1,0 +1,139 @@
+/**
+ * Formats an event as one line of JSON, and its parts as members of other JSON.
+ *
+ * @module
+ */
+import { base64 } from "../encoding/base64.ts";
+import { fitsParserLimits, replaceLoneSurrogates } from "../encoding/json.ts";
+import type { BusEvent, EventHeaders } from "./event.ts";
+import { payloadOfJson, readPayload } from "./readable_payload.ts";
+
+const DEL = 0x7f;
+/**
+ * DEL, C1 control characters, and those that set the direction of text. JSON allows them in strings, but terminals obey
+ * them.
+ */
+const UNSAFE_IN_JSON = /[\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
+/** White space that a payload loses on a line, and characters that are escaped there. */
+const CHANGED_ON_LINE = new RegExp(`^\\s|\\s$|[\\r\\n]|${UNSAFE_IN_JSON.source}`);
+const utf8 = new TextEncoder();
+
+/**
+ * Formats an event as `{"id","time","topic","payload"}`, and `"headers"` and `"original_time"` if it has them. A
+ * payload that is JSON stays as it is, digit for digit. Other text becomes a string, and other bytes `null`. Control
+ * characters are escaped. If `parseEventLine` could not restore each byte of the payload from that, the line also has
+ * `"payload_base64"`.
+ *
+ * @param event any event
+ * @returns the line, without a newline
+ */
+export function jsonOf(event: BusEvent): Uint8Array {
+  return jsonWith(event, payloadMembers(event.payload, isKeptByLine));
+}
+
+/**
+ * Formats an event for a program that needs only the bytes of the payload, not its text:
+ * `{"id","time","topic","payload_base64"}`. `"headers"` and `"original_time"` are as in {@linkcode jsonOf}. There is
+ * also `"via"` if a link has copied the event.
+ *
+ * @param event any event
+ * @returns the line, without a newline
+ */
+export function base64JsonOf(event: BusEvent): Uint8Array {
+  const payload = base64Member(event.payload);
+  return jsonWith(event, event.via === undefined ? payload : `${payload},"via":${JSON.stringify(event.via)}`);
+}
+
+function jsonWith({ id, time, topic, headers, originalTime }: BusEvent, members: string): Uint8Array {
+  const others = `${headersMember(headers)}${originalTimeMember(originalTime)}`;
+  return safeJson(`${JSON.stringify({ id, time, topic }).slice(0, -1)},${members}${others}}`);
+}
+
+/**
+ * Encodes JSON as UTF-8 and escapes the characters that control a terminal. They only occur in strings. Half of a
+ * surrogate pair becomes U+FFFD.
+ *
+ * @param text any JSON text
+ */
+export function safeJson(text: string): Uint8Array {
+  const json = replaceLoneSurrogates(text);
+  const bytes = utf8.encode(json);
+  // DEL is the only one of them in ASCII. Searching the bytes takes half of the time that the expression takes on the
+  // text.
+  if (bytes.length === json.length && !bytes.includes(DEL)) return bytes;
+  return utf8.encode(json.replace(UNSAFE_IN_JSON, escaped));
+}
+
+function escaped(character: string): string {
+  return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+}
+
+/**
+ * Formats a payload as members of a JSON object: `"payload"`, and also `"payload_base64"` if a reader could not restore
+ * each byte from the first. Strict parsers take the result: half of a surrogate pair becomes U+FFFD, and JSON beyond
+ * their limits becomes `null`.
+ *
+ * @param payload any bytes
+ * @param isKept whether the reader returns each byte of a payload that is JSON; it receives the payload as text and as
+ * a value `@default for the reader of jsonOf`
+ * @returns the members, without braces around them
+ */
+export function payloadMembers(payload: Uint8Array, isKept = isKeptByLine): string {
+  const read = readPayload(payload);
+  if (read === undefined || (read.json !== undefined && !fitsParserLimits(read.text))) {
+    return `"payload":null,${base64Member(payload)}`;
+  }
+  const { text, json } = read;
+  if (json === undefined) return `"payload":${JSON.stringify(text)}`;
+  const wellFormed = replaceLoneSurrogates(text);
+  const members = `"payload":${jsonOnOneLine(wellFormed)}`;
+  return wellFormed === text && isKept(text, json.value) ? members : `${members},${base64Member(payload)}`;
+}
+
+/**
+ * Whether `parseEventLine` returns a JSON payload unchanged. It takes a string as plain text, and keeps the characters
+ * of other JSON.
+ */
+function isKeptByLine(text: string, value: unknown): boolean {
+  return typeof value === "string" ? payloadOfJson(value) === text : !CHANGED_ON_LINE.test(text);
+}
+
+/**
+ * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 is not a
+ * number of JavaScript.
+ *
+ * @param json any JSON text
+ */
+export function jsonOnOneLine(json: string): string {
+  // In JSON, a newline only occurs between tokens, where a space means the same.
+  return json.trim().replace(/[\r\n]+/g, " ");
+}
+
+/**
+ * Formats a payload as the member that holds each of its bytes.
+ *
+ * @param payload any bytes
+ */
+function base64Member(payload: Uint8Array): string {
+  return `"payload_base64":"${base64(payload)}"`;
+}
+
+/**
+ * Formats headers as a member that follows others.
+ *
+ * @param headers of an event
+ * @returns a comma and the member; an empty text if there are none
+ */
+export function headersMember(headers: EventHeaders | undefined): string {
+  return headers === undefined ? "" : `,"headers":${JSON.stringify(headers)}`;
+}
+
+/**
+ * Formats the time of the original of a copy as a member that follows others.
+ *
+ * @param time of an event
+ * @returns a comma and the member; an empty text if there is none
+ */
+function originalTimeMember(time: string | undefined): string {
+  return time === undefined ? "" : `,"original_time":${JSON.stringify(time)}`;
+}

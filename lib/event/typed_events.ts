@@ -1,0 +1,118 @@
+/**
+ * The events of an application, declared as GraphQL Yoga declares them: the arguments of `publish` for each type.
+ * `Spoke` and `createPubSub` share these types, and read their arguments here.
+ *
+ * @module
+ */
+import { checkFilter, isLiteral } from "../filter/filter.ts";
+import { checkTopic } from "./topic.ts";
+import { partsOf, topicOf, topicOfJoined } from "./type_and_id.ts";
+
+/** The arguments of `publish` after the type. */
+export type EventArguments = [] | [payload: unknown] | [id: string | number, payload: unknown];
+
+/**
+ * The form of an application's events: {@linkcode EventArguments} by type.
+ *
+ * ```ts
+ * interface Events {
+ *   "message.sent": [room: string, payload: { text: string }];
+ *   color: [payload: string];
+ *   reset: [];
+ * }
+ * ```
+ */
+export type EventMap<Events> = { [Type in keyof Events]: EventArguments };
+
+/** Events of any type, with any payload. */
+export type AnyEvents = Record<string, EventArguments>;
+
+/** The payload among {@linkcode EventArguments}; `null` if there is none. */
+export type PayloadIn<Arguments> = Arguments extends [...unknown[], infer Payload] ? Payload : null;
+
+/** The arguments of `subscribe` after the type: the id, if the type has one, and options. */
+export type SubscribeArguments<Arguments, Options> = Arguments extends [infer Id, unknown] ? [id: Id, options?: Options]
+  : [options?: Options];
+
+/** The names of declared events: `type:id`, or `type` if it has no id. There are none for {@linkcode AnyEvents}. */
+export type DeclaredName<Events, Type extends keyof Events = keyof Events> = string extends Type ? never
+  : Type extends string ? (Events[Type] extends [unknown, unknown] ? `${Type}:${string}` : Type)
+  : never;
+
+/** The payload of the declared events that have a name. */
+export type PayloadNamed<Events, Name> = {
+  [Type in keyof Events]: Name extends DeclaredName<Events, Type> ? PayloadIn<Events[Type]> : never;
+}[keyof Events];
+
+/** The names whose payloads are not declared: filters, or every name for {@linkcode AnyEvents}. */
+export type UndeclaredName<Events> = string extends keyof Events ? string
+  : `${string}*${string}` | `${string}>` | "__presence";
+
+/** An event that an application publishes. */
+export interface OutgoingEvent {
+  /** A valid topic. */
+  readonly topic: string;
+  /** The payload, as JSON. */
+  readonly json: string;
+}
+
+/**
+ * Reads the arguments of `publish`.
+ *
+ * @param name the type; `type:id` if the arguments have no id
+ * @param args the id and the payload, or the payload alone. `undefined` becomes `null`
+ * @throws {TopicError} If the topic breaks a rule.
+ * @throws {TypeError} If the payload is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
+ */
+export function outgoingEvent(name: string, args: readonly unknown[]): OutgoingEvent {
+  const topic = args.length > 1 ? topicWithId(name, args[0]) : topicOfJoined(name);
+  checkTopic(topic);
+  const payload = args.at(-1) ?? null;
+  const kind = {}.toString.call(payload).slice("[object ".length, -1);
+  // `JSON.stringify` writes bytes as an object, and a `Blob`, a `Map` or a `Promise` as {}.
+  const json = !ArrayBuffer.isView(payload) && JSON.stringify(payload);
+  if (!json || (json === "{}" && kind !== "Object" && !Object(payload).toJSON)) {
+    throw new TypeError(`cannot publish ${JSON.stringify(topic)}: its payload (${kind}) is not JSON; convert it first`);
+  }
+  return { topic, json };
+}
+
+/**
+ * Returns the filter for a name that an application subscribes to.
+ *
+ * @param name a type, `type:id`, or a filter with a wildcard
+ * @throws {FilterError} If the filter is invalid.
+ */
+export function filterOfName(name: string): string {
+  const filter = isLiteral(name) ? topicOfJoined(name) : name;
+  checkFilter(filter);
+  return filter;
+}
+
+/**
+ * Reads the arguments of `subscribe`.
+ *
+ * @param name the type; as for {@linkcode filterOfName} if the arguments have no id
+ * @param args the id, which is never a wildcard, and the options
+ * @throws {FilterError} If the filter is invalid.
+ */
+export function subscribeRequest<Options extends object>(
+  name: string,
+  [first, second]: readonly [(string | number | Options)?, Options?],
+): { readonly filter: string; readonly options: Options | undefined } {
+  if (first === undefined || (typeof first === "object" && first !== null)) {
+    return { filter: filterOfName(name), options: first ?? second };
+  }
+  const filter = topicWithId(name, first);
+  checkFilter(filter);
+  return { filter, options: second };
+}
+
+function topicWithId(type: string, id: unknown): string {
+  if (typeof id !== "string" && typeof id !== "number") {
+    throw new TypeError(`cannot use ${String(id)} as an id of ${JSON.stringify(type)}: pass a string or a number`);
+  }
+  // Users of Yoga write types such as `user:followers`. On the bus, the id begins after the first colon.
+  const parts = partsOf(type);
+  return topicOf(parts.id === "" ? { type, id: `${id}` } : { type: parts.type, id: `${parts.id}:${id}` });
+}

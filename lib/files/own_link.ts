@@ -1,0 +1,69 @@
+/**
+ * Follows a user's own symbolic links, and refuses those that another user may have planted in a shared directory.
+ *
+ * @module
+ */
+import { unlessThrown } from "../runtime/errors.ts";
+import { directoryOf, unlessMissing } from "./paths.ts";
+import { isSharedDirectory } from "./plain_file.ts";
+
+/** Linux refuses a path with more links than this. See path_resolution(7). */
+const MAX_LINKS = 40;
+
+/**
+ * Follows a link to a file that will be replaced. So the file is replaced, not the link.
+ *
+ * @param path any path; the file may be missing
+ * @returns the target of the link; the same path if it is not a link
+ * @throws {Error} If another user may have created a link on the way to the file.
+ */
+export function followOwnLink(path: string): string {
+  const isLink = unlessMissing(() => Deno.lstatSync(path))?.isSymlink === true;
+  if (isLink && isSharedDirectory(Deno.statSync(directoryOf(path)))) {
+    throw new Error("it is a symbolic link that another user may have created; name its target");
+  }
+  checkLinks(path, !path.startsWith("/") && checkLinks(Deno.cwd()));
+  return isLink ? unlessMissing(() => Deno.realPathSync(path)) ?? path : path;
+}
+
+/**
+ * Refuses a link below a shared directory, unless it belongs to root or to the owner of its target. Below such a
+ * directory, another user may have created every directory.
+ *
+ * @param path the file
+ * @param isShared whether the path begins below a shared directory
+ * @param depth the number of links that led to this path
+ * @returns whether the path ends below a shared directory
+ */
+function checkLinks(path: string, isShared = false, depth = 0): boolean {
+  if (depth > MAX_LINKS) throw new Error("there are too many levels of symbolic links; name their target");
+  // Do not simplify the path. The meaning of `..` after a link depends on Deno's permissions.
+  for (const { index } of `${path}/`.matchAll(/(?<=[^/])\//g)) {
+    const part = path.slice(0, index);
+    const parent = ifReadable(directoryOf(part), Deno.statSync);
+    isShared ||= parent !== undefined && isSharedDirectory(parent);
+    const link = ifReadable(part, Deno.lstatSync);
+    if (!link?.isSymlink) continue;
+    const owner = ifReadable(part, Deno.statSync)?.uid;
+    if (isShared && link.uid !== 0 && link.uid !== owner) {
+      throw new Error(`${part} is a symbolic link that another user may have created; name its target`);
+    }
+    const target = ifReadable(part, targetOf);
+    if (target !== undefined) isShared = checkLinks(target, isShared, depth + 1);
+  }
+  return isShared;
+}
+
+/** Returns the path that a link names. That path may contain further links. */
+function targetOf(link: string): string {
+  const target = Deno.readLinkSync(link);
+  const directory = directoryOf(link);
+  return target.startsWith("/") ? target : `${ifReadable(directory, Deno.realPathSync) ?? directory}/${target}`;
+}
+
+/** Looks at a path. Returns `undefined` if that fails: the error comes again if the caller needs the path. */
+function ifReadable<T>(path: string, look: (path: string) => T): T | undefined {
+  // Without this permission, Deno would ask the user for it.
+  if (Deno.permissions.querySync({ name: "read", path }).state !== "granted") return undefined;
+  return unlessThrown(() => look(path));
+}

@@ -1,0 +1,47 @@
+/**
+ * Paths, and files that may be missing.
+ *
+ * @module
+ */
+import { unlessThrown } from "../runtime/errors.ts";
+
+/**
+ * Returns the directory of a file.
+ *
+ * @param path the path of the file
+ * @returns such as `/run/` for `/run/ollie`, and `.` for `ollie`
+ */
+export function directoryOf(path: string): string {
+  return path.slice(0, path.lastIndexOf("/") + 1) || ".";
+}
+
+/**
+ * Calls a function that throws `NotFound` if a file is missing.
+ *
+ * @param look uses the file
+ * @returns the result of `look`; `undefined` if the file is missing
+ */
+export function unlessMissing<Found>(look: () => Found): Found | undefined {
+  try {
+    return look();
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Resolves the links before each `..` of a path. For the system, `link/..` is the parent of the link's target. Deno
+ * drops both names instead, unless the program holds every permission.
+ *
+ * @param path a path that a user has written
+ * @see https://man7.org/linux/man-pages/man7/path_resolution.7.html
+ */
+export function resolveParents(path: string): string {
+  return path.split(/(?=\/\.\.(?:\/|$))/).reduce((before, rest) => resolvePath(before) + rest);
+}
+
+/** Returns the absolute path of a file without links; the same text if that fails, which its next use reports. */
+export function resolvePath(path: string): string {
+  return unlessThrown(() => Deno.realPathSync(path)) ?? path;
+}

@@ -1,0 +1,154 @@
+/**
+ * A connection to a SQLite database, and the kinds of its errors.
+ *
+ * No code may open the files of an open database except through SQLite. To close any descriptor of a file would release
+ * all locks that this process has on it.
+ *
+ * @module
+ */
+import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
+import { hasCode, isDiskFull, messageOf } from "../runtime/errors.ts";
+
+/**
+ * Whether an error from SQLite has one of some messages. Deno does not report the result code of each error.
+ *
+ * @see https://sqlite.org/rescode.html
+ */
+function says(error: unknown, messages: RegExp): boolean {
+  return hasCode(error, "ERR_SQLITE_ERROR") && messages.test(messageOf(error));
+}
+
+/** Whether another process holds a lock that is needed. */
+export function isLocked(error: unknown): boolean {
+  return says(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
+}
+
+/** Whether the disk has no room. SQLite reports a missing inode and a side file that cannot grow in other ways. */
+export function lacksRoom(error: unknown): boolean {
+  return says(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
+}
+
+/** The files or the rows of a database were removed or changed by another program. */
+export class CorruptDatabaseError extends Error {
+  override name = "CorruptDatabaseError";
+}
+
+/** Whether the files are not those of a sound database. Rows that contradict each other break a constraint. */
+export function isCorrupt(error: unknown): boolean {
+  return error instanceof CorruptDatabaseError ||
+    says(error, /malformed|not a database|unsupported file|constraint failed/);
+}
+
+/** An open database. Each statement is prepared once. No method waits for a lock: see {@linkcode isLocked}. */
+export class Sqlite {
+  readonly #connection: DatabaseSync;
+  readonly #statements = new Map<string, StatementSync>();
+
+  /**
+   * @param location the path of the file, or `:memory:`
+   * @throws {Error} If this runtime has no SQLite.
+   */
+  constructor(location: string, { readOnly = false } = {}) {
+    // A bundler would move an import to the top of a page's script, which a browser then refuses.
+    const sqlite = globalThis.process?.getBuiltinModule?.("node:sqlite");
+    if (sqlite === undefined) throw new Error("this runtime has no node:sqlite; use Deno, Bun, or Node 22.13 or later");
+    this.#connection = new sqlite.DatabaseSync(location, { readOnly });
+  }
+
+  /** The file that was opened. SQLite follows links, but reads and writes nothing before the first query. */
+  get path(): string | undefined {
+    return this.get<{ file: string }>("PRAGMA database_list")?.file;
+  }
+
+  /** Returns the statements that have created the tables, sorted, with commas between them. VACUUM reorders them. */
+  schema(): string {
+    return this.all<{ sql: string }>(
+      "SELECT sql FROM sqlite_schema WHERE sql NOT NULL AND name != 'sqlite_sequence' ORDER BY sql",
+    ).map(({ sql }) => sql).join();
+  }
+
+  /** Returns the value of a pragma that is a number, such as `page_count`. */
+  pragma(name: string): number {
+    return this.get<Record<string, number>>(`PRAGMA ${name}`)?.[name] ?? 0;
+  }
+
+  /** Runs statements that return nothing. */
+  exec(sql: string): void {
+    this.#connection.exec(sql);
+  }
+
+  /** Runs a statement that changes rows. */
+  run(sql: string, ...values: SQLInputValue[]): void {
+    this.#prepared(sql).run(...values);
+  }
+
+  /** Returns the first row of a query. */
+  get<Row>(sql: string, ...values: SQLInputValue[]): Row | undefined {
+    // The tables are strict, so the query decides the types.
+    return this.#prepared(sql).get(...values) as Row | undefined;
+  }
+
+  /** Returns all rows of a query. */
+  all<Row>(sql: string, ...values: SQLInputValue[]): Row[] {
+    // As above.
+    return this.#prepared(sql).all(...values) as Row[];
+  }
+
+  /** Returns all rows of a query as arrays, which take half of the time of objects. Use its text only here. */
+  allArrays<Row extends readonly unknown[]>(sql: string, ...values: SQLInputValue[]): Row[] {
+    // Deno has this method of Node 22.16, but not its type.
+    (this.#prepared(sql) as StatementSync & { setReturnArrays(on: boolean): void }).setReturnArrays(true);
+    return this.all(sql, ...values);
+  }
+
+  /** Runs a transaction that writes. If anything throws, nothing has changed. */
+  transaction<Result>(change: () => Result): Result {
+    this.run("BEGIN IMMEDIATE");
+    try {
+      const result = change();
+      this.run("COMMIT");
+      return result;
+    } catch (error) {
+      // After some errors, SQLite has rolled back already.
+      this.attempt("ROLLBACK");
+      throw error;
+    }
+  }
+
+  /** Runs transactions that block until they are on the disk. Only then do other processes see them. */
+  withFullSync<Result>(write: () => Result): Result {
+    this.exec("PRAGMA synchronous = FULL");
+    try {
+      return write();
+    } finally {
+      this.attempt("PRAGMA synchronous = NORMAL");
+    }
+  }
+
+  /** Hides the changes of other processes until the result is disposed. Do not write meanwhile. */
+  snapshot(): Disposable {
+    this.run("BEGIN");
+    return { [Symbol.dispose]: () => this.attempt("ROLLBACK") };
+  }
+
+  /** Runs statements after a failure, which the caller reports. Returns whether they succeeded. */
+  attempt(sql: string): boolean {
+    try {
+      this.exec(sql);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Closes the connection. */
+  close(): void {
+    this.#connection.close();
+  }
+
+  #prepared(sql: string): StatementSync {
+    let statement = this.#statements.get(sql);
+    if (statement === undefined) this.#statements.set(sql, statement = this.#connection.prepare(sql));
+    return statement;
+  }
+}

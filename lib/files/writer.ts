@@ -1,0 +1,347 @@
+/**
+ * Creates each file and directory of a bus, and each cursor. It decides their owner, group and mode, how they appear
+ * atomically, and how they reach the disk.
+ *
+ * A new file inherits its permissions from its directory. The umask and the creating user play no part, so all users
+ * who may write to a directory share what is in it. Root gives its files to the owner of the directory.
+ *
+ * A file survives a power cut once its content is synced, and then the directory with its name. See fsync(2).
+ *
+ * @module
+ */
+import { writeAllSync } from "../encoding/bytes.ts";
+import { hasCode } from "../runtime/errors.ts";
+import { awaitFiles } from "./await_files.ts";
+import { directoryOf, unlessMissing } from "./paths.ts";
+import { openPlain, useDescriptor } from "./plain_file.ts";
+
+const SET_GROUP = 0o2000;
+export const STICKY = 0o1000;
+const GROUP_BITS = 0o070;
+export const GROUP_WRITE = 0o020;
+
+/** The beginning of the name of a file that is not in its place yet. A killed process leaves it behind. */
+export const UNFINISHED = "unfinished-";
+
+/** The owner, group and mode of a new file. `null` keeps the owner or the group that the system chooses. */
+export interface Permissions {
+  readonly uid: number | null;
+  readonly gid: number | null;
+  readonly mode: number;
+  /** Whether to fail if the file cannot have this owner and group. `@default {false}` */
+  readonly isRequired?: boolean;
+}
+
+/** The permissions of a file that only its creator may use. */
+export const PRIVATE_FILE: Permissions = { uid: null, gid: null, mode: 0o600 };
+
+/**
+ * The kinds of files. Each user who can open a file can lock it for ever. So a file that processes lock or change in
+ * place is only for the users who may write to its directory.
+ */
+export type FileKind = "file" | "directory" | "writers' file" | "writers' directory";
+
+/**
+ * Returns the permissions of a new file.
+ *
+ * @param directory the directory that will hold it
+ * @param kind of the new file
+ */
+export function inheritPermissions({ uid, gid, mode }: Deno.FileInfo, kind: FileKind): Permissions {
+  const parent = mode ?? 0o755;
+  const writers = parent & 0o022;
+  // Files that other programs create there, such as SQLite's log, then get the right group.
+  const setGroup = (parent & (SET_GROUP | GROUP_WRITE)) === 0 ? 0 : SET_GROUP;
+  switch (kind) {
+    case "file":
+      // Each user who may enter the directory may read it.
+      return { uid, gid, mode: 0o600 | (parent & 0o011) << 2 };
+    case "directory":
+      return { uid, gid, mode: 0o700 | parent & (STICKY | 0o077) | setGroup };
+    case "writers' file":
+      return { uid, gid, mode: 0o600 | writers << 1 | writers };
+    case "writers' directory":
+      return { uid, gid, mode: 0o700 | writers << 1 | writers | writers >> 1 | setGroup };
+  }
+}
+
+/** Returns the permissions of a file, for another one that replaces or copies it. */
+export function copyPermissions({ uid, gid, mode }: Deno.FileInfo): Permissions {
+  return { uid, gid, mode: (mode ?? 0o600) & 0o666 };
+}
+
+/**
+ * Gives a new file its permissions, as far as this user and the file system allow.
+ *
+ * @returns whether anything has changed
+ */
+function applyPermissions(path: string, created: Deno.FileInfo, permissions: Permissions): boolean {
+  if (created.mode === null) return false;
+  const { uid, gid, mode, isRequired } = permissions;
+  const createdMode = created.mode & 0o7777;
+  const needsOwner = created.uid === 0 && uid !== null && uid !== 0;
+  const groupMatters = needsOwner || isRequired || (mode & GROUP_BITS) >> 3 !== (mode & 0o007);
+  const needsGroup = gid !== null && created.gid !== gid && groupMatters;
+  if (!needsOwner && !needsGroup && createdMode === mode) return false;
+  return useDescriptor(path, created, (fs, descriptor) => {
+    const hasGroup = !needsGroup || unlessRefused(() => fs.fchownSync(descriptor, created.uid ?? 0, gid));
+    // The bits of the group must not go to another group.
+    const wanted = hasGroup ? mode : mode & ~(GROUP_BITS | SET_GROUP) | createdMode & GROUP_BITS;
+    const changedMode = wanted !== createdMode && unlessRefused(() => fs.fchmodSync(descriptor, wanted));
+    const group = needsGroup && hasGroup ? gid : created.gid ?? 0;
+    const changedOwner = needsOwner && unlessRefused(() => fs.fchownSync(descriptor, uid, group));
+    return (needsGroup && hasGroup) || changedMode || changedOwner;
+  }) ?? false;
+}
+
+function checkOwner(file: Deno.FileInfo, { uid, gid }: Permissions): void {
+  if (file.uid === uid && file.gid === gid) return;
+  throw new Deno.errors.PermissionDenied(`it must keep the owner ${uid} and the group ${gid}; run this as that user`);
+}
+
+/** Changes permissions. Returns `false` if this user may not, or the file system has none. */
+function unlessRefused(change: () => void): boolean {
+  try {
+    change();
+    return true;
+  } catch (error) {
+    if (hasCode(error, "EPERM", "EACCES", "EINVAL", "ENOTSUP", "ENOSYS")) return false;
+    throw error;
+  }
+}
+
+// Files.
+
+/**
+ * Creates a file under its final name, and does not sync it. After a failure, no file is left.
+ *
+ * @returns the file, open for reading and for writing at its end
+ * @throws {Deno.errors.AlreadyExists} If the name is taken.
+ */
+export function createFile(path: string, content: Uint8Array | string, permissions: Permissions): Deno.FsFile {
+  const file = Deno.openSync(path, { read: true, write: true, createNew: true, mode: permissions.mode });
+  try {
+    applyPermissions(path, file.statSync(), permissions);
+    if (permissions.isRequired) checkOwner(file.statSync(), permissions);
+    writeAllSync(file, content);
+    return file;
+  } catch (error) {
+    file.close();
+    discard(path);
+    throw error;
+  }
+}
+
+/** Creates a file under its final name, and syncs its content. */
+export async function storeFile(path: string, content: Uint8Array | string, permissions: Permissions): Promise<void> {
+  using file = createFile(path, content, permissions);
+  await file.sync();
+}
+
+/**
+ * Creates or replaces a small file atomically and durably. It blocks while it syncs.
+ *
+ * @param how `"create"` never replaces a file
+ * @returns the file, which is locked and open for writing at its end
+ * @throws {Deno.errors.AlreadyExists} If the file is to be created, and exists.
+ */
+export function putFile(
+  path: string,
+  content: string,
+  permissions: Permissions,
+  how: "create" | "replace",
+): Deno.FsFile {
+  const temporary = temporaryPath(path);
+  using opened = new DisposableStack();
+  const file = opened.use(createFile(temporary, content, permissions));
+  try {
+    file.tryLockSync(true);
+    file.syncSync();
+    if (how === "replace") Deno.renameSync(temporary, path);
+    else Deno.linkSync(temporary, path);
+  } finally {
+    discard(temporary);
+  }
+  syncParent(path);
+  opened.move();
+  return file;
+}
+
+/**
+ * Gives a file a second name, which saves creating and syncing a copy.
+ *
+ * @returns `false` if that fails, for example since the file system has no hard links
+ */
+export function tryLinkFile(existing: string, path: string): boolean {
+  try {
+    Deno.linkSync(existing, path);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns an unused path in the directory of a file. Another user cannot predict it, and so cannot plant a link. */
+export function temporaryPath(path: string): string {
+  const at = path.lastIndexOf("/") + 1;
+  return `${path.slice(0, at)}${UNFINISHED}${path.slice(at, at + 32)}-${crypto.randomUUID()}`;
+}
+
+/** Removes a file or a directory that is not needed. It ignores a failure, since the caller may have an earlier one. */
+export function discard(path: string): void {
+  try {
+    Deno.removeSync(path, { recursive: true });
+  } catch {
+    // It is missing, or it stays and does no harm.
+  }
+}
+
+// Directories and lock files.
+
+/**
+ * Creates a directory durably, unless the name is taken. It never has its name with the wrong permissions, even if
+ * this process is killed.
+ */
+export function createDirectory(path: string, permissions: Permissions): void {
+  placeDirectory(path, permissions.mode & ~SET_GROUP, () => permissions);
+}
+
+/** @param choose returns the permissions for the mode that the directory has after the umask */
+function placeDirectory(path: string, mode: number, choose: (mode: number) => Permissions): void {
+  if (isTaken(path)) return;
+  const temporary = temporaryPath(path);
+  Deno.mkdirSync(temporary, { mode });
+  try {
+    const created = Deno.lstatSync(temporary);
+    if (!created.isDirectory || !applyPermissions(temporary, created, choose((created.mode ?? 0) & 0o7777))) {
+      // Unlike a rename, this cannot replace the empty directory that another process has just created.
+      Deno.removeSync(temporary);
+      Deno.mkdirSync(path, { mode });
+    } else if (!isTaken(path)) {
+      Deno.renameSync(temporary, path);
+    }
+  } catch (error) {
+    if (!isTaken(path)) throw error;
+  } finally {
+    discard(temporary);
+  }
+  syncParent(path);
+}
+
+/** Creates an empty file for processes to lock, unless the name is taken. It appears with its permissions, too. */
+export function createLockFile(path: string, given?: Permissions): void {
+  if (isTaken(path)) return;
+  const permissions = given ?? inheritPermissions(Deno.statSync(directoryOf(path)), "writers' file");
+  const temporary = temporaryPath(path);
+  createFile(temporary, "", permissions).close();
+  const isLinked = tryLinkFile(temporary, path);
+  discard(temporary);
+  try {
+    if (!isLinked) createFile(path, "", permissions).close();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
+  }
+}
+
+function isTaken(path: string): boolean {
+  return unlessMissing(() => Deno.lstatSync(path)) !== undefined;
+}
+
+/**
+ * Creates a directory that a user has named, and its missing parents, as `mkdir -p` does. Below a directory with the
+ * set-group-ID bit, the group gets the permissions that it has there. Root gives it to the owner of its parent.
+ *
+ * @throws {Deno.errors.AlreadyExists} If a link without a target is on the way.
+ */
+export function createPath(named: string): void {
+  if (unlessMissing(() => Deno.statSync(named)) !== undefined) return;
+  const path = named.replace(/(?<=.)\/+$/, "");
+  const parent = directoryOf(path);
+  if (isGranted("read", parent) && isGranted("write", parent)) {
+    createPath(parent);
+    const { uid, mode } = Deno.statSync(parent);
+    const shared = mode !== null && (mode & SET_GROUP) !== 0 ? mode & GROUP_BITS : 0;
+    const owner = ((mode ?? 0) & STICKY) === 0 ? uid : null;
+    placeDirectory(path, 0o777, (created) => ({ uid: owner, gid: null, mode: created | shared }));
+  }
+  // Deno lets a program create the parents of a directory that it may write to, but only together with the directory.
+  Deno.mkdirSync(path, { recursive: true });
+}
+
+/**
+ * Creates a directory that only this user can enter, unless the name is taken.
+ *
+ * @returns whether the directory belongs to this user alone
+ */
+export function createPrivateDirectory(path: string): boolean {
+  createDirectory(path, { ...PRIVATE_FILE, mode: 0o700 });
+  // `Deno.uid` would need another permission.
+  const probe = temporaryPath(path);
+  using file = createFile(probe, "", PRIVATE_FILE);
+  discard(probe);
+  const { isDirectory, uid, mode } = Deno.lstatSync(path);
+  return isDirectory && uid === file.statSync().uid && ((mode ?? 0) & 0o022) === 0;
+}
+
+/** Whether this program holds a permission. To use a path without it would make Deno ask the user. */
+export function isGranted(name: "read" | "write", path: string): boolean {
+  return Deno.permissions.querySync({ name, path }).state === "granted";
+}
+
+// Syncs.
+
+/** The last sync of each path, and whether it has yet to begin. */
+const syncs = new Map<string, { readonly done: Promise<void>; isWaiting: boolean }>();
+
+/**
+ * Resolves when the content of a file, or the names in a directory, would survive a power cut. This is a group commit:
+ * all calls that come during one sync of a path share the next one. It does not block the event loop.
+ *
+ * @throws {NotPlainError} If it is a link to a file, a pipe, a socket or a device.
+ */
+export function syncPath(path: string): Promise<void> {
+  const last = syncs.get(path);
+  if (last?.isWaiting) return last.done;
+  const run = async () => {
+    next.isWaiting = false;
+    try {
+      using file = await awaitFiles(() => Promise.resolve(openToSync(path)));
+      await file.sync().catch(ignoreUnsupported);
+    } finally {
+      if (syncs.get(path) === next) syncs.delete(path);
+    }
+  };
+  const next = { done: (last?.done ?? Promise.resolve()).then(run, run), isWaiting: true };
+  syncs.set(path, next);
+  return next.done;
+}
+
+/** Syncs a file or a directory, unless it is missing or this process may not read it. */
+export async function syncIfReadable(path: string): Promise<void> {
+  if (isGranted("read", path)) await syncPath(path).catch(ignoreUnreadable);
+}
+
+/** Syncs the name of a file, if this process may read its directory. It blocks, so it is for rare changes. */
+export function syncParent(path: string): void {
+  const directory = directoryOf(path);
+  if (!isGranted("read", directory)) return;
+  try {
+    using file = openToSync(directory);
+    file.syncSync();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.PermissionDenied)) ignoreUnsupported(error);
+  }
+}
+
+function openToSync(path: string): Deno.FsFile {
+  return Deno.statSync(path).isDirectory ? Deno.openSync(path) : openPlain(path);
+}
+
+/** Some network file systems cannot sync a directory. Their servers store each name at once. */
+function ignoreUnsupported(error: unknown): void {
+  if (!hasCode(error, "EINVAL")) throw error;
+}
+
+function ignoreUnreadable(error: unknown): void {
+  if (!(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.PermissionDenied)) throw error;
+}

@@ -1,0 +1,398 @@
+/**
+ * A stream of events as the body of a response.
+ *
+ * The stream reads its subscription when the client has room. So a slow client costs a position, not memory.
+ *
+ * @module
+ */
+import { isTurnOver, queueMacrotask, turnToEncode, yieldToEventLoop } from "../async/event_loop.ts";
+import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
+import type { Position, StartPosition } from "../bus/position/position.ts";
+import { REJECT } from "../bus/subscription/subscription.ts";
+import { concatenated } from "../encoding/bytes.ts";
+import { formatPublicError } from "../errors/public_error.ts";
+import { GapError, UnreadableEventError } from "../event/errors.ts";
+import type { BusEvent, EventKey } from "../event/event.ts";
+import { ageOf } from "../server/connection_status.ts";
+import { UNREADABLE } from "../server/redaction.ts";
+import { timeAt, type Timer } from "../time/clock.ts";
+import type { ActiveResponses, Reader, ResponseCounters } from "./active_responses.ts";
+
+/** Options of an {@linkcode EventStream}. */
+export interface EventStreamOptions extends EventTextsOptions {
+  /** An error to send first, if there is one. */
+  readonly warning?: string;
+  /** Counts what the client is sent. */
+  readonly counters: ResponseCounters;
+  /** Called with the reason before the stream ends because its client does not read. */
+  readonly onStall?: (reason: string) => void;
+  /** Called once, when the stream has ended. */
+  readonly onEnd: () => void;
+}
+
+/**
+ * How often the stream sends something, in milliseconds. Proxies close silent connections, and a write finds a client
+ * that has gone.
+ */
+const HEARTBEAT_MS = 15_000;
+
+/** Number of heartbeats in a row for which a client may read nothing before its stream ends. */
+const MAX_STALLED = 4;
+
+/**
+ * How many bytes of events to send at once, if there are so many. Sending each event by itself takes a third longer.
+ */
+const CHUNK_BYTES = 16 * 1024;
+
+/**
+ * Stands for the first position on a bus that keeps no events, and for that of a retained event. A client that
+ * reconnects with it learns that it cannot resume.
+ */
+export const NO_POSITION = "__none";
+
+/**
+ * Opens a stream as one of a server's responses. It has only the events that the client may receive, and ends when the
+ * client loses the permission for one of its filters.
+ *
+ * @throws {BusError} If the bus does not store the requested events.
+ */
+export function openEventStream(
+  responses: ActiveResponses,
+  client: Omit<Reader, "filters" | "mayRead">,
+  options: StreamSelection & Pick<EventStreamOptions, "bus" | "format" | "accepts" | "warning">,
+): EventStream {
+  const { filters } = options;
+  const mayRead: Reader["mayRead"] = (changed) => filters.every((filter) => changed.maySubscribe(filter));
+  const stream: EventStream = responses.add({ ...client, filters, mayRead }, () =>
+    new EventStream({
+      ...options,
+      mayReceive: (topic, payload) => client.access?.mayReceive(topic, payload) ?? true,
+      isPrivate: client.access !== undefined,
+      counters: responses.counters[client.kind],
+      onStall: (reason) => responses.logDrop(stream, reason),
+      onEnd: () => responses.delete(stream),
+    }));
+  return stream;
+}
+
+/** One event stream of a client. */
+export class EventStream {
+  /** The body of the response. */
+  readonly body: ReadableStream<Uint8Array>;
+  /** Resolves with the first position, if there is one, when the subscription has begun or failed. */
+  ready: Promise<Position | undefined> = Promise.resolve(undefined);
+  readonly #options: EventStreamOptions;
+  readonly #texts: EventTexts;
+  /** The next text, if the stream waits for it already. */
+  #next: Promise<Uint8Array | undefined> | undefined;
+  /** When the stream was opened. */
+  readonly #since = timeAt(Date.now());
+  #heartbeat: Timer | undefined;
+  /** The controller of the body, until that is closed. */
+  #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
+  /** Whether the subscription is cancelled. The body may stay open for a last chunk. */
+  #ended = false;
+  /** The texts of the next chunk, while the client has room for one. */
+  #batch: Uint8Array[] | undefined;
+  /** Number of heartbeats in a row that the client had no room for. */
+  #stalled = 0;
+
+  /**
+   * Subscribes to the bus.
+   *
+   * @param options the subscription, and what the client may read
+   * @throws {FilterError} If one of the filters is invalid.
+   * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
+   */
+  constructor(options: EventStreamOptions) {
+    this.#options = options;
+    this.#texts = new EventTexts(options);
+    this.body = new ReadableStream({
+      start: (controller) => this.ready = this.#start(controller),
+      pull: () => this.#pull(),
+      cancel: () => {
+        this.#controller = undefined;
+        this.end();
+      },
+    });
+  }
+
+  /** Age of the last event that was sent, in milliseconds; 0 if the bus holds no further events for the client. */
+  get behindMs(): number {
+    return this.#texts.behindMs;
+  }
+
+  /**
+   * Ends the stream and its subscription. Without a reason, it first sends the events that the bus has returned.
+   *
+   * @param reason an error to send last, if there is one
+   */
+  end(reason?: string): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    clearInterval(this.#heartbeat);
+    this.#texts.end();
+    const isSending = this.#batch !== undefined && (this.#batch.length > 0 || this.#texts.hasEvent);
+    if (reason !== undefined || !isSending) this.#close(reason);
+    this.#options.onEnd();
+  }
+
+  #close(reason?: string): void {
+    if (reason !== undefined) this.#controller?.enqueue(this.#options.format.error(reason));
+    this.#controller?.close();
+    this.#controller = undefined;
+  }
+
+  async #start(controller: ReadableStreamDefaultController<Uint8Array>): Promise<Position | undefined> {
+    this.#controller = controller;
+    const { format, warning } = this.#options;
+    this.#heartbeat = setInterval(() => this.#sendHeartbeat(controller), HEARTBEAT_MS);
+    const position = await this.#texts.ready();
+    const first = [format.begin(position), ...warning === undefined ? [] : [format.error(warning)]];
+    this.#controller?.enqueue(concatenated(first));
+    return position;
+  }
+
+  /** Sends a heartbeat if the client has room. Drops a client that has had none for too long. */
+  #sendHeartbeat(controller: ReadableStreamDefaultController<Uint8Array>): void {
+    const { format, waitMs, counters, onStall } = this.#options;
+    if ((controller.desiredSize ?? 0) > 0) {
+      this.#stalled = 0;
+      // A client that waits for a first event gets it soon, or the end.
+      if (waitMs !== undefined) return;
+      // The position must not overtake unsent texts.
+      controller.enqueue(format.heartbeat(this.#batch?.length ? undefined : this.#texts.moveOn()));
+    } else if (++this.#stalled === MAX_STALLED) {
+      counters.slowConsumers++;
+      this.#controller = undefined;
+      const reason = "the client did not read for too long";
+      onStall?.(reason);
+      controller.error(new Error(reason));
+      this.end();
+    }
+  }
+
+  /** Sends one chunk. */
+  async #pull(): Promise<void> {
+    const batch: Uint8Array[] = this.#batch = [];
+    // Many clients can replay thousands of events at once. Each piece of a stream waits for its turn.
+    if (isTurnOver()) await yieldToEventLoop();
+    const isLast = await this.#fill(batch);
+    this.#batch = undefined;
+    if (this.#controller === undefined) return;
+    if (batch.length > 0) {
+      const chunk = concatenated(batch);
+      this.#controller.enqueue(chunk);
+      const { events, time } = this.#texts.takeCount();
+      this.#options.counters.count(events, chunk.length, time, this.#since);
+    }
+    if (isLast) this.end();
+    if (this.#ended) this.#close();
+  }
+
+  /** Adds the next text to a batch, and those that follow without a wait. Returns whether the stream ends with them. */
+  async #fill(batch: Uint8Array[]): Promise<boolean> {
+    let deadline = this.#texts.isEnough ? later() : undefined;
+    for (let bytes = 0; bytes < CHUNK_BYTES;) {
+      this.#next ??= this.#texts.next();
+      const text = await (deadline === undefined ? this.#next : Promise.race([this.#next, deadline]));
+      if (text === undefined) return true;
+      if (text === "later") {
+        if (!this.#texts.isEnough && !this.#ended) return false;
+        if (!this.#texts.hasEvent) return true;
+        // The stream is about to end, but another event is there. It only waits for its turn.
+        deadline = undefined;
+        continue;
+      }
+      this.#next = undefined;
+      batch.push(text);
+      bytes += text.length;
+      deadline ??= later();
+    }
+    return false;
+  }
+}
+
+function later(): Promise<"later"> {
+  return new Promise((resolve) => queueMacrotask(() => resolve("later")));
+}
+
+/** The events that a stream has. */
+export interface StreamSelection {
+  /** The filters, at least one. */
+  readonly filters: readonly string[];
+  /** Where the stream begins. */
+  readonly from: StartPosition;
+  /** Where it ends, if it does. */
+  readonly until: SubscribeOptions["until"];
+  /** Number of events after which the stream ends. */
+  readonly limit: number;
+  /** For a stream that ends after the events that are there: how long to wait for a first event, in milliseconds. */
+  readonly waitMs?: number;
+}
+
+/**
+ * The format of an event stream. A client resumes after a `position`; it is `undefined` if the one before still
+ * holds.
+ */
+export interface StreamFormat {
+  /** The media type of the response. */
+  readonly contentType: string;
+  /** Keeps a silent connection open. A later position replaces the last one. */
+  heartbeat(position: Position | undefined): Uint8Array;
+  /** Formats the first position. The client may have to resume before it has received an event. */
+  begin(position: Position | undefined): Uint8Array;
+  /** Formats an event. */
+  event(event: BusEvent, position: Position | undefined): Uint8Array;
+  /** Formats a gap. A private one has no ids. */
+  gap(gap: GapError, position: Position | undefined, isPrivate: boolean): Uint8Array;
+  /** Formats an error: of one event, if it is given, else of the stream. */
+  error(reason: string, event?: EventKey, position?: Position): Uint8Array;
+}
+
+/** Options of {@linkcode EventTexts}. */
+export interface EventTextsOptions extends StreamSelection {
+  /** The bus to subscribe to. */
+  readonly bus: Bus;
+  /** Formats the events. */
+  readonly format: StreamFormat;
+  /** Whether the client may receive an event, as `Access.mayReceive` decides it. */
+  readonly mayReceive: (topic: string, payload: Uint8Array | "lost") => boolean;
+  /** Whether the client wants an event that it may receive. `@default all` */
+  readonly accepts?: (event: BusEvent) => boolean;
+  /** Whether to hide the ids of events that the client may not read. */
+  readonly isPrivate: boolean;
+}
+
+/**
+ * The events of a subscription as the texts of an event stream: those that the client may receive, with gaps and
+ * unreadable events in their place, until the stream is to end.
+ */
+class EventTexts {
+  /** Whether the bus has returned an event or an error that the stream has yet to take. */
+  hasEvent = false;
+  readonly #options: EventTextsOptions;
+  readonly #subscription: Subscription;
+  /** The last position that the client was sent. */
+  #position: Position | undefined;
+  /** Time of the last event that has been returned. Until there is one, the time when the stream began. */
+  #time = timeAt(Date.now());
+  /** Number of events that have been returned. */
+  #returned = 0;
+  /** Value of `#returned` at the last call of {@linkcode takeCount}, and the time of the first event since then. */
+  #counted = 0;
+  #firstTime: string | undefined;
+  #ended = false;
+  /** Ends the wait for the first event. */
+  #waitTimer: Timer | undefined;
+
+  /**
+   * Subscribes to the bus.
+   *
+   * @param options the subscription, and what the client may read
+   * @throws {FilterError} If one of the filters is invalid.
+   * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
+   */
+  constructor(options: EventTextsOptions) {
+    const { bus, filters, from, until } = options;
+    this.#options = options;
+    this.#subscription = bus.subscribe(filters, { from, until, resumable: true, ...REJECT });
+  }
+
+  /** Resolves with the first position once the subscription has begun. Then the wait for the first event begins. */
+  async ready(): Promise<Position | undefined> {
+    // `next()` reports a failure.
+    await this.#subscription.ready.catch(() => {});
+    const { waitMs, from } = this.#options;
+    if (waitMs !== undefined && !this.#ended) this.#waitTimer = setTimeout(() => this.end(), waitMs);
+    return this.#takePosition() ?? (from === "now" ? NO_POSITION : undefined);
+  }
+
+  /** Cancels the subscription. A waiting call of {@linkcode next} returns `undefined`. */
+  end(): void {
+    this.#ended = true;
+    clearTimeout(this.#waitTimer);
+    this.#subscription.return();
+  }
+
+  /**
+   * Moves the position past the events that are not for the client, so that a resumed stream need not read them.
+   *
+   * @returns the new position; `undefined` if the last one still holds
+   */
+  moveOn(): Position | undefined {
+    return this.hasEvent || this.#subscription.position === this.#position ? undefined : this.#takePosition();
+  }
+
+  #takePosition(): Position | undefined {
+    return this.#position = this.#subscription.position;
+  }
+
+  /** Age of the last returned event, in milliseconds; 0 if the bus holds no further events for the client. */
+  get behindMs(): number {
+    return this.#subscription.caughtUp === false ? ageOf(this.#time) : 0;
+  }
+
+  /** Returns how many events have been returned since the last call, and when the first of them was published. */
+  takeCount(): { readonly events: number; readonly time: string | undefined } {
+    const counted = { events: this.#returned - this.#counted, time: this.#firstTime };
+    this.#counted = this.#returned;
+    this.#firstTime = undefined;
+    return counted;
+  }
+
+  /** Whether a waiting client has an event. The stream then ends, unless another text follows without a wait. */
+  get isEnough(): boolean {
+    return this.#options.waitMs !== undefined && this.#returned > 0;
+  }
+
+  /** Returns the next text; `undefined` at the end. */
+  async next(): Promise<Uint8Array | undefined> {
+    this.hasEvent = false;
+    while (!this.#ended && this.#returned < this.#options.limit) {
+      try {
+        const { value, done } = await this.#subscription.next();
+        if (done) break;
+        if (this.#options.mayReceive(value.topic, value.payload) && this.#options.accepts?.(value) !== false) {
+          // Thousands of streams may have the same large event to format.
+          this.hasEvent = true;
+          for (let turn; (turn = turnToEncode(value.payload.length)) !== undefined;) await turn;
+          this.#returned++;
+          this.#time = value.time;
+          // Do not measure how late a copy is sent, since its link has delayed it.
+          if (value.via === undefined) this.#firstTime ??= value.time;
+          // To resume after the id of a retained event would replay all that was published since.
+          const substitute = this.#options.from === "retained" ? NO_POSITION : value.id;
+          return this.#options.format.event(value, this.#takePosition() ?? substitute);
+        }
+      } catch (error) {
+        if (!this.#isSecret(error)) {
+          this.hasEvent = true;
+          return this.#reportOf(error);
+        }
+      }
+      if (isTurnOver()) await yieldToEventLoop();
+    }
+    return undefined;
+  }
+
+  /** Whether an error is only about events that the client may not receive. */
+  #isSecret(error: unknown): boolean {
+    const { mayReceive } = this.#options;
+    if (error instanceof GapError) {
+      return error.topics !== undefined && !error.topics.some((topic) => mayReceive(topic, "lost"));
+    }
+    return error instanceof UnreadableEventError && error.event !== undefined && !mayReceive(error.event.topic, "lost");
+  }
+
+  #reportOf(error: unknown): Uint8Array {
+    const { format, isPrivate } = this.#options;
+    if (error instanceof GapError) return format.gap(error, this.#takePosition(), isPrivate);
+    if (!(error instanceof UnreadableEventError)) {
+      this.end();
+      return format.error(formatPublicError(error));
+    }
+    const reason = isPrivate && error.event === undefined ? UNREADABLE : formatPublicError(error);
+    return format.error(reason, error.event, this.#takePosition());
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * The transport `deno`: `Deno.serve` and `Deno.upgradeWebSocket`. It speaks HTTP/2 over TLS. It limits neither the size
+ * of a message nor the time for a request, so it is for clients that the operator trusts.
+ *
+ * @module
+ */
+import { waitAtMost } from "../../async/timers.ts";
+import { oncePerMinute } from "../../network/accept.ts";
+import { createDropLog, type DropLog } from "../../network/drop_log.ts";
+import { HttpError } from "../../network/http_error.ts";
+import { type Certificate, ReplaceableListener } from "../../network/listener.ts";
+import { isOutOfFiles, reasonOf } from "../../runtime/errors.ts";
+import { type HttpServer, type HttpServerOptions, IDLE_MS, type Peer, UNANSWERED_PING } from "./transport.ts";
+
+/** Time until the server listens again after an error, in milliseconds. */
+const RETRY_MS = 100;
+
+/**
+ * Returns the client of a request to `Deno.serve`.
+ *
+ * @param request the very request that `Deno.serve` has made: Deno cannot upgrade a copy
+ * @param info the second argument of a handler of `Deno.serve`
+ */
+export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.Addr }): Peer<WebSocket> {
+  const from = info?.remoteAddr;
+  return {
+    address: from !== undefined && "hostname" in from ? from.hostname : undefined,
+    upgrade(protocol, onSocket) {
+      // Deno would report nothing, and the client would wait for ever.
+      if (isCopy(request)) {
+        throw new HttpError(
+          500,
+          "cannot open a WebSocket: the hub got a copy of the request; pass the original, as with Hono's replaceRequest: false",
+        );
+      }
+      // Deno finds no subprotocol in a list that has other separators than a comma and a space.
+      const isFound = request.headers.get("sec-websocket-protocol")?.split(", ").includes(protocol ?? "");
+      const { socket, response } = Deno.upgradeWebSocket(request, {
+        protocol: isFound ? protocol : undefined,
+        idleTimeout: IDLE_MS / 1000,
+      });
+      if (protocol !== undefined && !isFound) response.headers.set("sec-websocket-protocol", protocol);
+      onSocket(socket);
+      return response;
+    },
+  };
+}
+
+/** Deno closes a WebSocket by itself if its client is silent or breaks the protocol. Only an `error` tells why. */
+function logDrops(socket: WebSocket, address: string | undefined, logDrop: DropLog): WebSocket {
+  socket.addEventListener("error", (event) => {
+    const message = event instanceof ErrorEvent ? event.message : "";
+    if (/from ping/.test(message)) logDrop({ address }, UNANSWERED_PING);
+    else if (/invalid|frame|reserved|fragment/i.test(message)) {
+      logDrop({ address }, `the client broke a rule or a limit of WebSocket: ${message}`);
+    }
+  });
+  return socket;
+}
+
+/** Only the headers of a request that `Deno.serve` has made are immutable. */
+function isCopy({ headers }: Request): boolean {
+  try {
+    headers.delete("x-absent");
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Starts a server. `Deno.serve` ends when the process runs out of file descriptors. This one then serves again, and its
+ * WebSockets stay open. Otherwise, Deno cannot stop listening without closing the WebSockets with code 1001: it does
+ * so when the server shuts down, and when it gets a new certificate.
+ *
+ * @throws {Deno.errors.AddrInUse} If another server listens there.
+ */
+export function serveOnDeno({ handle, log, ...address }: HttpServerOptions<WebSocket>): HttpServer {
+  const warn = oncePerMinute(log);
+  const logDrop = createDropLog(log);
+  const stopping = Promise.withResolvers<void>();
+  const finishing = new Set<Promise<void>>();
+  const listener = new ReplaceableListener(address, (options) => {
+    const server = Deno.serve({ ...options, onListen() {} }, (request, info) => {
+      const { address, upgrade } = denoPeer(request, info);
+      return handle(request, {
+        address,
+        upgrade: (protocol, onSocket) => upgrade(protocol, (socket) => onSocket(logDrops(socket, address, logDrop))),
+      });
+    });
+    let hasFailed = false;
+    const finished: Promise<void> = server.finished.catch((error) => {
+      hasFailed = true;
+      return serveAgain(error);
+    }).finally(() => finishing.delete(finished));
+    finishing.add(finished);
+    // `shutdown` would close the WebSockets of a server that has failed.
+    return { addr: server.addr, close: () => void (hasFailed || server.shutdown().catch(() => {})) };
+  });
+
+  async function serveAgain(error: unknown): Promise<void> {
+    const reason = isOutOfFiles(error)
+      ? "too many open files; raise the limit (ulimit -n, or LimitNOFILE= of a systemd unit)"
+      : reasonOf(error);
+    warn(reason, `cannot accept a connection: ${reason}`);
+    await waitAtMost(RETRY_MS, stopping.promise);
+    try {
+      listener.reopen();
+    } catch (error) {
+      await serveAgain(error);
+    }
+  }
+
+  return {
+    addr: listener.addr,
+    useCertificate: (certificate: Certificate) => listener.useCertificate(certificate),
+    async shutdown() {
+      listener.close();
+      stopping.resolve();
+      await Promise.all(finishing);
+    },
+  };
+}

@@ -1,0 +1,219 @@
+/**
+ * The WebSockets of the transport `ws`. The npm package `ws` reads and encodes the frames, and limits the size of a
+ * message. This module adds what the package lacks: time limits, a memory that the incomplete messages of all clients
+ * share, and one write for several frames.
+ *
+ * @module
+ */
+import { Buffer } from "node:buffer";
+import type { IncomingMessage } from "node:http";
+import type { NodeStream } from "../../network/node_stream.ts";
+import { type Ws, ws } from "../../network/ws.ts";
+import type { MemoryBudget, MemoryOwner } from "../../runtime/memory_budget.ts";
+import { IDLE_MS, UNANSWERED_PING } from "./transport.ts";
+
+/** Time for a client to send a short request or message, or to answer a close frame, in milliseconds. */
+export const PATIENCE_MS = 10_000;
+
+/** Bytes by which a message may exceed the limit and still be read, so that the server can answer it with an error. */
+const EXCESS_BYTES = 1024 * 1024;
+
+/** Maximum number of fragments of a message, and of reads for one fragment. Each takes memory besides its bytes. */
+const MAX_PIECES = 16 * 1024;
+
+/** Bytes of the head of a client's ping or pong. */
+const CONTROL_HEAD_BYTES = 6;
+
+/** Whether a body or a message takes too long to arrive. A client may be as slow as a kilobyte a second. */
+export function isOverdue(milliseconds: number, bytes: number): boolean {
+  return milliseconds > PATIENCE_MS + bytes;
+}
+
+/** A text to send as one frame. Pass the same object for each socket, so that it is encoded once. */
+export interface TextMessage {
+  readonly text: string;
+}
+
+/** Answers the handshakes of one server. */
+export class WsHandshakes {
+  readonly #server: Ws.WebSocketServer;
+  readonly #memory: MemoryBudget;
+  readonly #frames = new EncodedFrames();
+  #protocol: string | undefined;
+
+  /**
+   * @param maxMessageBytes maximum bytes of a message that the server accepts
+   * @param memory the memory that incomplete messages share
+   */
+  constructor(maxMessageBytes: number, memory: MemoryBudget) {
+    this.#memory = memory;
+    this.#server = new ws.WebSocketServer({
+      noServer: true,
+      clientTracking: false,
+      maxPayload: maxMessageBytes + EXCESS_BYTES,
+      autoPong: false,
+      handleProtocols: () => this.#protocol ?? false,
+      // The types of the package lack these.
+      ...{ closeTimeout: PATIENCE_MS, maxFragments: MAX_PIECES, maxBufferedChunks: MAX_PIECES },
+    });
+  }
+
+  /** Opens a WebSocket. Returns `undefined` if the client has gone, or the package has refused its handshake. */
+  accept(request: IncomingMessage, stream: NodeStream, protocol: string | undefined): WsSocket | undefined {
+    let socket: WsSocket | undefined;
+    this.#protocol = protocol;
+    this.#server.handleUpgrade(request, stream, Buffer.alloc(0), (opened) => {
+      socket = new WsSocket(opened, stream, this.#memory, this.#frames);
+    });
+    return socket;
+  }
+}
+
+/** The server's end of an open WebSocket. */
+export class WsSocket implements MemoryOwner {
+  /** The socket of the package. */
+  readonly socket: Ws.WebSocket;
+  /** Its connection. */
+  readonly stream: NodeStream;
+  readonly #memory: MemoryBudget;
+  readonly #frames: EncodedFrames;
+  /** When a check last found that the client had sent something, and how much it had sent by then. */
+  #heardAt = performance.now();
+  #heardBytes = 0;
+  #hasPinged = false;
+  /** Bytes of the incomplete message, without those that came in one read with the message before. */
+  #incompleteBytes = 0;
+  /** When a check first found that message. */
+  #incompleteSince: number | undefined;
+
+  constructor(socket: Ws.WebSocket, stream: NodeStream, memory: MemoryBudget, frames: EncodedFrames) {
+    this.socket = socket;
+    this.stream = stream;
+    this.#memory = memory;
+    this.#frames = frames;
+    stream.prependListener("data", ({ length }: Buffer) => this.#receive(length));
+    socket.on("message", () => this.#complete());
+    socket.on("close", () => this.#complete());
+    // The package closes the connection of a client that breaks the protocol. Until then, it would read on.
+    socket.on("error", (error) => {
+      stream.hold(new Promise(() => {}));
+      const isViolation = "code" in error && String(error.code).startsWith("WS_ERR_");
+      if (isViolation) stream.emit("drop", `the client broke a rule or a limit of WebSocket: ${error.message}`);
+    });
+    socket.on("pong", (payload) => this.#skip(payload));
+    socket.on("ping", (payload) => {
+      this.#skip(payload);
+      socket.pong(payload);
+      // A client that sends pings must read the answers.
+      if (stream.writableNeedDrain && !stream.isHeld) {
+        stream.hold(new Promise((resolve) => stream.once("drain", resolve)));
+      }
+    });
+  }
+
+  get readyState(): number {
+    return this.socket.readyState;
+  }
+
+  get bufferedAmount(): number {
+    return this.stream.writableLength;
+  }
+
+  /** Adds a listener. The `data` of a message is a string or a `Uint8Array`. */
+  addEventListener(type: "message" | "close" | "error", listener: (event: { readonly data?: unknown }) => void): void {
+    if (type !== "message") this.socket.on(type, () => listener({}));
+    else this.socket.on(type, (data, isBinary) => listener({ data: isBinary ? data : data.toString() }));
+  }
+
+  send(text: string): void {
+    this.sendAll([{ text }]);
+  }
+
+  /**
+   * Sends texts in one write. Does nothing unless the socket is open.
+   *
+   * @param messages at least one; the caller must not change the list
+   */
+  sendAll(messages: readonly TextMessage[]): void {
+    // `send` of the package encodes each frame anew for each socket, and takes three times as long.
+    if (this.socket.readyState === this.socket.OPEN) this.stream.write(this.#frames.of(messages));
+  }
+
+  /** Reads no further messages until a promise resolves. */
+  hold(until: Promise<unknown>): void {
+    this.stream.hold(until);
+  }
+
+  close(code?: number, reason?: string): void {
+    this.socket.close(code, reason);
+  }
+
+  /** Closes the connection at once, since other clients need the memory of its message. */
+  drop(): void {
+    const reason = "too much is being received at once: send it again later";
+    this.socket.close(1013, reason);
+    this.stream.emit("drop", reason);
+    this.socket.terminate();
+  }
+
+  /** Pings a silent client, and closes the connection if it exceeds a time limit. `now` is of `performance.now()`. */
+  check(now: number): void {
+    const { bytesRead, isHeld, connection: { idleMs = IDLE_MS } } = this.stream;
+    // A client whose messages are not read is not slow.
+    if (bytesRead > this.#heardBytes || isHeld) [this.#heardAt, this.#hasPinged] = [now, false];
+    this.#heardBytes = bytesRead;
+    this.#incompleteSince = this.#incompleteBytes > 0 && !isHeld ? this.#incompleteSince ?? now : undefined;
+    if (now - this.#heardAt > idleMs) {
+      this.stream.abandon(UNANSWERED_PING);
+    } else if (isOverdue(now - (this.#incompleteSince ?? now), this.#incompleteBytes)) {
+      this.stream.abandon("the client sent its message too slowly");
+    } else if (now - this.#heardAt > idleMs / 2 && !this.#hasPinged) {
+      this.#hasPinged = true;
+      this.socket.ping();
+    }
+  }
+
+  #receive(bytes: number): void {
+    this.#incompleteBytes += bytes;
+    if (!this.#memory.take(this, bytes)) this.drop();
+  }
+
+  /** A control frame may come between two fragments. */
+  #skip({ length }: Buffer): void {
+    this.#incompleteBytes -= length + CONTROL_HEAD_BYTES;
+    if (this.#incompleteBytes <= 0) this.#complete();
+  }
+
+  #complete(): void {
+    this.#incompleteBytes = 0;
+    this.#incompleteSince = undefined;
+    this.#memory.give(this);
+  }
+}
+
+/** Encodes messages as frames. The sockets of a server share the results, so none may change them. */
+class EncodedFrames {
+  readonly #frames = new WeakMap<TextMessage, Buffer>();
+  /** The last list of several messages, and its frames. */
+  #messages: readonly TextMessage[] = [];
+  #joined = Buffer.alloc(0);
+
+  of(messages: readonly TextMessage[]): Buffer {
+    if (messages.length === 1) return this.#frame(messages[0]);
+    const last = this.#messages;
+    if (last !== messages && (last.length !== messages.length || last.some((one, at) => one !== messages[at]))) {
+      this.#messages = messages;
+      this.#joined = Buffer.concat(messages.map((message) => this.#frame(message)));
+    }
+    return this.#joined;
+  }
+
+  #frame(message: TextMessage): Buffer {
+    let frame = this.#frames.get(message);
+    if (frame === undefined) {
+      frame = Buffer.concat(ws.Sender.frame(Buffer.from(message.text), { opcode: 1, fin: true }));
+      this.#frames.set(message, frame);
+    }
+    return frame;
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * Accepts connections for as long as a server runs. `accept` fails if the process runs out of file descriptors
+ * (`EMFILE`). If the server stopped then, any client could stop it by opening connections.
+ *
+ * @module
+ */
+import { sleep } from "../async/timers.ts";
+import { hasCode, isOutOfFiles, reasonOf } from "../runtime/errors.ts";
+
+/** The server that {@linkcode acceptAll} accepts connections for. */
+export interface Acceptor<Connection> {
+  /** Waits for the next connection. Resolves with `undefined` when the listener has closed. */
+  readonly accept: () => Promise<Connection | undefined>;
+  /** Maximum number of connections, including those that have sent nothing. */
+  readonly maxConnections: number;
+  /** Returns the number of connections. */
+  readonly connections: () => number;
+  /** Returns the number of closed connections that still have a file descriptor. */
+  readonly closing?: () => number;
+  /**
+   * Closes the connection that has kept the server waiting longest, such as for the rest of a request. Returns whether
+   * there was such a connection.
+   */
+  readonly evict: () => boolean;
+  /** Serves a connection. */
+  readonly serve: (connection: Connection) => void;
+  /** Closes a connection that exceeds {@linkcode maxConnections}. */
+  readonly refuse: (connection: Connection) => void;
+  /** Receives messages for the operator, as sentences. Each kind comes at most once a minute. */
+  readonly log: (message: string) => void;
+}
+
+/** The reason for closing a connection to make room for another. */
+export const EVICTED = "there are too many connections, and this one had kept the server waiting longest";
+
+/** Time until `accept` is retried after an error, in milliseconds. */
+const RETRY_MS = 100;
+
+/** File descriptors that are kept free for other uses, such as the files of a bus, once the limit is known. */
+export const RESERVED_FILES = 32;
+
+/** Number of these that closed connections may take. */
+export const MAX_CLOSING: number = RESERVED_FILES / 2;
+
+/** Time for closed connections to free some of them, in milliseconds. */
+const CLOSING_MS = 5;
+
+/**
+ * How long a limit is valid after an error has shown it, and the time between two messages of a kind, in milliseconds.
+ */
+const MINUTE_MS = 60_000;
+
+/**
+ * Accepts connections until the listener closes. If there are too many, a new one replaces the one that has kept the
+ * server waiting longest. If the server waits for none, the new one is refused.
+ *
+ * Deno does not tell a sandboxed program how many files it may open: `/proc/self/limits` requires all permissions. So
+ * the limit is found when `accept` fails. For a minute after that, the server accepts fewer connections.
+ *
+ * @param acceptor the server
+ */
+export async function acceptAll<Connection>(acceptor: Acceptor<Connection>): Promise<void> {
+  const { maxConnections, connections, closing = () => 0, evict, refuse } = acceptor;
+  const log = oncePerMinute(acceptor.log);
+  let found = { max: maxConnections, at: -Infinity };
+  const hasRoom = () => {
+    if (performance.now() - found.at > MINUTE_MS) found = { max: maxConnections, at: -Infinity };
+    return connections() < found.max || evict();
+  };
+  for (;;) {
+    try {
+      if (closing() >= MAX_CLOSING && connections() + closing() > found.max) {
+        log("full", `there are ${found.max} connections, the maximum: others wait until one closes`);
+        await sleep(CLOSING_MS);
+        continue;
+      }
+      const connection = await acceptor.accept();
+      if (connection === undefined) return;
+      if (hasRoom()) {
+        acceptor.serve(connection);
+      } else {
+        refuse(connection);
+        log("full", `refused a connection: there are ${connections()} connections, the maximum`);
+      }
+    } catch (error) {
+      // With a pause here, clients that reset their connections would keep out the others.
+      if (hasCode(error, "ENOTCONN", "ECONNRESET", "ECONNABORTED")) continue;
+      if (isOutOfFiles(error)) {
+        found = { max: Math.max(1, connections() + closing() - RESERVED_FILES), at: performance.now() };
+        log(
+          "files",
+          `cannot accept a connection: ${
+            reasonOf(error)
+          }; accepting at most ${found.max} connections: raise the limit ` +
+            "(ulimit -n, or LimitNOFILE= of a systemd unit), or lower --max-connections",
+        );
+        while (connections() > found.max && evict());
+      } else {
+        log("other", `cannot accept a connection: ${reasonOf(error)}`);
+      }
+      await sleep(RETRY_MS);
+    }
+  }
+}
+
+/**
+ * Waits for the next connection of a listener.
+ *
+ * @param listener a listener of `Deno.listen` or `Deno.listenTls`
+ * @returns the connection; `undefined` once the listener has closed
+ */
+export async function acceptFrom<Connection extends Deno.Conn>(
+  listener: { accept(): Promise<Connection> },
+): Promise<Connection | undefined> {
+  try {
+    return await listener.accept();
+  } catch (error) {
+    if (error instanceof Deno.errors.BadResource || error instanceof Deno.errors.Interrupted) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Limits how often a message is logged. Otherwise a client could fill the disk with the log.
+ *
+ * @param log receives the messages
+ * @returns logs a message, unless it has logged one of the same kind within the last minute
+ */
+export function oncePerMinute(log: (message: string) => void): (kind: string, message: string) => void {
+  const last = new Map<string, number>();
+  return (kind, message) => {
+    const now = performance.now();
+    if (now - (last.get(kind) ?? -Infinity) < MINUTE_MS) return;
+    last.set(kind, now);
+    log(message);
+  };
+}

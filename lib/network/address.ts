@@ -1,0 +1,121 @@
+/**
+ * Network addresses: a host with its port, the parts of a URL, the loopback names, and ranges of IP addresses.
+ *
+ * @module
+ */
+import { unlessThrown } from "../runtime/errors.ts";
+
+/**
+ * Joins a host and a port.
+ *
+ * @param hostname a name or an address, an IPv6 one without brackets
+ * @param port its number
+ * @returns such as `127.0.0.1:8080` and `[::1]:8080`
+ */
+export function hostAndPort(hostname: string, port: number): string {
+  return `${hostname.includes(":") ? `[${hostname}]` : hostname}:${port}`;
+}
+
+/**
+ * Returns the host and the port of a URL, also where the port is the default, which a URL leaves out.
+ *
+ * @param url of HTTP or WebSocket, with TLS or without
+ */
+export function hostOfUrl({ protocol, hostname, port }: URL): string {
+  return `${hostname}:${port || (protocol === "ws:" || protocol === "http:" ? 80 : 443)}`;
+}
+
+/** Removes the brackets around an IPv6 address. A URL has them, and a socket takes none. */
+export function withoutBrackets(hostname: string): string {
+  return hostname.replace(/^\[(.*)\]$/, "$1");
+}
+
+/** Decodes a part of a URL. Returns it unchanged if it is malformed, such as a password with a plain `%`. */
+export function percentDecoded(text: string): string {
+  return unlessThrown(() => decodeURIComponent(text)) ?? text;
+}
+
+/**
+ * Whether a host name stands for this machine only.
+ *
+ * @param hostname a name or an address, an IPv6 one with brackets or without
+ */
+export function isLoopback(hostname: string): boolean {
+  return /^((::ffff:)?127(\.\d{1,3}){3}|\[?::1\]?|([^.]+\.)*localhost)$/i.test(hostname);
+}
+
+/** Bits of an IPv6 address, and those before the IPv4 address in an address such as ::ffff:10.0.0.1. */
+const BITS = 128;
+const BITS_BEFORE_IPV4 = 96;
+
+/** Some IP addresses that begin with the same bits. */
+export class AddressRange {
+  readonly #first: bigint;
+  /** Number of last bits, in which the addresses differ. */
+  readonly #free: bigint;
+
+  private constructor(first: bigint, free: number) {
+    this.#free = BigInt(free);
+    this.#first = first >> this.#free;
+  }
+
+  /**
+   * Parses a range.
+   *
+   * @param text an address, such as `127.0.0.1` or `::1`, or a range in CIDR notation, such as `10.0.0.0/8`
+   * @returns `undefined` if it is neither
+   *
+   * @example
+   * ```ts
+   * import { AddressRange } from "./address.ts";
+   * import assert from "node:assert/strict";
+   *
+   * const range = AddressRange.parse("10.0.0.0/8");
+   * assert.equal(range?.has("10.1.2.3"), true);
+   * assert.equal(range?.has("192.0.2.1"), false);
+   * ```
+   */
+  static parse(text: string): AddressRange | undefined {
+    const [, address, digits] = /^([^/]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+    const first = numberOf(address ?? "");
+    if (first === undefined) return undefined;
+    const before = address.includes(":") ? 0 : BITS_BEFORE_IPV4;
+    const free = digits === undefined ? 0 : BITS - before - Number(digits);
+    return free < 0 ? undefined : new AddressRange(first, free);
+  }
+
+  /** Whether an address belongs to the range. A text that is not an address does not. */
+  has(address: string): boolean {
+    const number = numberOf(address);
+    return number !== undefined && number >> this.#free === this.#first;
+  }
+}
+
+/** Whether a text is an IP address, an IPv6 one without brackets. */
+export function isIpAddress(text: string): boolean {
+  return numberOf(text) !== undefined;
+}
+
+/**
+ * Returns an address as a number. An IPv4 address has the number of the IPv6 address that stands for it, since a server
+ * for both reports its clients as `::ffff:192.0.2.1`.
+ */
+function numberOf(address: string): bigint | undefined {
+  if (/^\d{1,3}(\.\d{1,3}){3}$/.test(address)) {
+    const bytes = address.split(".").map(Number);
+    return bytes.some((byte) => byte > 255) ? undefined : numberFrom([0xffff, ...bytes], 8);
+  }
+  if (!/^[\da-f:.]*:[\da-f:.]*$/i.test(address) || !URL.canParse(`http://[${address}]`)) return undefined;
+  // A URL has only hexadecimal groups, and leaves out zeros at `::`.
+  const [before, after] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::").map(groupsOf);
+  const zeros = after === undefined ? [] : new Array<number>(8 - before.length - after.length).fill(0);
+  return numberFrom([...before, ...zeros, ...after ?? []], 16);
+}
+
+function groupsOf(text: string): number[] {
+  return text === "" ? [] : text.split(":").map((group) => parseInt(group, 16));
+}
+
+function numberFrom(parts: readonly number[], bits: number): bigint {
+  return parts.reduce((number, part) => number << BigInt(bits) | BigInt(part), 0n);
+}

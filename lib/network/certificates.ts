@@ -1,0 +1,127 @@
+/**
+ * Explains why a certificate cannot be used, and what to do. Deno reports the errors of rustls, and `node:tls` the
+ * codes of OpenSSL. The tables have only literals, so that bundlers can leave them out.
+ *
+ * @module
+ */
+import { denoRuntime } from "../runtime/deno.ts";
+import { causesOf, messageOf } from "../runtime/errors.ts";
+
+/** The first line of a certificate in PEM. */
+const BEGIN = "-----BEGIN CERTIFICATE-----";
+
+/** The faults of a server's certificate: the error, and its explanation. `$1` stands for a detail in parentheses. */
+const FAULTS: readonly (readonly [error: RegExp, explanation: string])[] = [
+  [
+    /UnknownIssuer|UNABLE_TO_(?:VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT)|SELF_SIGNED_CERT/,
+    "its certificate is self-signed, or its issuer is unknown; to trust it, give the self-signed certificate, or " +
+    "else the issuer's, with --ca FILE (in a program, the option ca)",
+  ],
+  [
+    /BadSignature|CERT_SIGNATURE_FAILURE/,
+    "its certificate is not signed by the trusted issuer of that name; give the issuer's present certificate with " +
+    "--ca FILE (in a program, the option ca)",
+  ],
+  [
+    /CaUsedAsEndEntity/,
+    "its certificate is that of a CA, which a server cannot use as its own; give the server one made with " +
+    "openssl req -x509 -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:HOST",
+  ],
+  [
+    /not valid for any names|Cert does not contain a DNS name|is not cert's CN|UnsupportedCertVersion/,
+    "its certificate names no host in subjectAltName; give the server one made with " +
+    "openssl req -addext subjectAltName=DNS:HOST",
+  ],
+  [
+    /(?:is only valid for|is not in the cert's (?:altnames|list):) (\S.*)|NotValidForName/,
+    "its certificate is for another host$1; use that name in the address, or give the server a certificate for " +
+    "this one",
+  ],
+  [
+    /certificate: (?:certificate )?expired|CERT_HAS_EXPIRED/i,
+    "its certificate has expired; renew it, or correct the clock of this machine",
+  ],
+  [
+    /NotValidYet|certificate not valid yet|CERT_NOT_YET_VALID/,
+    "its certificate is not valid yet; correct the clock of this machine, or that of the issuer",
+  ],
+  [/invalid peer certificate: (.+)/, "its certificate is not valid$1; give the server another one"],
+];
+
+/**
+ * Explains an error about the certificate of a server.
+ *
+ * @param error a thrown value, whose causes count too, or the text of an error
+ * @returns `REASON; REMEDY`, such as `its certificate has expired; renew it, …`; `undefined` for another error
+ */
+export function certificateProblem(error: unknown): string | undefined {
+  const reported = causesOf(error);
+  for (const [pattern, explanation] of FAULTS) {
+    const [matched, detail] = pattern.exec(reported) ?? [];
+    if (matched !== undefined) return explanation.replace("$1", () => detail ? ` (${plainNames(detail)})` : "");
+  }
+  return undefined;
+}
+
+/** Whether an error means that a server has answered a TLS handshake with something else. */
+export function isAnsweredWithoutTls(error: unknown): boolean {
+  return /InvalidContentType|ERR_SSL_WRONG_VERSION_NUMBER/.test(causesOf(error));
+}
+
+/** Removes the kinds from a list of names, such as `DnsName("a") or IpAddress(::1)` and `DNS:a, IP Address:::1`. */
+function plainNames(names: string): string {
+  return names.replace(/(?:DnsName|IpAddress)\("?(.*?)"?\)/g, "$1").replace(/DNS:|IP Address:/g, "");
+}
+
+/**
+ * Checks the certificates that a client is to trust. Deno ignores a text without any.
+ *
+ * @param ca the text of `--ca`, or the option `ca`
+ * @returns `REASON; REMEDY`; `undefined` if they can be used
+ */
+export function caProblem(ca: string): string | undefined {
+  if (/PRIVATE KEY-----/.test(ca) && !ca.includes(BEGIN)) return "it is a private key; give the certificate instead";
+  if (!ca.includes(BEGIN)) return "it has no certificate in PEM; give the text that openssl x509 -in FILE prints";
+  try {
+    denoRuntime()?.createHttpClient({ caCerts: [ca] }).close();
+    return undefined;
+  } catch (error) {
+    return `a certificate in it is damaged (${messageOf(error)}); copy it again`;
+  }
+}
+
+/** The faults of the certificate and the key that a server is given. */
+const OWN_FAULTS: readonly (readonly [error: RegExp, explanation: string])[] = [
+  [
+    /No certificates found/,
+    "the certificate is not PEM, or is swapped with the key; give the text that openssl x509 -in FILE prints",
+  ],
+  [
+    /No keys found/,
+    "the key is not a private key in PEM, or has a password; write a plain one with openssl pkey -in OLD -out NEW",
+  ],
+  [
+    /KeyMismatch/,
+    "the key does not belong to the first certificate; give the matching key, and begin the chain with the server's " +
+    "own certificate",
+  ],
+  [
+    /UnsupportedCertVersion/,
+    "the certificate has version 1 of X.509; make one with openssl req -addext subjectAltName=DNS:HOST",
+  ],
+  [
+    /failed to parse private key/,
+    "the key is damaged, or of an unknown kind; use RSA with 2048 bits or more, or P-256",
+  ],
+  [/invalid peer certificate|Unable to decode/, "the certificate or the key is damaged; copy both again"],
+];
+
+/**
+ * Explains why a server cannot listen with its certificate and its key.
+ *
+ * @param error the value that was thrown
+ * @returns `REASON; REMEDY`; `undefined` for another error
+ */
+export function ownCertificateProblem(error: unknown): string | undefined {
+  return OWN_FAULTS.find(([pattern]) => pattern.test(messageOf(error)))?.[1];
+}

@@ -1,0 +1,44 @@
+/**
+ * Logs why a server has closed the connection of a client.
+ *
+ * @module
+ */
+import { inOneLine, printable } from "../encoding/printable.ts";
+import { oncePerMinute } from "./accept.ts";
+
+/** A client, as far as the server knows it. */
+export interface DroppedClient {
+  /** Number of its connection. */
+  readonly id?: number;
+  /** Name of its token, or its identifier in MQTT. */
+  readonly name?: string;
+  /** Its IP address. */
+  readonly address?: string;
+}
+
+/**
+ * Logs that the server has closed a connection. The reason begins with the server's own words. Text from the client
+ * follows a colon or is in quotes.
+ */
+export type DropLog = (client: DroppedClient, reason: string) => void;
+
+/** Maximum characters of a name, and of a reason. A client can send a megabyte for either. */
+const MAX_CHARACTERS = 300;
+
+/**
+ * Makes the log of one server. It has each kind of reason at most once a minute, so clients cannot flood it.
+ *
+ * @param log receives the lines
+ */
+export function createDropLog(log: (message: string) => void = () => {}): DropLog {
+  const logOnce = oncePerMinute(log);
+  return (client, reason) => logOnce(reason.replace(/[:;"].*|\d+/gs, ""), formatDrop(client, reason));
+}
+
+/** Formats the line for a closed connection. */
+export function formatDrop({ id, name, address }: DroppedClient, reason: string): string {
+  const connection = id === undefined ? "a connection" : `connection ${id}`;
+  const named = name ? ` of ${JSON.stringify(name.slice(0, MAX_CHARACTERS))}` : "";
+  const from = address === undefined ? "" : ` from ${address}`;
+  return inOneLine(printable(`closed ${connection}${named}${from}: ${reason.slice(0, MAX_CHARACTERS)}`));
+}

@@ -1,0 +1,256 @@
+/**
+ * The one rule for proxies: which proxy of the environment, if any, a client of HTTP or WebSocket uses for a URL.
+ *
+ * | URL | proxy |
+ * | --- | --- |
+ * | of this machine, or of a host in `NO_PROXY` | none |
+ * | `ws:`, `http:` | `HTTP_PROXY`, else `ALL_PROXY` |
+ * | `wss:`, `https:` | `HTTPS_PROXY`, else `ALL_PROXY` |
+ *
+ * Deno reads the same variables, even without the permission, but by another rule. It sends requests for this machine
+ * to the proxy, prefers `ALL_PROXY`, and knows no ports in `NO_PROXY`. Its errors do not name the proxy.
+ *
+ * @module
+ */
+import { denoRuntime } from "../runtime/deno.ts";
+import { causesOf, detailOf } from "../runtime/errors.ts";
+import { AddressRange, hostOfUrl, isLoopback, percentDecoded, withoutBrackets } from "./address.ts";
+import { isAnsweredWithoutTls } from "./certificates.ts";
+
+/** The variables of the rule. Of each pair, the one in capitals counts first. */
+const PROXY_VARIABLES: readonly string[] = [
+  "HTTP_PROXY",
+  "http_proxy",
+  "HTTPS_PROXY",
+  "https_proxy",
+  "ALL_PROXY",
+  "all_proxy",
+  "NO_PROXY",
+  "no_proxy",
+  "REQUEST_METHOD",
+];
+
+/** The values of those {@linkcode PROXY_VARIABLES} that are set and not empty. */
+export type ProxyVariables = Readonly<Record<string, string | undefined>>;
+
+/** A proxy that the environment names. */
+export interface Proxy {
+  /** Its name in errors, without its login, such as `the proxy http://proxy:3128 of HTTP_PROXY`. */
+  readonly name: string;
+  /** The variable that names it. */
+  readonly variable: string;
+  /** Its URL, with its login; `undefined` if the variable has no URL of a known kind of proxy. */
+  readonly url: URL | undefined;
+}
+
+/** The variables as they were before this thread lost the permission to read them. */
+let kept: ProxyVariables | undefined;
+
+/** Returns the variables. There are none in other runtimes than Deno, or if the program may not read them all. */
+export function proxyVariables(): ProxyVariables {
+  if (kept !== undefined) return kept;
+  const deno = denoRuntime();
+  const isReadable = (variable: string) => deno?.permissions.querySync({ name: "env", variable }).state === "granted";
+  if (deno === undefined || !PROXY_VARIABLES.every(isReadable)) return {};
+  return Object.fromEntries(PROXY_VARIABLES.map((name) => [name, deno.env.get(name) || undefined]));
+}
+
+/** Makes this thread use variables that it may not read, or soon may not. */
+export function keepProxyVariables(variables: ProxyVariables): void {
+  kept = variables;
+}
+
+/**
+ * Makes the rule hold for a URL in a process that is about to drop its permission for the environment. This may add the
+ * host to `NO_PROXY` for good. A worker also needs {@linkcode keepProxyVariables}.
+ */
+export function settleProxy(url: URL): void {
+  keepProxyVariables(proxyVariables());
+  if (needsExemption(url)) exemptHost(url);
+}
+
+/**
+ * Returns the proxy for a URL; `undefined` if a client connects directly.
+ *
+ * @param url of HTTP or WebSocket, with TLS or without
+ * @param variables those of this process, by default
+ */
+export function proxyFor(url: URL, variables: ProxyVariables = proxyVariables()): Proxy | undefined {
+  const exempt = (variables.NO_PROXY ?? variables.no_proxy ?? "").toLowerCase().split(/[\s,]+/);
+  if (isLoopback(url.hostname) || exempt.some((entry) => isMatch(entry, url))) return undefined;
+  const own = /^(?:wss|https):/.test(url.protocol)
+    ? ["HTTPS_PROXY", "https_proxy"]
+    // In a CGI script, any visitor can set HTTP_PROXY with the header Proxy.
+    : [...variables.REQUEST_METHOD === undefined ? ["HTTP_PROXY"] : [], "http_proxy"];
+  const variable = [...own, "ALL_PROXY", "all_proxy"].find((name) => variables[name] !== undefined);
+  return variable === undefined ? undefined : parseProxy(variable, variables[variable] ?? "");
+}
+
+/** Whether an entry of `NO_PROXY` stands for the host of a URL. */
+function isMatch(entry: string, url: URL): boolean {
+  if (entry === "*") return true;
+  const [, host = entry, port] = /^(\[.*\]|[^:]*)(?::(\d+))?$/.exec(entry) ?? [];
+  if (port !== undefined && !hostOfUrl(url).endsWith(`:${port}`)) return false;
+  const bare = (name: string) => withoutBrackets(name).replace(/^\*?\.|\.$/g, "");
+  const [listed, wanted] = [bare(host), bare(url.hostname)];
+  return AddressRange.parse(listed)?.has(wanted) ?? `.${wanted}`.endsWith(`.${listed}`);
+}
+
+function parseProxy(variable: string, value: string): Proxy {
+  const text = value.includes("://") ? value : `http://${value}`;
+  const url = /^(?:https?|socks5h?):\/\/[^/]/i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
+  // With a / or a # in its password, the host of the URL is a part of the login.
+  if (url === undefined || `${url.pathname}${url.search}${url.hash}`.includes("@")) {
+    return { name: `the proxy of ${variable}`, variable, url: undefined };
+  }
+  if (url.protocol.startsWith("socks")) url.port ||= "1080";
+  return { name: `the proxy ${url.protocol}//${url.host} of ${variable}`, variable, url };
+}
+
+/** Returns the user name and the password in the URL of a proxy, if it has them. */
+export function loginOf({ username, password }: URL): { username: string; password: string } | undefined {
+  if (username === "" && password === "") return undefined;
+  return { username: percentDecoded(username), password: percentDecoded(password) };
+}
+
+/** Returns each `HOST:PORT` that a client needs the permission for, to reach a URL. */
+export function hostsToReach(url: URL): string[] {
+  return [url, proxyFor(url)?.url].filter((each) => each !== undefined).map(hostOfUrl);
+}
+
+/** Whether a client must connect to a URL directly, while Deno might use a proxy. */
+function needsExemption(url: URL): boolean {
+  const variables = proxyVariables();
+  const isProxy = (name: string) => /^(?:https?|all)_/i.test(name) && variables[name] !== undefined;
+  return PROXY_VARIABLES.some(isProxy) && proxyFor(url, variables) === undefined;
+}
+
+/**
+ * Adds the host of a URL to `NO_PROXY`. Deno has no option for a direct connection.
+ *
+ * @returns a function that restores the variable
+ */
+function exemptHost(url: URL): () => void {
+  const env = denoRuntime()?.env;
+  const before = env?.get("NO_PROXY");
+  const entries = [before || env?.get("no_proxy"), withoutBrackets(url.hostname)];
+  env?.set("NO_PROXY", entries.filter(Boolean).join());
+  return () => before === undefined ? env?.delete("NO_PROXY") : env?.set("NO_PROXY", before);
+}
+
+/** A client of `Deno.createHttpClient`. */
+export interface HttpClient {
+  /** Frees it. Its open connections stay. */
+  close(): void;
+}
+
+/**
+ * Creates the `client` for a `fetch` or a `WebSocket` of Deno. The caller closes it.
+ *
+ * @param url of HTTP or WebSocket, with TLS or without
+ * @param ca further certificates to trust, PEM
+ * @returns `undefined` if the default of the runtime is right
+ * @throws {Error} If the proxy cannot be used. {@linkcode proxyProblem} explains the error.
+ */
+export function clientFor(url: URL, ca: string | undefined): HttpClient | undefined {
+  const proxy = proxyFor(url);
+  const isExempt = needsExemption(url);
+  if (proxy === undefined && ca === undefined && !isExempt) return undefined;
+  if (proxy !== undefined && proxy.url === undefined) throw new Error(NOT_A_PROXY);
+  // If the variables are kept, `settleProxy` has made the exemption.
+  const restore = isExempt && kept === undefined ? exemptHost(url) : undefined;
+  try {
+    return denoRuntime()?.createHttpClient({
+      caCerts: ca === undefined ? [] : [ca],
+      proxy: proxy?.url && { url: `${proxy.url.protocol}//${proxy.url.host}`, basicAuth: loginOf(proxy.url) },
+    });
+  } finally {
+    restore?.();
+  }
+}
+
+/**
+ * Sends a request as `fetch` does, by the rule for proxies.
+ *
+ * @param url of HTTP, with TLS or without
+ * @param init as for `fetch`
+ * @param ca further certificates to trust, PEM
+ * @throws {Error} If there is no response, or the proxy sends an error of its own.
+ */
+export async function fetchByRule(url: URL, init: RequestInit, ca: string | undefined): Promise<Response> {
+  const client = clientFor(url, ca);
+  if (client === undefined) return await fetch(url, init);
+  // Only Deno's types have this option.
+  const response = await fetch(url, { ...init, client } as RequestInit).finally(() => client.close());
+  const { status, headers } = response;
+  // Without TLS, a proxy answers in the place of the server. Its errors are web pages, and those of Ollie never are.
+  const isOfProxy = status === 407 || (status >= 400 && /html/i.test(headers.get("content-type") ?? ""));
+  if (!isOfProxy || url.protocol !== "http:" || proxyFor(url) === undefined) return response;
+  await response.body?.cancel();
+  throw proxyRefusal(status);
+}
+
+/** Errors of Deno about the first host on the way, which is the proxy if there is one. */
+const UNREACHABLE = /tcp connect error|dns error|Proxy server unreachable/;
+
+const NOT_A_PROXY = "the variable has no URL of a proxy";
+
+/** Returns the error for a status with which a proxy has answered. {@linkcode proxyProblem} explains it. */
+export function proxyRefusal(status: number | undefined): Error {
+  return new Error(`the proxy has answered ${status}`);
+}
+
+/** Whether an error proves that the proxy was reached, and has not let the client through. */
+export function isProxyRefusal(error: unknown): boolean {
+  return /the proxy has answered|unsuccessful tunnel|proxy authentication required/.test(causesOf(error));
+}
+
+/**
+ * Explains why a client has not reached a URL through its proxy.
+ *
+ * @param url of HTTP or WebSocket, with TLS or without
+ * @param error a thrown value, or the text of an error
+ * @returns `REASON; REMEDY`; `undefined` if the URL has no proxy
+ */
+export function proxyProblem(url: URL, error: unknown): string | undefined {
+  const proxy = proxyFor(url);
+  if (proxy === undefined) return undefined;
+  const { name, variable } = proxy;
+  const reported = causesOf(error);
+  const target = hostOfUrl(url);
+  const bypass = `or add ${url.hostname} to NO_PROXY`;
+  if (proxy.url === undefined) {
+    return `${variable} is not the URL of a proxy; write http://HOST:PORT, with https or socks5 for such a proxy, ` +
+      `and %-encode its login, ${bypass}`;
+  }
+  if (/answered 40[17]|proxy authentication required|auth failure|auth methods/i.test(reported)) {
+    return `${name} requires a login, or does not accept this one; write USER:PASSWORD@ before its host`;
+  }
+  if (isProxyRefusal(error)) {
+    const [, status = "no tunnel"] = /has answered (\d+)/.exec(reported) ?? [];
+    return `${name} does not connect to ${target} (${status}); check the server there, the login in ${variable} ` +
+      `and the ports that the proxy allows, ${bypass}`;
+  }
+  if (isAnsweredWithoutTls(error)) {
+    return `${name} or the server at ${target} does not speak TLS; correct the scheme in ${variable} or in the address`;
+  }
+  const detail = detailOf(error);
+  return UNREACHABLE.test(reported)
+    ? `${name} does not answer (${detail}); correct ${variable}, ${bypass}`
+    : `no answer comes through ${name} (${detail}); check the proxy and the server at ${target}, ${bypass}`;
+}
+
+/**
+ * Explains why a client has not reached a URL, if Deno may have used a proxy that this program may not read from the
+ * environment. A direct connection would show whether it has, but the user may have chosen the proxy to prevent one.
+ *
+ * @param url of HTTP or WebSocket, with TLS or without
+ * @param error the value that a request has thrown
+ * @returns `REASON; REMEDY`; `undefined` if no such proxy can be the cause
+ */
+export function hiddenProxyProblem(url: URL, error: unknown): string | undefined {
+  const isReadable = Object.keys(proxyVariables()).length > 0;
+  if (isReadable || !(UNREACHABLE.test(causesOf(error)) || isProxyRefusal(error))) return undefined;
+  return `no answer comes from there, or from the proxy if HTTP_PROXY or its like is set (${detailOf(error)}); ` +
+    `start the server, or add ${url.hostname} to NO_PROXY`;
+}

@@ -1,0 +1,94 @@
+/**
+ * Shuts down TCP connections that Deno keeps open. Deno does not report their file descriptors, so this module finds
+ * them by their addresses.
+ *
+ * @see https://man7.org/linux/man-pages/man2/shutdown.2.html
+ * @module
+ */
+import { cString, type Libc, O_CLOEXEC, openLibc } from "../runtime/libc.ts";
+
+/** The two addresses that identify a TCP connection. */
+export type Endpoints = Pick<Deno.TcpConn, "localAddr" | "remoteAddr">;
+
+const AF_INET = 2;
+const AF_INET6 = 10;
+const SHUT_RDWR = 2;
+
+/** Bytes of a `sockaddr_in6`. A `sockaddr_in` is shorter. */
+const ADDRESS_BYTES = 28;
+
+/** Maximum number of open files of a process by the default of Linux. Containers may allow a thousand times as many. */
+const NR_OPEN = 1024 * 1024;
+
+let delegate: MessagePort | undefined;
+
+/**
+ * Shuts down both directions of some connections. Their reads and writes then end, and Deno closes them. The search
+ * takes one system call for each open file of the process. It needs Linux, and the permission to load a library.
+ *
+ * @param connections connections of this process; closed ones are ignored
+ */
+export function shutDown(connections: readonly Endpoints[]): void {
+  if (delegate !== undefined) return delegate.postMessage(connections);
+  const library = openLibc();
+  if (library === undefined) return;
+  shutDownWith(library.symbols, connections);
+  library.close();
+}
+
+/**
+ * Offers {@linkcode shutDown} to a sandboxed worker. With the C library itself, an attacker who controls the worker
+ * could do anything. Call this before the process drops the permission to load a library.
+ *
+ * @returns the port for {@linkcode delegateShutDown}
+ */
+export function serveShutDown(): MessagePort {
+  const libc = openLibc()?.symbols;
+  const { port1, port2 } = new MessageChannel();
+  port1.onmessage = ({ data }: MessageEvent<readonly Endpoints[]>) => libc && shutDownWith(libc, data);
+  return port2;
+}
+
+/** Makes this worker ask its process to shut down connections, over the port of {@linkcode serveShutDown}. */
+export function delegateShutDown(port: MessagePort): void {
+  delegate = port;
+}
+
+function shutDownWith(libc: Libc, connections: readonly Endpoints[]): void {
+  const byPort = Map.groupBy(connections, ({ remoteAddr }) => remoteAddr.port);
+  const [remote, local] = [new Uint8Array(ADDRESS_BYTES), new Uint8Array(ADDRESS_BYTES)];
+  const length = new Uint32Array(1);
+  for (let descriptor = 0, end = descriptorLimit(libc); descriptor < end; descriptor++) {
+    if (libc.getpeername(descriptor, remote, length.fill(ADDRESS_BYTES)) !== 0) continue;
+    const candidates = byPort.get(portOf(remote));
+    if (candidates === undefined || libc.getsockname(descriptor, local, length.fill(ADDRESS_BYTES)) !== 0) continue;
+    const isFound = candidates.some(({ remoteAddr, localAddr }) => {
+      return isAddress(libc, remote, remoteAddr) && isAddress(libc, local, localAddr);
+    });
+    if (isFound) libc.shutdown(descriptor, SHUT_RDWR);
+  }
+}
+
+function portOf(sockaddr: Uint8Array): number {
+  return sockaddr[2] << 8 | sockaddr[3];
+}
+
+function isAddress(libc: Libc, sockaddr: Uint8Array, { hostname, port }: Deno.NetAddr): boolean {
+  const [family, offset, length] = hostname.includes(":") ? [AF_INET6, 8, 16] : [AF_INET, 4, 4];
+  const host = new Uint8Array(length);
+  return sockaddr[0] === family && portOf(sockaddr) === port &&
+    libc.inet_pton(family, cString(hostname.replace(/%.*/, "")), host) === 1 &&
+    host.every((byte, at) => byte === sockaddr[offset + at]);
+}
+
+/** Returns a number above all open file descriptors. Deno itself reads `/proc` only with all permissions. */
+function descriptorLimit(libc: Libc): number {
+  const status = new Uint8Array(1024);
+  const descriptor = libc.open(cString("/proc/self/status"), O_CLOEXEC);
+  if (descriptor >= 0) {
+    libc.read(descriptor, status, BigInt(status.length));
+    libc.close(descriptor);
+  }
+  const [, size] = /^FDSize:\s*(\d+)$/m.exec(new TextDecoder().decode(status)) ?? [];
+  return size === undefined ? Math.min(libc.getdtablesize(), NR_OPEN) : Number(size);
+}

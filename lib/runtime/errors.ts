@@ -1,0 +1,172 @@
+/**
+ * Describes errors for the user: thrown values, and those of the operating system and of Deno's permissions.
+ *
+ * @module
+ */
+import { denoRuntime } from "./deno.ts";
+
+/**
+ * Returns the message of a thrown value.
+ *
+ * @param thrown an error, or anything else
+ */
+export function messageOf(thrown: unknown): string {
+  return thrown instanceof Error ? thrown.message : String(thrown);
+}
+
+/** Returns the result of an action whose failure needs no reason, or `undefined` if it throws. */
+export function unlessThrown<Result>(action: () => Result): Result | undefined {
+  try {
+    return action();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether a thrown value is an error with one of these codes, such as `ENOENT`. */
+export function hasCode(thrown: unknown, ...codes: readonly string[]): boolean {
+  return thrown instanceof Error && "code" in thrown && codes.some((code) => code === thrown.code);
+}
+
+/**
+ * Returns the codes and messages of a thrown value and of its causes, a line for each. `fetch` and libraries report the
+ * reason of a failure only in a cause.
+ *
+ * @param thrown an error, or anything else
+ */
+export function causesOf(thrown: unknown): string {
+  if (!(thrown instanceof Error)) return String(thrown);
+  const line = "code" in thrown && typeof thrown.code === "string"
+    ? `${thrown.code} ${thrown.message}`
+    : thrown.message;
+  return thrown.cause === undefined ? line : `${line}\n${causesOf(thrown.cause)}`;
+}
+
+/**
+ * Returns the last part of a chain of errors. The earlier parts of an error of `fetch` have the whole URL, which may
+ * contain a secret.
+ *
+ * @param thrown an error, or anything else
+ * @returns such as `connection refused`
+ */
+export function detailOf(thrown: unknown): string {
+  const last = causesOf(thrown).split(/\n|: /).at(-1) ?? "";
+  return last.replace(/ \(os error \d+\)$/, "").replace(/^[A-Z](?=[a-z])/, (letter) => letter.toLowerCase());
+}
+
+/**
+ * Returns the stack of a thrown value, for errors that are faults of Ollie.
+ *
+ * @param thrown an error, or anything else
+ */
+export function stackOf(thrown: unknown): string {
+  return thrown instanceof Error ? thrown.stack ?? thrown.message : String(thrown);
+}
+
+/** The message of Deno for a relative path if the working directory has been removed. */
+const CWD_REMOVED = /^failed (?:resolving|getting|to get) (?:cwd|current working directory)\b/i;
+
+/**
+ * Returns the reason in an error, without the number and the call that Deno adds.
+ *
+ * @param error the value that was thrown
+ * @param directory the directory that the caller works on, if the error may be about a file in it
+ * @returns such as `permission denied` or `no space left on device`
+ */
+export function reasonOf(error: unknown, directory?: string): string {
+  // A query of Deno's permissions throws this as a string.
+  if (CWD_REMOVED.test(messageOf(error))) return "the working directory has been removed; change to another one";
+  if (!(error instanceof Error)) return String(error);
+  const missing = missingPermission(error.message, directory);
+  if (missing !== undefined) return missing;
+  const reason = /^(.+?) \(os error \d+\)/.exec(error.message)?.[1];
+  if (reason === undefined) return error.message;
+  if (error.name === "NotADirectory") return "it is not a directory";
+  return reason[0].toLowerCase() + reason.slice(1);
+}
+
+/**
+ * Whether an error, or its cause, means that this process or the system has too many open files. The same call may
+ * succeed a moment later.
+ *
+ * @param error the value that was thrown
+ */
+export function isOutOfFiles(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  // Errors of watches have no code.
+  const isMeant = "code" in error
+    ? error.code === "EMFILE" || error.code === "ENFILE"
+    : /\(os error 2[34]\)/.test(error.message);
+  return isMeant || isOutOfFiles(error.cause);
+}
+
+/** Whether an error means that the disk is full: no block, no inode, or none left in the user's quota. */
+export function isDiskFull(error: unknown): boolean {
+  return error instanceof Error && /\(os error (?:28|122)\)/.test(error.message);
+}
+
+/**
+ * The message of Deno if a program lacks a permission. Deno throws errors of several classes, so only the message is
+ * reliable.
+ */
+const REQUIRES =
+  /^Requires (\w+) access(?: to "(.*)")?, (?:run again with the|specify the required permissions during compilation)/s;
+
+/** The verb for each permission. */
+const USES: Readonly<Record<string, string>> = {
+  read: "read",
+  write: "write to",
+  net: "use the network at",
+  env: "read the environment variable",
+  import: "load modules from",
+};
+
+/**
+ * Describes the missing permission that an error reports.
+ *
+ * @param message the message of the error
+ * @param directory the directory to allow as a whole, if the error is about a file in it
+ * @returns such as `Deno does not let this program read /tmp/a: start it with --allow-read=/tmp/a`; `undefined` for
+ * another error
+ */
+export function missingPermission(message: string, directory?: string): string | undefined {
+  const [matched, kind, what] = REQUIRES.exec(message) ?? [];
+  if (matched === undefined) return undefined;
+  if (kind === "all") {
+    return "Deno lets no program into /dev, /proc and /sys unless it holds every permission: use another directory";
+  }
+  return withoutPermission(kind, what, directory);
+}
+
+/**
+ * Describes a missing permission and the option that gives it.
+ *
+ * @param kind the kind of permission, such as `read`
+ * @param what the resource that the program may not use, such as a path
+ * @param directory the directory to allow as a whole, if `what` is in it
+ */
+export function withoutPermission(kind: string, what: string | undefined, directory?: string): string {
+  const use = USES[kind];
+  // An executable has the permissions that it was compiled with.
+  const remedy = `${denoRuntime()?.build.standalone ? "compile" : "start"} it with --allow-${kind}`;
+  if (what === undefined || use === undefined) return `Deno does not let this program do that: ${remedy}`;
+  const scope = kind === "read" || kind === "write" ? directory ?? what : what;
+  // Behind a symbolic link, Deno also asks for the other path of the directory, so the one that we know is not enough.
+  const isElsewhere = what.startsWith("/") && !what.startsWith(scope);
+  // The temporary name of a new socket cannot be predicted, and a comma would begin another scope.
+  const isScope = !isElsewhere && !what.startsWith("unix:") && /^[\w./:[\]~+-]+$/.test(scope);
+  return `Deno does not let this program ${use} ${what}: ${remedy}${isScope ? `=${scope}` : ""}`;
+}
+
+/**
+ * Reports a problem on the console, where the caller has no callback for it.
+ *
+ * @param problem an error, or only its message
+ */
+export function warn({ message }: { readonly message: string }): void {
+  try {
+    console.warn(message);
+  } catch {
+    // Deno throws if standard error is a file on a full disk. The subscription or the worker must continue.
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * What a hub reports of its connections: to `GET /connections`, and to the subscribers of `__presence`.
+ *
+ * @module
+ */
+import { millisecondsOf } from "../time/clock.ts";
+
+/**
+ * Limits for the listed filters of a connection: their number, and their characters. One filter can have a thousand
+ * characters.
+ */
+const MAX_LISTED = 100;
+const MAX_LISTED_CHARACTERS = 2000;
+
+/**
+ * How a client is connected: by a WebSocket, by an event stream, by requests that wait for an event, or by requests for
+ * jobs.
+ */
+export type ConnectionKind = "websocket" | "stream" | "poll" | "worker";
+
+/** A connection. */
+export interface ConnectionStatus {
+  /** Unique within the hub, until it restarts. */
+  readonly id: string;
+  /** How the client is connected. */
+  readonly kind: ConnectionKind;
+  /** The name that belongs to the client's token, if it has one. */
+  readonly name: string | undefined;
+  /** The IP address of the client, if it is known. Only clients that may do everything are shown those of others. */
+  readonly address?: string;
+  /** When the client connected: ISO 8601, UTC. */
+  readonly since: string;
+  /** What it has subscribed to: the first hundred filters, and fewer if they are long. */
+  readonly filters: readonly string[];
+  /** The work groups that it works in. */
+  readonly groups: readonly string[];
+  /** Age of the oldest event that it has yet to be sent, in milliseconds; 0 if it has received all. */
+  readonly behindMs: number;
+  /** Bytes queued for it. An event stream has no queue. */
+  readonly queuedBytes: number;
+}
+
+/** What has happened to a connection. */
+export type PresenceChange = "joined" | "left";
+
+/** Lists the first filters of a client. */
+export function listedFilters(filters: Iterable<string>): string[] {
+  const listed: string[] = [];
+  let characters = 0;
+  for (const filter of filters) {
+    characters += filter.length;
+    if (listed.length === MAX_LISTED || characters > MAX_LISTED_CHARACTERS) break;
+    listed.push(filter);
+  }
+  return listed;
+}
+
+/**
+ * Returns how old an event is.
+ *
+ * @param time of the event; `undefined` counts as now
+ * @returns milliseconds, at least 0: the clock of its publisher may be ahead
+ */
+export function ageOf(time: string | undefined): number {
+  return time === undefined ? 0 : Math.max(0, Date.now() - millisecondsOf(time));
+}

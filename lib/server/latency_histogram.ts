@@ -1,0 +1,57 @@
+/**
+ * How late events are sent: the time from an event's date until the hub hands it to a socket, as a histogram for
+ * Prometheus.
+ *
+ * If the hub sends a client several events together, it records only the oldest. If it sends events to many WebSockets
+ * in one turn of the event loop, it records only the first of them. Reading the clock for each would take a tenth of
+ * the time that the hub spends on them.
+ *
+ * @module
+ */
+import { millisecondsOf } from "../time/clock.ts";
+
+/** The upper bounds of the buckets, in seconds. */
+const BOUNDS: readonly number[] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60];
+
+/** A histogram, as a hub reports it. */
+export interface LatencyStats {
+  /** Upper bounds of the buckets in seconds, the smallest first. */
+  readonly bounds: readonly number[];
+  /**
+   * Number of events in each bucket: not later than its bound, but later than the bound before. The last number counts
+   * the events beyond all bounds.
+   */
+  readonly counts: readonly number[];
+  /** All recorded times together, in seconds. */
+  readonly sum: number;
+}
+
+/** Records how late events are sent. */
+export class LatencyHistogram implements LatencyStats {
+  readonly bounds: readonly number[] = BOUNDS;
+  readonly counts: number[] = new Array(BOUNDS.length + 1).fill(0);
+  sum = 0;
+  /** The last time that was parsed: most clients are sent the same events. */
+  #time = "";
+  #milliseconds = 0;
+
+  /**
+   * Records that a client has been sent an event.
+   *
+   * @param time of the event: ISO 8601, UTC
+   * @param since when the client connected. A stored event that is older is not late.
+   */
+  record(time: string, since: string): void {
+    if (time < since) return;
+    if (time !== this.#time) {
+      this.#time = time;
+      this.#milliseconds = millisecondsOf(time);
+    }
+    // The clock of the publisher may be ahead.
+    const seconds = Math.max(0, Date.now() - this.#milliseconds) / 1000;
+    let bucket = 0;
+    while (bucket < BOUNDS.length && seconds > BOUNDS[bucket]) bucket++;
+    this.counts[bucket]++;
+    this.sum += seconds;
+  }
+}

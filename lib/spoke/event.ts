@@ -1,0 +1,95 @@
+/**
+ * The events that a `Spoke` and a `SpokeState` dispatch, and the listeners for them.
+ *
+ * @module
+ */
+import type { Received } from "../backends/hub/received.ts";
+import { fromBase64 } from "../encoding/base64.ts";
+import { PUBLISHED_BY } from "../event/headers.ts";
+import { readPayload } from "../event/readable_payload.ts";
+import { partsOf, type TypeAndId } from "../event/type_and_id.ts";
+import { unlessThrown } from "../runtime/errors.ts";
+
+/** Members of a {@linkcode SpokeEvent}. */
+export interface SpokeEventInit<Detail> extends CustomEventInit<Detail> {
+  /** Topic of the event. */
+  readonly topic: string;
+  /** Id of the event on the bus, if the hub reports it. */
+  readonly id?: string;
+  /** Time of publication, if the hub reports it. */
+  readonly time?: string;
+  /** Headers of the event, by names in lower case. */
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/**
+ * An event from a hub. Its `type` is the name or filter that the listener was added for. Its `detail` is the payload
+ * as a JSON value, or `null` for bytes that are not text.
+ *
+ * @typeParam Detail type of the payload
+ *
+ * @example
+ * ```ts
+ * import type { SpokeEvent } from "@ollie/ollie/spoke";
+ *
+ * function show({ topic, time, detail }: SpokeEvent<{ text: string }>): void {
+ *   console.log(`${time} ${topic}: ${detail.text}`);
+ * }
+ * ```
+ */
+export class SpokeEvent<Detail = unknown> extends CustomEvent<Detail> {
+  /** Topic of the event on the bus, where an id may be percent-encoded: `room:Living%20Room`. */
+  readonly topic: string;
+  /** Type and id as the application published them: `{ type: "room", id: "Living Room" }`. */
+  readonly name: TypeAndId;
+  /** Name of the token that published the event, from the header `published-by`. No client of a hub can set it. */
+  readonly publisher: string | undefined;
+  /** Id of the event on the bus, as `BusEvent.id`. Empty if the hub does not report it. */
+  readonly id: string;
+  /** Time of publication: ISO 8601, UTC. Empty if the hub does not report it. */
+  readonly time: string;
+  /** Headers of the event, by names in lower case, such as `content-type`. */
+  readonly headers: Readonly<Record<string, string>>;
+
+  /**
+   * Creates an event.
+   *
+   * @param type topic or filter of the listener
+   * @param init members of the event
+   */
+  constructor(type: string, init: SpokeEventInit<Detail>) {
+    super(type, init);
+    this.topic = init.topic;
+    this.id = init.id ?? "";
+    this.time = init.time ?? "";
+    this.headers = init.headers ?? {};
+    this.name = partsOf(init.topic);
+    this.publisher = this.headers[PUBLISHED_BY];
+  }
+}
+
+/** Returns the event of an envelope, for a receiver that has subscribed by the name `type`. */
+export function eventOf(type: string, topic: string, received: Received): SpokeEvent {
+  const { at, time, headers } = received;
+  return new SpokeEvent(type, { detail: readDetail(received), topic, id: at, time, headers });
+}
+
+/** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */
+function readDetail({ payload, payload_base64 }: Received): unknown {
+  if (payload_base64 === undefined) return payload;
+  // A bare server passes on whatever its clients write there.
+  return unlessThrown(() => readPayload(fromBase64(payload_base64)))?.json?.value ?? payload;
+}
+
+/** The `detail` of a {@linkcode Spoke}'s status events. */
+export interface SpokeStatus {
+  /** A description for a person. */
+  readonly reason: string;
+  /** The topic or filter that the hub refused. */
+  readonly topic?: string;
+  /** The close code of RFC 6455 that the hub sent. */
+  readonly code?: number;
+}
+
+/** A listener, as a function or an object. */
+export type SpokeListener<Heard extends Event> = ((event: Heard) => unknown) | { handleEvent(event: Heard): unknown };

@@ -1,0 +1,213 @@
+/**
+ * One connection to a hub for several clients, such as the tabs of a page. An event crosses the network once, however
+ * many of them subscribed to it.
+ *
+ * @module
+ */
+import type { HubClient } from "../backends/hub/hub_client.ts";
+import { readReceived, type Received } from "../backends/hub/received.ts";
+import { RefusedEventError } from "../errors/bus_error.ts";
+import { topicOf } from "../event/type_and_id.ts";
+import { checkFilter, FilterTree } from "../filter/filter.ts";
+import { EnvelopeError, isControl, membersOf, withMembers } from "../hub/protocol/envelope.ts";
+import { messageOf } from "../runtime/errors.ts";
+import { connect, toTransport } from "./connect.ts";
+import type { SpokeOptions } from "./spoke.ts";
+
+/**
+ * A connection to a hub that several {@linkcode Spoke}s share, each over a `MessagePort`. In a browser it belongs in a
+ * `SharedWorker`, which all tabs of a site can reach.
+ *
+ * Each `Spoke` has its own subscriptions and receives the events that match them. The relay reconnects, and the
+ * subscriptions resume, as those of a `Spoke` with a URL. Its clients receive an `__error` when the connection to the
+ * hub closes, and a `__missed` after a gap.
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { Hub } from "@ollie/ollie/hub";
+ * import { Spoke, SpokeRelay } from "@ollie/ollie/spoke";
+ * import assert from "node:assert/strict";
+ *
+ * // A server as `ollie hub`, in short.
+ * await using bus = new MemoryBus();
+ * const hub = new Hub(bus);
+ * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
+ *   const { socket, response } = Deno.upgradeWebSocket(request);
+ *   socket.onopen = () => hub.addConnection(socket);
+ *   return response;
+ * });
+ *
+ * // In a SharedWorker: onconnect = ({ ports }) => relay.addConnection(ports[0]);
+ * const relay = new SpokeRelay(`ws://localhost:${server.addr.port}`);
+ * const { port1, port2 } = new MessageChannel();
+ * relay.addConnection(port1);
+ *
+ * // In a tab: new Spoke(new SharedWorker("worker.js", { type: "module" }))
+ * const spoke = new Spoke(port2);
+ * const heard = new Promise((resolve) => spoke.addEventListener("color", ({ detail }) => resolve(detail)));
+ * spoke.dispatchEvent(new CustomEvent("color", { detail: "red" }));
+ * assert.equal(await heard, "red");
+ *
+ * await spoke.close();
+ * port1.close();
+ * await relay.close();
+ * await hub.close();
+ * await server.shutdown();
+ * ```
+ */
+export class SpokeRelay {
+  readonly #client: HubClient;
+  /** The filters of each port that has any. When a tab closes, it unsubscribes, and the relay forgets its port. */
+  readonly #ports = new Map<MessagePort, Set<string>>();
+  readonly #subscribers = new FilterTree<MessagePort>();
+  /** The filters that the hub has accepted. */
+  readonly #accepted = new Set<string>();
+
+  /**
+   * Starts to connect.
+   *
+   * @param url URL of the hub, as for a {@linkcode Spoke}
+   * @param options token and queue, which all clients share
+   * @throws {BusError} If the URL is not a hub's, or the token cannot be sent.
+   */
+  constructor(url: string | URL, options: SpokeOptions = {}) {
+    const transport = toTransport(url, options);
+    this.#client = connect(transport, {
+      event: (topic, { ref }, text) => {
+        // To the clients, the events of the relay's own replays are live. JSON takes the last `ref` of two.
+        const live = ref === undefined ? text : withMembers(text, '{"ref":null}');
+        for (const port of this.#subscribers.match(topic)) port.postMessage(live);
+      },
+      ended: ({ reason }) =>
+        this.#tellAll("__error", { reason: `the connection to ${transport.name} ended: ${reason}` }),
+      missed: (reason) => this.#tellAll("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
+      gap: ({ after, until: { id, time }, topics, reason }) => {
+        const ports = topics?.flatMap((topic) => [...this.#subscribers.match(topic)]) ?? this.#ports.keys();
+        for (const port of new Set(ports)) tell(port, "__gap", { after, at: id, time, topics, reason });
+      },
+      error: (reason) => this.#tellAll("__error", { reason }),
+      refused: (filters, reason) => {
+        // Only filters that had been accepted before. For a new one, the client gets the refusal as the answer to its
+        // `__subscribe`.
+        for (const filter of filters) {
+          if (this.#accepted.delete(filter)) this.#tellAll("__error", { reason: `${filter}: ${reason}` });
+        }
+      },
+    }, { maxQueueBytes: options.maxQueueBytes });
+  }
+
+  /**
+   * Adds a client. The caller closes the port once the client has unsubscribed. If the client is a tab that closes, the
+   * browser does so.
+   *
+   * @param port one end of a `MessageChannel`, or the port of a `connect` event
+   */
+  addConnection(port: MessagePort): void {
+    port.addEventListener("message", ({ data }) => this.#receive(port, data));
+    // Node reports this. Deno and the SharedWorkers of browsers do not.
+    port.addEventListener("close", () => this.#unsubscribe(port, [...this.#ports.get(port) ?? []]));
+    port.start();
+  }
+
+  /**
+   * Closes the connection and the ports of subscribers. Published events are still sent, for some seconds at most.
+   *
+   * @returns when the connection has closed
+   */
+  close(): Promise<void> {
+    for (const port of this.#ports.keys()) port.close();
+    return this.#client.close();
+  }
+
+  #receive(port: MessagePort, data: unknown): void {
+    const received = typeof data === "string" ? readReceived(data, JSON.parse) : undefined;
+    if (typeof data !== "string" || received === undefined) {
+      return tell(port, "__error", { reason: "the frame is not an envelope" });
+    }
+    const { type, payload, ref } = received;
+    try {
+      if (!isControl(received)) this.#publish(port, received, data);
+      else if (type === "__subscribe") this.#subscribe(port, payload, ref);
+      else if (type === "__unsubscribe") {
+        this.#unsubscribe(port, "request" in membersOf(payload) ? [] : filtersOf(payload));
+      } else if (type === "__ping") tell(port, "__pong", payload);
+      else throw new EnvelopeError(`a relay does not support ${type}`);
+    } catch (error) {
+      const topic = type === "__subscribe" ? membersOf(payload).topic : undefined;
+      tell(port, "__error", { reason: messageOf(error), topic, ref });
+    }
+  }
+
+  async #publish(port: MessagePort, received: Received, text: string): Promise<void> {
+    const { ref } = received;
+    try {
+      // `HubClient` appends its own `ref`. Of two members with one name, JSON takes the last.
+      const { id, time } = await this.#client.publish(topicOf(received), text.trimEnd());
+      if (ref !== undefined) tell(port, "__published", { ref, at: id, time });
+    } catch (error) {
+      tell(port, "__error", { reason: messageOf(error), ref, refused: error instanceof RefusedEventError });
+    }
+  }
+
+  #subscribe(port: MessagePort, payload: unknown, ref: unknown): void {
+    const { topic, after, replay = 0, since, until } = membersOf(payload);
+    if (after !== undefined || replay !== 0 || since !== undefined || until !== undefined) {
+      throw new EnvelopeError("a relay cannot replay events or end a subscription: connect to the hub");
+    }
+    const filters = filtersOf(payload);
+    const held = this.#ports.get(port) ?? new Set();
+    this.#ports.set(port, held);
+    for (const filter of filters) {
+      held.add(filter);
+      this.#subscribers.add(filter, port);
+      this.#client.add(filter);
+    }
+    this.#client.settled(filters).then(() => {
+      for (const filter of filters) if (held.has(filter)) this.#accepted.add(filter);
+      tell(port, "__subscribed", { topic, ref });
+    }, (error) => {
+      const refused = filters.filter((filter) => this.#client.hasRefused(filter));
+      this.#unsubscribe(port, refused);
+      // The client asks again for all but the one that is named.
+      const [culprit] = refused.length < filters.length ? refused : [];
+      tell(port, "__error", { reason: messageOf(error), topic: culprit ?? topic, ref });
+    });
+  }
+
+  #unsubscribe(port: MessagePort, filters: readonly string[]): void {
+    const held = this.#ports.get(port);
+    for (const filter of filters) {
+      held?.delete(filter);
+      if (held?.size === 0) this.#ports.delete(port);
+      this.#subscribers.delete(filter, port);
+      if (Array.from(this.#ports.values()).some((others) => others.has(filter))) continue;
+      this.#accepted.delete(filter);
+      this.#client.remove(filter);
+    }
+  }
+
+  #tellAll(type: string, payload: unknown): void {
+    for (const port of this.#ports.keys()) tell(port, type, payload);
+  }
+}
+
+function tell(port: MessagePort, type: string, payload: unknown): void {
+  port.postMessage(JSON.stringify({ type, id: "", payload }));
+}
+
+/**
+ * Reads the filters of a `__subscribe` or an `__unsubscribe`.
+ *
+ * @throws {EnvelopeError} If there are none.
+ * @throws {FilterError} If one of them is not a filter.
+ */
+function filtersOf(payload: unknown): readonly string[] {
+  const { topic } = membersOf(payload);
+  const filters: readonly unknown[] = Array.isArray(topic) ? topic : [topic];
+  return filters.map((filter) => {
+    if (typeof filter !== "string") throw new EnvelopeError('"topic" takes a filter or a list of filters');
+    checkFilter(filter);
+    return filter;
+  });
+}

@@ -1,0 +1,517 @@
+/**
+ * The client of a hub as an `EventTarget`, for browsers and for code that takes one, such as GraphQL Yoga's
+ * `createPubSub`.
+ *
+ * It uses only what browsers have, so Deno, Node and Bun run it unchanged.
+ *
+ * @module
+ */
+import type { Ending } from "../backends/hub/connection.ts";
+import type { HubClient } from "../backends/hub/hub_client.ts";
+import { workAtHub } from "../backends/hub/hub_worker.ts";
+import type { Subscriber } from "../backends/hub/options.ts";
+import { type Transport, transportOver } from "../backends/hub/transport.ts";
+import type { Published } from "../bus/bus.ts";
+import { BusError } from "../errors/bus_error.ts";
+import { PRESENCE_TOPIC, RESERVED_PREFIX } from "../event/topic.ts";
+import {
+  type AnyEvents,
+  type DeclaredName,
+  type EventMap,
+  filterOfName,
+  type OutgoingEvent,
+  outgoingEvent,
+  type PayloadIn,
+  type PayloadNamed,
+  type SubscribeArguments,
+  subscribeRequest,
+  type UndeclaredName,
+} from "../event/typed_events.ts";
+import { filterList } from "../filter/filter.ts";
+import { envelopeWithJson } from "../hub/protocol/founding.ts";
+import { checkGroupName, type Jobs, type WorkOptions } from "../work/work.ts";
+import { connect, toTransport } from "./connect.ts";
+import { eventOf, SpokeEvent, type SpokeListener, type SpokeStatus } from "./event.ts";
+import { SpokeState } from "./state.ts";
+import { QueuedEvents, type SpokeSubscribeOptions, type SpokeSubscription } from "./subscription.ts";
+
+/**
+ * What connects a {@linkcode Spoke} to its hub.
+ *
+ * | transport | what has to be at its other end | when it closes |
+ * | --- | --- | --- |
+ * | a URL, `ws://` or `wss://` | `ollie hub`, or another server with a `Hub` | the `Spoke` reconnects |
+ * | a {@linkcode Transport}, such as that of `irohTransport` | the same | the `Spoke` reconnects, if the transport can |
+ * | a `WebSocket` | the same | the `Spoke` is closed |
+ * | a `MessagePort` or a `Worker` | a `Hub` or a {@linkcode SpokeRelay} to which it was added | the `Spoke` is closed |
+ * | a `SharedWorker`, or any object with a `port` | the same | the `Spoke` is closed |
+ */
+export type SpokeTransport =
+  | string
+  | URL
+  | Transport
+  | WebSocket
+  | MessagePort
+  | Worker
+  | { readonly port: MessagePort };
+
+/** Options of a {@linkcode Spoke}. */
+export interface SpokeOptions {
+  /** Token for the hub, if the URL has none. */
+  readonly token?: string;
+  /** Further certificates to trust, PEM: that of the hub, or that of its issuer. Only Deno has this option. */
+  readonly ca?: string;
+  /**
+   * Maximum bytes of published events that the hub has not acknowledged.
+   *
+   * @default {1_048_576}
+   */
+  readonly maxQueueBytes?: number;
+}
+
+/**
+ * Types of a {@linkcode Spoke}'s status events. No topic can have these names, and listening to them subscribes to
+ * nothing.
+ */
+export type SpokeStatusType = "__connected" | "__disconnected" | "__missed" | "__error";
+
+/** A listener for events with any `detail`. */
+type AnyListener = SpokeListener<CustomEvent>;
+
+/** A listener that has been added. */
+interface Registered {
+  readonly listener: AnyListener;
+  readonly capture: boolean;
+  /** The listener that the `EventTarget` was given in its place. */
+  readonly inPlace: AnyListener;
+  /** The signal that removes it, and how. */
+  readonly signal: AbortSignal | undefined;
+  readonly onAbort: () => void;
+}
+
+/**
+ * A client of a hub, as an `EventTarget`.
+ *
+ * - `addEventListener(name, listener)` subscribes. Removing the last listener unsubscribes. An event is dispatched as
+ *   a {@linkcode SpokeEvent}, once for each name with a listener that matches it.
+ * - {@linkcode Spoke.subscribe} returns events for a loop, and can begin with stored ones.
+ * - {@linkcode Spoke.publish} and `dispatchEvent(new CustomEvent(name, { detail }))` publish. The event is not
+ *   dispatched locally: the hub sends it to every subscriber, this `Spoke` included if it has subscribed.
+ *
+ * A name is `type` or `type:id`. The id begins after the first colon, and may be any text. To a subscriber, a name with
+ * a wildcard is a filter, such as `message.*` or `room:*`. An id that is passed as an argument of its own is never a
+ * wildcard.
+ *
+ * With a URL, the `Spoke` connects at once and reconnects whenever the connection closes. Then its subscriptions
+ * resume. If the bus stores its events, none is missed, and none is received twice. Events that are published without a
+ * connection are queued, up to `maxQueueBytes`. An event that the hub had not acknowledged is sent again. It may be on
+ * the bus twice, but is never lost.
+ *
+ * If the hub refuses the token, the `Spoke` is closed, and `ready` rejects with the reason. If the token expires or is
+ * revoked, the hub closes the connection with code 4401, and the `Spoke` is closed.
+ *
+ * With an open socket, a port or a worker ({@linkcode SpokeTransport}) there is one connection. When that closes, the
+ * `Spoke` dispatches `__disconnected` and is closed: `ready` rejects, and publishing throws a {@linkcode BusError}.
+ *
+ * Status events are `CustomEvent`s with a {@linkcode SpokeStatus}:
+ *
+ * | type | when |
+ * | --- | --- |
+ * | `__connected` | a connection has opened |
+ * | `__disconnected` | the connection has closed; with a URL, the `Spoke` reconnects, unless the `code` is 4401 |
+ * | `__missed` | events were removed before they could be received, or may have been missed, since the bus stores none |
+ * | `__error` | a connection could not be made, or the hub refused a request |
+ *
+ * A listener for `__presence` subscribes to the hub's reports of clients that join and leave, if the token allows that.
+ *
+ * @typeParam Events the arguments of `publish` for each type, as {@linkcode EventMap} shows. Payloads are not checked
+ * when they arrive
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { Hub } from "@ollie/ollie/hub";
+ * import { Spoke } from "@ollie/ollie/spoke";
+ * import assert from "node:assert/strict";
+ *
+ * // A server as `ollie hub`, in short.
+ * await using bus = new MemoryBus();
+ * const hub = new Hub(bus);
+ * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
+ *   const { socket, response } = Deno.upgradeWebSocket(request, { protocol: "ollie.batch.v1" });
+ *   socket.onopen = () => hub.addConnection(socket);
+ *   return response;
+ * });
+ *
+ * const spoke = new Spoke<{ said: [room: string, payload: { text: string }] }>(`ws://localhost:${server.addr.port}`);
+ * const heard = new Promise((resolve) => {
+ *   spoke.addEventListener("said:*", ({ name, detail }) => resolve(`${name.id}: ${detail.text}`));
+ * });
+ * await spoke.publish("said", "Living Room", { text: "hello" });
+ * assert.equal(await heard, "Living Room: hello");
+ *
+ * await spoke.close();
+ * await hub.close();
+ * await server.shutdown();
+ * ```
+ */
+export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTarget {
+  readonly #transport: Transport;
+  readonly #client: HubClient;
+  readonly #listeners = new Map<string, Registered[]>();
+  /** The subscriber for the listeners of each name. Two names can have one filter: `color` and `color:`. */
+  readonly #subscribers = new Map<string, Subscriber>();
+  /** Cancels the subscriptions, states and workers of this `Spoke`. */
+  readonly #closing = new AbortController();
+
+  /**
+   * Starts to connect.
+   *
+   * @param transport URL of the hub, `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`; or an
+   * open channel
+   * @param options token and queue
+   * @throws {BusError} If the URL is not a hub's, the token cannot be sent, or the platform has no `WebSocket`.
+   */
+  constructor(transport: SpokeTransport, options: SpokeOptions = {}) {
+    super();
+    this.#transport = transportOf(transport, options);
+    const { name } = this.#transport;
+    this.#client = connect(this.#transport, {
+      opened: () => this.#announce("__connected", { reason: `connected to ${name}` }),
+      ended: (ending) => this.#disconnected(ending),
+      refused: (filters, reason) => filters.forEach((topic) => this.#announce("__error", { reason, topic })),
+      missed: (reason) => this.#announce("__missed", { reason }),
+      gap: ({ reason }) => this.#announce("__missed", { reason }),
+      error: (reason) => this.#announce("__error", { reason }),
+      control: (type, detail) => {
+        if (type === PRESENCE_TOPIC) super.dispatchEvent(new SpokeEvent(type, { detail, topic: type }));
+      },
+    }, { maxQueueBytes: options.maxQueueBytes });
+    // A port does not report that the page at its other end has closed. So the page unsubscribes, unless the user may
+    // come back to it.
+    if (!this.#transport.canReconnect && "onpagehide" in globalThis) {
+      addEventListener("pagehide", (event) => {
+        if (!("persisted" in event && event.persisted)) this.close();
+      });
+    }
+  }
+
+  /**
+   * URL of the hub, without its token and query, or the name of the transport. Empty if the `Spoke` was given an open socket, a
+   * port or a worker.
+   */
+  get url(): string {
+    return this.#transport.canReconnect ? this.#transport.name : "";
+  }
+
+  /** Whether it is connected. */
+  get connected(): boolean {
+    return this.#client.isOpen;
+  }
+
+  /**
+   * Resolves when the `Spoke` is connected and subscribed for all of its present listeners: they receive every event
+   * that is published from then on. Rejects with a {@linkcode BusError} if the hub refuses the token or one of the
+   * filters, or the `Spoke` is closed.
+   */
+  get ready(): Promise<void> {
+    return this.#client.settled();
+  }
+
+  /**
+   * Adds a listener for status events.
+   *
+   * @param type type of the status event
+   * @param listener as for any `EventTarget`
+   * @param options as for any `EventTarget`
+   */
+  override addEventListener(
+    type: SpokeStatusType,
+    listener: SpokeListener<CustomEvent<SpokeStatus>> | null,
+    options?: AddEventListenerOptions | boolean,
+  ): void;
+  /**
+   * Adds a listener for declared events, and subscribes to them if it is the first.
+   *
+   * @param type `type` or `type:id`; `type:*` for every id
+   * @param listener as for any `EventTarget`
+   * @param options as for any `EventTarget`
+   */
+  override addEventListener<Name extends DeclaredName<Events>>(
+    type: Name,
+    listener: SpokeListener<SpokeEvent<PayloadNamed<Events, Name>>> | null,
+    options?: AddEventListenerOptions | boolean,
+  ): void;
+  /**
+   * Adds a listener for a name or a filter, and subscribes to it if it is the first.
+   *
+   * @param type a name or a filter, such as `message.sent:conv-123`, `message.*` or `>`
+   * @param listener as for any `EventTarget`
+   * @param options as for any `EventTarget`
+   * @throws {FilterError} If it is neither.
+   */
+  override addEventListener<Detail = unknown>(
+    type: UndeclaredName<Events>,
+    listener: SpokeListener<SpokeEvent<Detail>> | null,
+    options?: AddEventListenerOptions | boolean,
+  ): void;
+  override addEventListener(
+    type: string,
+    listener: AnyListener | null,
+    options: AddEventListenerOptions | boolean = {},
+  ): void {
+    if (listener === null || listener === undefined) return;
+    const { capture = false, once = false, passive, signal } = typeof options === "boolean"
+      ? { capture: options }
+      : options ?? {};
+    if (signal?.aborted) return;
+    const filter = isOwn(type) ? undefined : filterOfName(type);
+    if (this.#find(type, listener, capture) !== undefined) return;
+
+    const remove = () => this.removeEventListener(type, listener, { capture });
+    const registered: Registered = {
+      listener,
+      capture: Boolean(capture),
+      // An `EventTarget` does not report that it has removed a listener after one event.
+      inPlace: once ? (event) => (remove(), call(this, listener, event)) : listener,
+      signal,
+      onAbort: remove,
+    };
+    signal?.addEventListener("abort", remove, { once: true });
+    const others = this.#listeners.get(type);
+    if (others !== undefined) {
+      others.push(registered);
+    } else {
+      this.#listeners.set(type, [registered]);
+      if (filter !== undefined) this.#subscribeListeners(type, filter);
+    }
+    super.addEventListener(type, asListener(registered.inPlace), { capture, passive });
+  }
+
+  /**
+   * Removes a listener, and unsubscribes if it was the last for its name or filter.
+   *
+   * @param type as it was given to {@linkcode Spoke.addEventListener}
+   * @param listener the same
+   * @param options the same; only `capture` counts
+   */
+  override removeEventListener<Heard extends Event>(
+    type: string,
+    listener: SpokeListener<Heard> | null,
+    options: EventListenerOptions | boolean = {},
+  ): void {
+    const { capture = false } = typeof options === "boolean" ? { capture: options } : options ?? {};
+    const registered = this.#find(type, listener, capture);
+    if (registered === undefined) return;
+    registered.signal?.removeEventListener("abort", registered.onAbort);
+    super.removeEventListener(type, asListener(registered.inPlace), { capture });
+    const others = this.#listeners.get(type)?.filter((other) => other !== registered) ?? [];
+    if (others.length > 0) {
+      this.#listeners.set(type, others);
+      return;
+    }
+    this.#listeners.delete(type);
+    const subscriber = this.#subscribers.get(type);
+    if (subscriber !== undefined) this.#client.remove(subscriber);
+    this.#subscribers.delete(type);
+  }
+
+  /**
+   * Publishes an event. Its `type` is the name. Its `detail` is the payload, as JSON, with `null` for `undefined`. If
+   * the hub refuses it, an `__error` follows.
+   *
+   * @param event such as `new CustomEvent("color", { detail: "red" })`
+   * @returns `true`
+   * @throws {TopicError} If the topic breaks a rule.
+   * @throws {BusError} If the queue is full, or the `Spoke` is closed.
+   * @throws {TypeError} If the detail is not a JSON value, such as bytes or a `Map`. Values inside it are not checked.
+   */
+  override dispatchEvent(event: Event): boolean {
+    const outgoing = outgoingEvent(event.type, ["detail" in event ? event.detail : null]);
+    this.#send(outgoing).catch((error: BusError) => {
+      this.#announce("__error", { reason: error.message, topic: event.type });
+    });
+    return true;
+  }
+
+  /**
+   * Publishes an event, and waits until the hub has acknowledged it, however long the hub is away.
+   *
+   * @param type type of the event; `type:id` if no id follows
+   * @param args its id, if the type has one, and its payload
+   * @returns the id and the time that the bus gave the event
+   * @throws {TopicError} If the type breaks a rule of topics, or the id is too long.
+   * @throws {TypeError} If the payload is not a JSON value, such as bytes or a `Map`.
+   * @throws {BusError} If the hub refuses the event or the token, the queue is full, or the `Spoke` is closed.
+   */
+  publish<Type extends keyof Events & string>(type: Type, ...args: Events[Type]): Promise<Published>;
+  /**
+   * Publishes a declared event by its name.
+   *
+   * @param name `type:id`
+   * @param payload a JSON value
+   */
+  publish<Name extends DeclaredName<Events>>(
+    name: Name,
+    payload: PayloadNamed<Events, Name>,
+  ): Promise<Published>;
+  async publish(name: string, ...args: unknown[]): Promise<Published> {
+    return await this.#send(outgoingEvent(name, args));
+  }
+
+  /**
+   * Subscribes to the events of a type and an id, for a `for await` loop. All subscriptions share the connection of
+   * the `Spoke`. Those that begin with stored events receive them one subscription after another.
+   *
+   * @param type type of the events; a name or a filter if no id follows
+   * @param args their id, if the type has one, and options such as `{ from: { last: 50 } }`
+   * @throws {FilterError} If the filter is invalid.
+   */
+  subscribe<Type extends keyof Events & string>(
+    type: Type,
+    ...args: SubscribeArguments<Events[Type], SpokeSubscribeOptions>
+  ): SpokeSubscription<PayloadIn<Events[Type]>>;
+  /**
+   * Subscribes to declared events by their name.
+   *
+   * @param name `type:id`; `type:*` for every id
+   * @param options of the subscription
+   */
+  subscribe<Name extends DeclaredName<Events>>(
+    name: Name,
+    options?: SpokeSubscribeOptions,
+  ): SpokeSubscription<PayloadNamed<Events, Name>>;
+  /**
+   * Subscribes to a filter.
+   *
+   * @param filter such as `message.*` or `>`
+   * @param options of the subscription
+   */
+  subscribe<Detail = unknown>(
+    filter: UndeclaredName<Events>,
+    options?: SpokeSubscribeOptions,
+  ): SpokeSubscription<Detail>;
+  subscribe(
+    name: string,
+    ...args: [(string | number | SpokeSubscribeOptions)?, SpokeSubscribeOptions?]
+  ): SpokeSubscription {
+    const { filter, options = {} } = subscribeRequest(name, args);
+    return new QueuedEvents(this.#client, this.#closing.signal, name, filter, options);
+  }
+
+  /**
+   * Follows the last event of each topic that matches a filter. The state shares the connection of the `Spoke`, and
+   * closes with it.
+   *
+   * @param filter a name or a filter, such as `light.>`
+   * @throws {FilterError} If it is neither.
+   */
+  state<Detail = unknown>(filter: string): SpokeState<Detail> {
+    return new SpokeState(this.#client, filter, { signal: this.#closing.signal });
+  }
+
+  /**
+   * Handles events as a worker of a group: each event is a job for one worker. The worker has a connection of its own,
+   * which closes with the `Spoke`. If that is lost, the worker connects and joins the group again, and the `signal` of
+   * each job that it had is aborted.
+   *
+   * @param group name of the group, which is created if it is missing: letters, digits, `-` and `_`
+   * @param filter the events of the group, the same for all its workers
+   * `@default those that the group has, and ">" if it is new`
+   * @param options of the worker
+   * @throws {FilterError} If one of the filters is invalid.
+   * @throws {BusError} If the name of the group is invalid, or the `Spoke` cannot reconnect.
+   */
+  work(group: string, filter?: string | readonly string[], options: WorkOptions = {}): Jobs {
+    checkGroupName(group);
+    if (this.url === "") {
+      throw new BusError(
+        `cannot work on the group ${group} over ${this.#transport.name}: it is a single connection; ` +
+          "make a Spoke with the URL of the hub",
+      );
+    }
+    const filters = filter === undefined ? undefined : filterList(filter);
+    const { signal } = this.#closing;
+    const cancel = () => void jobs.return();
+    const where = { transport: this.#transport, group, filters };
+    const jobs = workAtHub(where, options, () => signal.removeEventListener("abort", cancel));
+    signal.addEventListener("abort", cancel, { once: true });
+    if (signal.aborted) cancel();
+    return jobs;
+  }
+
+  /**
+   * Closes the `Spoke`, and cancels its subscriptions. Published events are still sent, for some seconds at most. An
+   * `__error` or a rejection of `publish` reports each event that could not be sent; nothing else is dispatched any
+   * more. A `Worker` is not terminated.
+   *
+   * @returns when the connection has closed
+   */
+  close(): Promise<void> {
+    this.#closing.abort();
+    return this.#client.close();
+  }
+
+  /** As {@linkcode Spoke.close}, without waiting. */
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  /** As {@linkcode Spoke.close}. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  #find(type: string, listener: unknown, capture: boolean): Registered | undefined {
+    return this.#listeners.get(type)?.find((other) =>
+      other.listener === listener && other.capture === Boolean(capture)
+    );
+  }
+
+  #send({ topic, json }: OutgoingEvent): Promise<Published> {
+    return this.#client.publish(topic, envelopeWithJson(topic, json));
+  }
+
+  #subscribeListeners(type: string, filter: string): void {
+    const subscriber: Subscriber = {
+      filter,
+      event: (topic, received) => super.dispatchEvent(eventOf(type, topic, received)),
+    };
+    this.#subscribers.set(type, subscriber);
+    this.#client.add(subscriber);
+  }
+
+  #disconnected({ opened, reason, code }: Ending): void {
+    if (opened) this.#announce("__disconnected", { reason, code });
+    else this.#announce("__error", { reason: `cannot connect to ${this.#transport.name}: ${reason}` });
+  }
+
+  #announce(type: SpokeStatusType, detail: SpokeStatus): void {
+    super.dispatchEvent(new CustomEvent(type, { detail }));
+  }
+}
+
+function transportOf(transport: SpokeTransport, options: SpokeOptions): Transport {
+  if (typeof transport === "string" || transport instanceof URL || "connect" in transport) {
+    return toTransport(transport, options);
+  }
+  return transportOver("port" in transport ? transport.port : transport);
+}
+
+/** Whether it is the type of a status event. */
+function isOwn(type: string): boolean {
+  return type.startsWith(RESERVED_PREFIX) && type !== PRESENCE_TOPIC;
+}
+
+/**
+ * An `EventTarget` is typed for listeners that take any `Event`. This one dispatches to each listener the event that it
+ * expects.
+ */
+function asListener(listener: AnyListener): EventListenerOrEventListenerObject {
+  return listener as EventListenerOrEventListenerObject;
+}
+
+/** Calls a listener as an `EventTarget` does. */
+function call(target: EventTarget, listener: AnyListener, event: CustomEvent): unknown {
+  return typeof listener === "function" ? listener.call(target, event) : listener.handleEvent(event);
+}

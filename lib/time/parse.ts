@@ -1,0 +1,90 @@
+/**
+ * Converts the times of users and of other programs into the format that events have. To publish a plain event in a
+ * directory, `ollie pub` does not load this module.
+ *
+ * @module
+ */
+import { millisecondsOf, timeAt } from "./clock.ts";
+import { parseDuration } from "./duration.ts";
+
+/**
+ * Reads a time as people type it: a length of time before now, or a date.
+ *
+ * @param text such as `10m`, or a time as {@linkcode canonicalTime} takes it
+ * @returns the time in the form of `formatTime`; `undefined` if it is not one
+ */
+export function parseTime(text: string): string | undefined {
+  return parseAgo(text) ?? canonicalTime(text);
+}
+
+/**
+ * Reads a length of time before now.
+ *
+ * @param text such as `10m`. A number without a unit is not one: it may be meant as a year, or as seconds
+ * @returns the time in the form of `formatTime`; `undefined` if the text is not a length of time
+ */
+export function parseAgo(text: string): string | undefined {
+  const age = parseDuration(text);
+  return age?.hasUnit ? timeAt(Math.max(0, Date.now() - age.milliseconds)) : undefined;
+}
+
+/** A date, with or without a time of day. `Date.parse` alone would also take `1`. */
+const DATE = /^(\d{4}-\d\d-(\d\d))(?:(T\d\d:\d\d)(?::\d\d(?:\.(\d{1,9}))?)?(Z|[+-]\d\d:?\d\d)?)?$/;
+
+/** A zone can move a time into this year, whose five digits fit neither the ids nor the order of times. */
+const YEAR_10000_MS = 253_402_300_800_000;
+
+/**
+ * Converts any time to the form of `formatTime`, so that it can be compared with the times of events. It does without
+ * `Temporal`, which Node 22 and some browsers lack.
+ *
+ * @param text ISO 8601, such as `2026-12-01T08:00`; without a zone, it is the local time
+ * @returns `undefined` if it is not a time, or if the local time zone is needed and unknown
+ */
+export function canonicalTime(text: string): string | undefined {
+  const time = text.replace(",", ".");
+  const [, date, day, timeOfDay, fraction = "", offset] = DATE.exec(time) ?? [];
+  // `Date` would move February 30 into March.
+  if (new Date(date).getUTCDate() !== Number(day)) return undefined;
+  if (offset === undefined && localTimeZone() === undefined) return undefined;
+  // `Date.parse` would read a date without a time of day as UTC.
+  const milliseconds = millisecondsOf(timeOfDay === undefined ? `${time}T00:00` : time);
+  if (!(milliseconds >= 0 && milliseconds < YEAR_10000_MS)) return undefined;
+  return timeAt(milliseconds).replace(/\.\d+/, `.${fraction.padEnd(9, "0")}`);
+}
+
+/** The name that the runtime has for a time zone which it does not know. */
+export const UNKNOWN_ZONE = "Etc/Unknown";
+
+/** Returns the name of the local time zone, such as `Europe/Berlin`; `undefined` if the runtime does not know it. */
+export function localTimeZone(): string | undefined {
+  // Despite its type, this is `undefined` for some values of $TZ.
+  const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone ?? UNKNOWN_ZONE;
+  return zone === UNKNOWN_ZONE ? undefined : zone;
+}
+
+/**
+ * Parses a moment as nanoseconds since 1970-01-01T00:00:00Z.
+ *
+ * @param time as {@linkcode canonicalTime} returns it
+ */
+export function momentOf(time: string): bigint {
+  const belowMilliseconds = time.slice("2026-05-08T12:34:56.123".length, -1);
+  return BigInt(millisecondsOf(time)) * 1_000_000n + BigInt(belowMilliseconds);
+}
+
+/** Maximum delay in milliseconds: a hundred years, so that each date is valid. */
+const MAX_DELAY_MS = 36_500 * 86_400_000;
+
+/**
+ * Reads when an event is due, as the clients of all interfaces write it.
+ *
+ * @param text a time, or a length of time after now, such as `10m`
+ * @returns in the form of `formatTime`; `undefined` if it is neither
+ */
+export function parseDue(text: string): string | undefined {
+  const delay = parseDuration(text);
+  if (delay === undefined) return canonicalTime(text);
+  // A number without a unit may be meant as a year, or as seconds.
+  return delay.hasUnit && delay.milliseconds <= MAX_DELAY_MS ? timeAt(Date.now() + delay.milliseconds) : undefined;
+}

@@ -1,0 +1,53 @@
+/**
+ * The errors of work groups, which all backends share.
+ *
+ * @module
+ */
+import { BusError } from "../errors/bus_error.ts";
+
+/**
+ * Checks that a worker names the same filters as its group.
+ *
+ * @param group name of the group
+ * @param named filters that the worker names; `undefined` stands for those of the group
+ * @param known filters of the group
+ * @throws {BusError} If they differ. The order does not matter.
+ */
+export function checkGroupFilters(
+  group: string,
+  named: readonly string[] | undefined,
+  known: readonly string[],
+): void {
+  if (named === undefined || named.toSorted().join(" ") === known.toSorted().join(" ")) return;
+  throw new BusError(
+    `cannot work on the group ${group} with the filter ${named.join(" ")}: the group has ${known.join(" ")}; ` +
+      "leave the filter out, or use another group",
+  );
+}
+
+/** @throws {BusError} If a worker names another order than its group has. */
+export function checkGroupOrder(group: string, named: string | undefined, known: string): void {
+  if (named === undefined || named === known) return;
+  throw new BusError(
+    `cannot work on the group ${group} with the order "${named}": the group has "${known}"; use another group`,
+  );
+}
+
+/** Returns the error for a group that a bus does not have. */
+export function missingGroup(group: string): BusError {
+  return new BusError(`there is no work group ${JSON.stringify(group)} on this bus; a worker creates it`);
+}
+
+/**
+ * Returns the error for a group that cannot be deleted.
+ *
+ * @param group name of the group
+ * @param workers number of its workers
+ */
+export function groupInUse(group: string, workers: number): BusError {
+  return new BusError(`cannot delete the work group ${group}: it has ${workers} workers; stop them first`);
+}
+
+/** The reason and the remedy for a call that needs work groups, on a bus without them. */
+export const NO_WORK_GROUPS =
+  "this bus has no work groups; use a directory, a database, NATS with a stream, or a hub on one of them";

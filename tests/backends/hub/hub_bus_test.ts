@@ -1,0 +1,492 @@
+/** HubBus, which uses a hub as a bus. */
+import { HubBus } from "../../../lib/hub/mod.ts";
+import { membersOf } from "../../../lib/hub/protocol/envelope.ts";
+import { BusError, FilterError, openBus, SlowConsumerError, TopicError, UnreadableEventError } from "../../../mod.ts";
+import { RestartedHub, startHub } from "../../hub/running_hub.ts";
+import { eventOf, type Peer, ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";
+import { Switchboard } from "../../hub/switchboard.ts";
+import { within } from "../../support/deadline.ts";
+import { ollie, Running } from "../../support/ollie.ts";
+import { freePort } from "../../support/ports.ts";
+import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
+import { temporaryDirectory } from "../../support/temporary.ts";
+import assert from "node:assert/strict";
+
+Deno.test("a HubBus rejects invalid addresses, topics and filters with a reason", async () => {
+  await using bus = new HubBus("ws://127.0.0.1:1");
+  await assert.rejects(bus.publish("a..b", ""), TopicError);
+  assert.throws(() => bus.subscribe("a.>.b", REJECT), FilterError);
+  await assert.rejects(openBus("ws://"), BusError);
+  await assert.rejects(openBus("wss://a#b"), BusError);
+  assert(await openBus("WS://127.0.0.1") instanceof HubBus);
+});
+
+Deno.test("a HubBus that cannot connect the first time rejects with the reason", async () => {
+  async function reasons(bus: HubBus): Promise<void> {
+    await using subscription = bus.subscribe("n", REJECT);
+    const errors = await Promise.all(
+      [subscription.ready, subscription.next(), bus.publish("n", "x"), bus.publish("n", "y")].map((promise) =>
+        (promise as Promise<unknown>).then(() => assert.fail("it worked"), (error) => error)
+      ),
+    );
+    for (const error of errors) assert(error instanceof BusError);
+    const messages = new Set(errors.map(({ message }) => message));
+    assert.equal(messages.size, 1);
+    for (const message of messages) throw new Error(message);
+  }
+  const refusing = (status: number) => ({ refuse: () => new Response("no", { status }) });
+  {
+    await using lost = new HubBus("ws://127.0.0.1:1");
+    await assert.rejects(reasons(lost), /^Error: cannot connect to ws:\/\/127\.0\.0\.1:1\/: no hub answers there/);
+  }
+  for (
+    const [status, token, reason] of [
+      [401, undefined, /: the hub requires a token, and none was given \(401\); in the address, write :TOKEN@/],
+      [401, "wrong", /: the hub does not accept the token \(401\)$/],
+      [403, undefined, /its operator can allow it with --allow-origin \(403\)$/],
+      [503, undefined, /\(503\)$/],
+      [200, undefined, /accepts no WebSocket \(status 200\)/],
+    ] as const
+  ) {
+    await using hub = new ScriptedHub(refusing(status));
+    await using bus = new HubBus(hub.url, { token });
+    await assert.rejects(reasons(bus), reason);
+  }
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", REJECT);
+  (await hub.next()).close(1008, "not you");
+  await assert.rejects(subscription.ready, /^BusError: cannot connect to ws:.*: not you$/);
+});
+
+Deno.test("a publisher that could not connect tries again with the next event", async () => {
+  const port = await freePort();
+  await using bus = new HubBus(`ws://127.0.0.1:${port}`);
+  await assert.rejects(bus.publish("n", "x"), /cannot connect/);
+  await using hub = new ScriptedHub({ port });
+  const published = bus.publish("n", "y");
+  assert.equal(await (await hub.next()).publish("7"), "y");
+  assert.deepEqual(await published, { id: "7", time: timeOf(0) });
+});
+
+Deno.test("a subscription fails when the hub no longer accepts its token", async () => {
+  let forbidden = false;
+  await using hub = new ScriptedHub({ refuse: () => forbidden ? new Response("", { status: 401 }) : undefined });
+  await using bus = new HubBus(hub.url, { token: "old" });
+  await using subscription = bus.subscribe("n", REJECT);
+  const peer = await hub.next();
+  await peer.accept("p1");
+  await subscription.ready;
+  const published = bus.publish("n", "x").catch((error) => error);
+  const publisher = await hub.next();
+  await publisher.next();
+  forbidden = true;
+  peer.close();
+  publisher.close();
+  await assert.rejects(subscription.next(), /does not accept the token/);
+  assert.match((await published).message, /does not accept the token/);
+});
+
+Deno.test("a subscription asks the hub for its start position", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  for (
+    const [from, beginning] of [
+      [undefined, { replay: 0 }],
+      ["now", { replay: 0 }],
+      ["start", { replay: "all" }],
+      [{ last: 3 }, { replay: 3 }],
+      [{ after: "7" }, { after: "7" }],
+    ] as const
+  ) {
+    await using subscription = bus.subscribe(["n", "m"], { ...REJECT, from });
+    const peer = await hub.next();
+    assert.deepEqual(await peer.accept("p9"), { topic: ["n", "m"], ...beginning, via: true });
+    await subscription.ready;
+    assert.equal(subscription.position, "p9");
+    peer.events(10);
+    const [event] = await take(subscription, 1);
+    assert.deepEqual({ ...event }, { id: "10", time: timeOf(10), topic: "n", payload: new TextEncoder().encode("10") });
+    assert.equal(subscription.position, "p10");
+  }
+  // A subscription without a filter asks the hub for nothing. It is ready once it has connected.
+  await using nothing = bus.subscribe([], REJECT);
+  await hub.next();
+  await within(nothing.ready, "a subscription to nothing");
+});
+
+Deno.test("a subscription is ready when its replay begins, even if no event has been read", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", { ...REJECT, from: "start" });
+  const peer = await hub.next();
+  const { ref } = await peer.expect("__subscribe");
+  peer.send({ type: "__position", payload: { ref, position: "p0", time: timeOf(9) } });
+  await within(subscription.ready, "readiness");
+  assert.equal(subscription.position, "p0");
+  peer.close();
+  const again = await hub.next();
+  const asked = await again.expect("__subscribe");
+  assert.deepEqual(asked.payload, { topic: ["n"], after: "p0", via: true });
+  again.replay(asked, 1, 2);
+  assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
+});
+
+Deno.test("a subscription fails with the reason for which the hub refuses it", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", { ...REJECT, from: "start" });
+  const peer = await hub.next();
+  await peer.refuse("a mem: bus keeps no events");
+  await assert.rejects(subscription.ready, /^BusError: ws:.*: a mem: bus keeps no events$/);
+  await assert.rejects(subscription.next(), BusError);
+  await within(peer.closed, "the end of its connection");
+});
+
+Deno.test("a HubBus sends and receives payloads to the byte", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", REJECT);
+  const peer = await hub.next();
+  await peer.accept("p0");
+  const text = new TextEncoder();
+  const payloads = [
+    "",
+    "red",
+    "red\n",
+    '"red"',
+    "1.0",
+    "12345678901234567890",
+    '{"a": [1.50, "b"],\n "c": null}',
+    "null",
+    " 5",
+    "\ufeff1",
+    '"\\ud800"',
+  ].map((payload) => text.encode(payload));
+  payloads.push(Uint8Array.from({ length: 256 }, (_, i) => i));
+  const published = payloads.map((payload) => bus.publish("n", payload));
+  const publisher = await hub.next();
+  for (const [i] of payloads.entries()) {
+    const { ref, ...frame } = await publisher.next();
+    peer.raw(JSON.stringify({ ...frame, at: `${i}`, time: timeOf(i) }));
+    publisher.send({ type: "__published", payload: { ref, at: `${i}`, time: timeOf(i) } });
+  }
+  await Promise.all(published);
+  const events = await take(subscription, payloads.length);
+  // This loop skips two numbers, since `JSON.parse` has changed them in the frames. The second loop tests them.
+  for (const [i, event] of events.entries()) {
+    if (["1.0", "12345678901234567890"].includes(new TextDecoder().decode(payloads[i]))) continue;
+    assert.deepEqual(event.payload, payloads[i]);
+  }
+  for (const payload of ["1.0", "12345678901234567890", '{"a":[1e1,-0]}']) {
+    peer.raw(`{"type":"n","id":"","payload":${payload},"at":"${payload.length + 100}","time":"${timeOf(20)}"}`);
+    assert.deepEqual(await textsOf(subscription, 1), [payload]);
+  }
+});
+
+Deno.test("a subscription resumes after the hub was restarted, and returns each event once", async () => {
+  const first = new ScriptedHub();
+  // Another program could take the port of the first hub.
+  await using line = new Switchboard(first.port);
+  await using bus = new HubBus(`ws://127.0.0.1:${line.port}/`);
+  await using subscription = bus.subscribe("n", REJECT);
+  const peer = await first.next();
+  await peer.accept("p0");
+  peer.events(1, 2);
+  assert.deepEqual(await textsOf(subscription, 2), ["1", "2"]);
+  await first[Symbol.asyncDispose]();
+  await using second = new ScriptedHub();
+  line.target = second.port;
+  const again = await second.next();
+  const asked = await again.expect("__subscribe");
+  assert.deepEqual(asked.payload, { topic: ["n"], after: "p2", via: true });
+  again.replay(asked, 3);
+  again.subscribed(asked, "p3");
+  assert.deepEqual(await textsOf(subscription, 1), ["3"]);
+});
+
+Deno.test("a subscription that may have missed events fails and reports it", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", REJECT);
+  const peer = await hub.next();
+  await peer.accept();
+  peer.events(1);
+  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
+  peer.close();
+  const again = await hub.next();
+  await again.refuse("a mem: bus keeps no events");
+  await again.accept();
+  again.events(5);
+  await assert.rejects(
+    subscription.next(),
+    /cannot resume \(a mem: bus keeps no events\): events may have been missed$/,
+  );
+  assert.deepEqual(await subscription.next(), { done: true, value: undefined });
+});
+
+/** Sends events until the client closes the connection. Returns their number. */
+async function flood(peer: Peer, from: number, to: number): Promise<number> {
+  let closed = false;
+  peer.closed.then(() => closed = true);
+  let sent = from;
+  while (!closed && sent < to) {
+    const envelopes = [];
+    for (let i = 0; i < 64 && sent < to; i++) {
+      sent++;
+      envelopes.push({ ...eventOf("n", sent), payload: `${sent} ${"x".repeat(1000)}` });
+    }
+    peer.send(...envelopes);
+    // The client reads the sent events in its own time.
+    await new Promise((resolve) => setTimeout(resolve));
+  }
+  return sent;
+}
+
+Deno.test("a subscriber that pauses keeps some MiB in memory and then receives every event", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", REJECT);
+  const total = 20_000;
+  let sent = 0;
+  let connections = 0;
+  const givenUp = Promise.withResolvers<void>();
+  // Serves a subscription from the position that it asks for.
+  const serving = (async () => {
+    while (sent < total) {
+      const peer = await hub.next();
+      connections++;
+      const asked = await peer.expect("__subscribe");
+      const after = Number(String(membersOf(asked.payload).after ?? "p0").slice(1));
+      assert(after <= sent);
+      peer.subscribed(asked, `p${after}`);
+      sent = await flood(peer, after, total);
+      givenUp.resolve();
+    }
+  })();
+  await subscription.ready;
+  await within(givenUp.promise, "the end of the first connection");
+  // The client has received some MiB and the events in flight, which are far from all.
+  assert(sent < total / 2, `${sent}`);
+  const got = [];
+  for (let i = 0; i < total; i++) got.push(parseInt((await textsOf(subscription, 1))[0] ?? ""));
+  await within(serving, "the end of the events");
+  assert.deepEqual(got, Array.from({ length: total }, (_, i) => i + 1));
+  assert(connections > 1, `${connections}`);
+});
+
+Deno.test("a subscriber that pauses too long fails if the hub cannot replay", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", REJECT);
+  const peer = await hub.next();
+  await peer.accept();
+  await flood(peer, 0, 100_000);
+  const again = (async () => {
+    const peer = await hub.next();
+    await peer.refuse("a mem: bus keeps no events");
+    await peer.accept();
+  })();
+  let got = 0;
+  await assert.rejects(async () => {
+    for await (const { payload } of subscription) {
+      got++;
+      assert.equal(parseInt(new TextDecoder().decode(payload)), got);
+    }
+  }, (error) => error instanceof SlowConsumerError && /read too slowly/.test(error.message));
+  await again;
+  // The client has received some MiB, not all events.
+  assert(got > 2000 && got < 8000, `${got}`);
+});
+
+Deno.test("a subscription reports an unreadable event in its place and continues", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  await using subscription = bus.subscribe("n", REJECT);
+  const peer = await hub.next();
+  await peer.accept("p0");
+  peer.send(eventOf("n", 1), { type: "__error", payload: { reason: "cannot read 2" } }, eventOf("n", 3));
+  assert.deepEqual(await textsOf(subscription, 1), ["1"]);
+  await assert.rejects(
+    subscription.next(),
+    (error) => error instanceof UnreadableEventError && /cannot read 2/.test(error.message),
+  );
+  assert.deepEqual(await textsOf(subscription, 1), ["3"]);
+});
+
+Deno.test("a subscription to a server that is not a hub fails and says so", async () => {
+  for (
+    const [envelope, reason] of [
+      [{ type: "n", payload: 1, at: "1" }, /without "at" and "time", so it is not a hub/],
+      [{ type: "n", payload: null, payload_base64: "?", at: "1", time: "x" }, /is not base64, so it is not a hub/],
+    ] as const
+  ) {
+    await using hub = new ScriptedHub();
+    await using bus = new HubBus(hub.url);
+    await using subscription = bus.subscribe("n", REJECT);
+    const peer = await hub.next();
+    await peer.accept("p0");
+    peer.send(envelope);
+    await assert.rejects(subscription.next(), reason);
+  }
+});
+
+Deno.test("a subscription closes its connection, however it ends", async () => {
+  await using hub = new ScriptedHub();
+  await using bus = new HubBus(hub.url);
+  const stop = new AbortController();
+  const subscriptions = [
+    bus.subscribe("a", REJECT),
+    bus.subscribe("b", REJECT),
+    bus.subscribe("c", { ...REJECT, signal: stop.signal }),
+  ];
+  const peers = [];
+  for (const _ of subscriptions) {
+    const peer = await hub.next();
+    await peer.accept("p0");
+    peer.send(eventOf("n", 1));
+    peers.push(peer);
+  }
+  assert.deepEqual(payloadsOf(await take(subscriptions[0], 1)), ["1"]);
+  await subscriptions[0].return();
+  for await (const _ of subscriptions[1]) break;
+  stop.abort();
+  for (const peer of peers) await within(peer.closed, "the end of a connection");
+  const aborted = bus.subscribe("d", { ...REJECT, signal: stop.signal });
+  assert.deepEqual(await aborted.next(), { done: true, value: undefined });
+});
+
+Deno.test("a closed HubBus rejects every call", async () => {
+  await using hub = new ScriptedHub();
+  const bus = new HubBus(hub.url);
+  const subscription = bus.subscribe("n", REJECT);
+  const first = bus.publish("n", "1");
+  await hub.next().then((peer) => peer.expect("__subscribe"));
+  const [, id] = await Promise.all([
+    within(bus[Symbol.asyncDispose](), "the end of the bus"),
+    hub.next().then((peer) => peer.publish("7")),
+  ]);
+  assert.equal(id, 1);
+  assert.equal((await first).id, "7");
+  assert.deepEqual(await subscription.next(), { done: true, value: undefined });
+  await assert.rejects(bus.publish("n", "2"), /was closed/);
+  await assert.rejects(bus.subscribe("n", REJECT).ready, /was closed/);
+  assert.equal(hub.size, 0);
+});
+
+// From here on, the tests use a real hub.
+
+Deno.test("an event published through a hub is on its bus with the same bytes and id", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await startHub(directory.path);
+  await using there = await openBus(directory.path);
+  await using bus = await openBus(hub.url);
+  await using live = bus.subscribe(">", REJECT);
+  await live.ready;
+  const text = new TextEncoder();
+  const payloads = [
+    new Uint8Array(0),
+    ...["red\n", "a\nb\n\n", '"5"', " 5 \r\n", "1.0", "12345678901234567890", '{"a": [1.50, "b"],\n "c": null}'].map((
+      payload,
+    ) => text.encode(payload)),
+    Uint8Array.from({ length: 256 }, (_, i) => i),
+    new Uint8Array(700_000).fill(200),
+  ];
+  const published = [];
+  for (const payload of payloads) published.push(await bus.publish("message.sent:c", payload));
+  const events = await take(there.subscribe(">", { ...REJECT, from: "start" }), payloads.length);
+  assert.deepEqual(events.map(({ payload }) => payload), payloads);
+  assert.deepEqual(events.map(({ id, time }) => ({ id, time })), published);
+  assert.deepEqual(await take(live, payloads.length), events);
+  assert.deepEqual(await take(bus.subscribe(">", { ...REJECT, from: "start" }), payloads.length), events);
+  assert.deepEqual(await take(bus.subscribe(">", { ...REJECT, from: { last: 2 } }), 2), events.slice(-2));
+  assert.deepEqual(
+    await take(bus.subscribe("*.*", { ...REJECT, from: { after: published[3].id } }), 1),
+    events.slice(4, 5),
+  );
+  await assert.rejects(bus.publish("n", new Uint8Array(2_000_000)), /this message is too large: 1048576 bytes/);
+});
+
+Deno.test("events that a client publishes without waiting for answers arrive in their order", async () => {
+  await using hub = await startHub();
+  await using bus = await openBus(hub.url);
+  await using events = bus.subscribe("n.*", REJECT);
+  await events.ready;
+  const sent = Array.from({ length: 2000 }, (_, i) => `${i} ${"x".repeat(i)}`);
+  await Promise.all(sent.map((payload, i) => bus.publish(`n.${i}`, payload)));
+  assert.deepEqual(await textsOf(events, sent.length), sent);
+});
+
+Deno.test("a hub accepts clients with a valid token and refuses others with a reason", async () => {
+  using directory = temporaryDirectory();
+  Deno.writeTextFileSync(`${directory.path}/tokens`, "s3cret alice sub=n pub=n\n");
+  await using hub = await startHub("mem:", { args: ["--tokens", `${directory.path}/tokens`] });
+  await using lost = new HubBus(hub.url);
+  await assert.rejects(lost.publish("n", "x"), /none was given \(401\)/);
+  await using wrong = new HubBus(hub.url, { token: "wrong" });
+  await assert.rejects(wrong.subscribe("n", REJECT).next(), /does not accept the token \(401\)/);
+  await using alice = await openBus(hub.url.replace("//", "//:s3cret@"));
+  await using events = alice.subscribe("n", REJECT);
+  await events.ready;
+  await alice.publish("n", "x");
+  assert.deepEqual(await textsOf(events, 1), ["x"]);
+  await assert.rejects(alice.publish("m", "x"), /alice may not publish "m"/);
+  await assert.rejects(alice.subscribe(["n", "m"], REJECT).ready, /alice may not subscribe to "m"/);
+});
+
+Deno.test("a hub on a mem: bus refuses to replay, and its restart fails a subscription", async () => {
+  await using hub = await RestartedHub.start();
+  await using bus = await openBus(hub.url);
+  await assert.rejects(bus.subscribe("n", { ...REJECT, from: "start" }).ready, /a mem: bus keeps no events/);
+  await using events = bus.subscribe("n", REJECT);
+  await events.ready;
+  await bus.publish("n", "1");
+  assert.deepEqual(await textsOf(events, 1), ["1"]);
+  await hub.kill();
+  await hub.restart();
+  await assert.rejects(events.next(), /events may have been missed/);
+  // The bus itself still works.
+  await using again = bus.subscribe("n", REJECT);
+  await again.ready;
+  await bus.publish("n", "2");
+  assert.deepEqual(await textsOf(again, 1), ["2"]);
+});
+
+Deno.test("ollie pub and ollie sub use a hub, and a hub can serve another hub", async () => {
+  using directory = temporaryDirectory();
+  await using far = await startHub(directory.path);
+  await using near = await startHub(far.url);
+  await using live = await Running.sub("-m", "-f", "text", near.url);
+  for (const [address, data] of [[far.url, "red"], [near.url, "green"], [directory.path, "blue"]]) {
+    const { code, stderr } = await ollie(["pub", "-d", data, address, "color"]);
+    assert.deepEqual([code, stderr], [0, ""]);
+    assert.equal(await live.stdout.next(), `color ${data}`);
+  }
+  assert.equal(
+    (await ollie(["sub", "-H", "-c", "3", "-f", "text", near.url])).stdout,
+    "color red\ncolor green\ncolor blue\n",
+  );
+  // `ollie sub` drops the permissions that it does not need. With a cursor, it needs those for files.
+  const cursor = `${directory.path}/cursor`;
+  for (const data of ["red", "green", "blue"]) {
+    const { code, stdout, stderr } = await ollie(["sub", "--cursor", cursor, far.url]);
+    assert.deepEqual([code, stdout, stderr], [0, data, ""]);
+  }
+  const { code, stderr } = await ollie(["pub", "-d", "x", "ws://127.0.0.1:1"]);
+  assert.equal(code, 1);
+  assert.match(stderr, /^ollie pub: cannot connect to ws:\/\/127\.0\.0\.1:1\/: no hub answers there[^\n]*\n$/);
+  assert.match((await ollie(["sub", "ws://a b"])).stderr, /^ollie sub: "ws:\/\/a b" is not a hub's address/);
+});
+
+Deno.test("ollie pub sends no request to a server without TLS at a wss: address", async () => {
+  let requests = 0;
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => Response.json(++requests));
+  const where = `127.0.0.1:${server.addr.port}`;
+  const { code, stderr } = await ollie(["pub", "-d", "x", `wss://:secret@${where}`]);
+  assert.deepEqual([code, stderr, requests], [
+    1,
+    `ollie pub: cannot connect to wss://${where}/: the server there does not speak TLS; ` +
+    `if that is intended, use ws://${where}/\n`,
+    0,
+  ]);
+});

@@ -1,0 +1,511 @@
+/** The client that keeps a connection to a hub, against a hub that breaks every rule. */
+import assert from "node:assert/strict";
+import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
+import { HubClient } from "../../../lib/backends/hub/hub_client.ts";
+import type { HubClientOptions } from "../../../lib/backends/hub/options.ts";
+import { transportTo } from "../../../lib/backends/hub/transport.ts";
+import { BusError } from "../../../mod.ts";
+import { ScriptedHub, timeOf } from "../../hub/scripted_hub.ts";
+import { within } from "../../support/deadline.ts";
+
+/** A client whose callbacks are recorded, one line each. */
+class Recorder implements AsyncDisposable {
+  readonly client: HubClient;
+  readonly told: string[] = [];
+  #waiting: (() => void) | undefined;
+
+  constructor(url: string, options: HubClientOptions = {}) {
+    const tell = (line: string) => {
+      this.told.push(line);
+      this.#waiting?.();
+    };
+    this.client = new HubClient(transportTo(parseHubAddress(url)), {
+      event: (topic, { payload }) => tell(`${topic} ${JSON.stringify(payload)}`),
+      opened: () => tell("opened"),
+      ended: ({ reason }) => tell(`ended: ${reason}`),
+      refused: (filters, reason) => tell(`refused ${filters}: ${reason}`),
+      missed: (reason) => tell(`missed: ${reason}`),
+      error: (reason) => tell(`error: ${reason}`),
+    }, { ...options, timing: { retryMs: 1, ...options.timing } });
+  }
+
+  /** Waits for a line with a prefix. */
+  async until(line: string): Promise<void> {
+    while (!this.told.some((told) => told.startsWith(line))) {
+      await within(new Promise<void>((resolve) => this.#waiting = resolve), line);
+    }
+  }
+
+  /** The events that the client has received. */
+  get events(): string[] {
+    return this.told.filter((line) => /^\S+ \S+$/.test(line));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.client.close();
+  }
+}
+
+function envelope(payload: unknown): string {
+  return JSON.stringify({ type: "n", id: "", payload });
+}
+
+Deno.test("a client offers the batch protocol in second place, and its token", async () => {
+  await using hub = new ScriptedHub();
+  await using _plain = new Recorder(hub.url);
+  assert.deepEqual((await hub.next()).protocols, ["ollie.v1", "ollie.batch.v1"]);
+  await using _token = new Recorder(hub.url.replace("//", "//:s3cr.et~@"));
+  assert.deepEqual((await hub.next()).protocols, ["ollie.v1", "ollie.batch.v1", "ollie.token.s3cr.et~"]);
+});
+
+Deno.test("parseHubAddress rejects an invalid address with a reason that hides the token", () => {
+  for (
+    const [address, message] of [
+      ["http://a", /"http:\/\/a" is not a hub's address: its scheme is neither ws: nor wss:; use ws:/],
+      ["ws://a:99999", /it is not a URL/],
+      ["ws://:secret@a:99999", /"ws:\/\/a:99999" is not/],
+      ["ws://", /it is not a URL/],
+      ["ws://a#b", /cannot have a #/],
+      ["ws://secret@a", /a hub has no user names/],
+      ["ws://:sec%20ret@a", /cannot send the token for ws:\/\/a\//],
+    ] as const
+  ) {
+    assert.throws(
+      () => parseHubAddress(address),
+      (error) => error instanceof BusError && message.test(error.message) && !/sec.{0,3}ret/.test(error.message),
+      address,
+    );
+  }
+  assert.throws(() => parseHubAddress("ws://a", ""), /must have one or more letters/);
+  assert.deepEqual(parseHubAddress("wss://:a%2Bb%25@h/x?y"), { url: "wss://h/x", query: "?y", token: "a+b%" });
+  assert.deepEqual(parseHubAddress("ws://:sec%ret@a").token, "sec%ret");
+});
+
+Deno.test("a client subscribes with one request to the filters added in one turn", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  const { client } = recorder;
+  const peer = await hub.next();
+  client.add("a");
+  client.add("b");
+  client.add("a");
+  const first = await peer.expect("__subscribe");
+  assert.deepEqual(first.payload, { topic: ["a", "b"], replay: 0 });
+  client.add("c");
+  await Promise.resolve();
+  client.add("d");
+  client.remove("b");
+  const settled = client.settled();
+  peer.subscribed(first, "7");
+  assert.deepEqual((await peer.next()).payload, { topic: ["b"] });
+  const second = await peer.expect("__subscribe");
+  assert.deepEqual(second.payload, { topic: ["c", "d"], replay: 0 });
+  peer.subscribed(second, "8");
+  await within(settled, "the filters in force");
+  client.remove("a");
+  client.remove("c");
+  const dropped = await peer.expect("__unsubscribe");
+  assert.deepEqual(dropped.payload, { topic: ["a", "c"] });
+  client.remove("d");
+  client.add("d");
+  client.add("e");
+  assert.deepEqual(await peer.accept("9"), { topic: ["e"], replay: 0 });
+});
+
+Deno.test("a client that reconnects resumes all live filters with one request, after the last position", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  const { client } = recorder;
+  client.add("n");
+  const first = await hub.next();
+  await first.accept("p0");
+  client.add("m.*");
+  await first.accept("p0");
+  first.events(1, 3, 2);
+  await recorder.until("n 2");
+  first.close(1001, "the hub is ending");
+  await recorder.until("ended");
+  client.add("new");
+  const second = await hub.next();
+  const again = await second.expect("__subscribe");
+  assert.deepEqual(again.payload, { topic: ["n", "m.*"], after: "p2" });
+  second.replay(again, 4);
+  second.subscribed(again, "p4");
+  assert.deepEqual(await second.accept("p4"), { topic: ["new"], replay: 0 });
+  second.events(5);
+  await recorder.until("n 5");
+  assert.deepEqual(recorder.events, [1, 3, 2, 4, 5].map((n) => `n ${n}`));
+  second.close();
+  assert.deepEqual(await (await hub.next()).accept("p5"), { topic: ["n", "m.*", "new"], after: "p5" });
+});
+
+Deno.test("a client that has received no event resumes where it subscribed", async () => {
+  for (
+    const [at, beginning, missed] of [
+      ["7", { after: "7" }, false],
+      [undefined, { replay: 0 }, true],
+    ] as const
+  ) {
+    await using hub = new ScriptedHub();
+    await using recorder = new Recorder(hub.url);
+    recorder.client.add("n");
+    const first = await hub.next();
+    await first.accept(at);
+    await within(recorder.client.settled(), "the filter in force");
+    first.close();
+    const second = await hub.next();
+    assert.deepEqual(await second.accept(at), { topic: ["n"], ...beginning });
+    if (missed) await recorder.until("missed: the hub reports no positions");
+    second.events(8);
+    await recorder.until("n 8");
+    assert.equal(recorder.told.some((line) => line.startsWith("missed")), missed);
+  }
+});
+
+Deno.test("a client that cannot resume subscribes from now and reports that events may have been missed", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.client.add("n");
+  const first = await hub.next();
+  await first.accept();
+  first.events(1, 2);
+  await recorder.until("n 2");
+  first.close();
+  const second = await hub.next();
+  assert.deepEqual(await second.refuse("this bus keeps no events"), { topic: ["n"], after: "p2" });
+  assert.deepEqual(await second.accept(), { topic: ["n"], replay: 0 });
+  // The same ids again: such a bus counts from the start after a restart.
+  second.events(1, 2);
+  await recorder.until("missed");
+  await within(new Promise<void>((resolve) => recorder.client.settled().then(resolve)), "the filter in force");
+  second.events(3);
+  await recorder.until("n 3");
+  assert.deepEqual(recorder.told.slice(-4), ["missed: this bus keeps no events", "n 1", "n 2", "n 3"]);
+});
+
+Deno.test("a client resumes a replay and its live filters each after their own position, and gets each event once", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  recorder.client.add("n");
+  const first = await hub.next();
+  await first.accept("p0");
+  first.close();
+  // A hub on a remote bus answers at once, and the replay never becomes live.
+  const second = await hub.next();
+  const replay = await second.expect("__subscribe");
+  second.send({ type: "__subscribed", payload: { ref: replay.ref } });
+  second.replay(replay, 1);
+  recorder.client.add("*");
+  await second.accept("p2");
+  second.events(3);
+  await recorder.until("n 3");
+  second.close();
+
+  const third = await hub.next();
+  const behind = await third.expect("__subscribe");
+  assert.deepEqual(behind.payload, { topic: ["n"], after: "p1" });
+  third.replay(behind, 2, 3, 4);
+  third.subscribed(behind, "p4");
+  const ahead = await third.expect("__subscribe");
+  assert.deepEqual(ahead.payload, { topic: ["*"], after: "p3" });
+  third.replay(ahead, 4, 5);
+  third.subscribed(ahead, "p5");
+  await recorder.until("n 5");
+  assert.deepEqual(recorder.events, [1, 3, 2, 4, 5].map((n) => `n ${n}`));
+  third.close();
+  assert.deepEqual(await (await hub.next()).accept("p5"), { topic: ["n", "*"], after: "p5" });
+});
+
+Deno.test("a client asks again for the other filters when the hub refuses one", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  for (const filter of ["a", "secret", "b"]) recorder.client.add(filter);
+  const settled = recorder.client.settled().catch((error) => error);
+  const first = await hub.next();
+  await first.refuse("you may not", "secret");
+  assert.deepEqual(await first.accept("1"), { topic: ["a", "b"], replay: 0 });
+  await recorder.until("refused secret: you may not");
+  assert.match((await settled).message, /^ws:.*: you may not$/);
+  recorder.client.remove("secret");
+  await within(recorder.client.settled(), "the filters in force");
+  // The client asks for the refused filter on the next connection again, but not together with the accepted ones.
+  recorder.client.add("secret");
+  await first.refuse("still not");
+  await recorder.until("refused secret: still not");
+  first.close();
+  const second = await hub.next();
+  assert.deepEqual(await second.accept("1"), { topic: ["a", "b"], after: "1" });
+  assert.deepEqual(await second.accept("1"), { topic: ["secret"], replay: 0 });
+});
+
+Deno.test("a client reconnects when the hub can no longer serve a subscription", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url, { from: "start" });
+  recorder.client.add("n");
+  const first = await hub.next();
+  const { ref } = await first.expect("__subscribe");
+  first.send({ type: "__position", payload: { ref, position: "1" } }, { type: "__subscribed", payload: { ref } });
+  first.send({ type: "__error", payload: { reason: "cannot read the event 5", ref } });
+  await recorder.until("error: cannot read the event 5");
+  first.send({ type: "__error", payload: { reason: "the disk is gone", topic: ["n"], ref } });
+  await recorder.until("ended: the disk is gone");
+  assert.deepEqual(await (await hub.next()).accept("1"), { topic: ["n"], after: "1" });
+});
+
+Deno.test("a client pings a silent hub, and reconnects if no answer comes", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url, { timing: { idleMs: 20, answerMs: 1000 } });
+  const first = await hub.next();
+  await first.expect("__ping");
+  first.send({ type: "__pong", payload: null });
+  await first.expect("__ping");
+  // No answer to this ping, nor to the next.
+  await first.expect("__ping");
+  const second = await hub.next();
+  await second.expect("__ping");
+  assert.match(recorder.told[1], /^ended: nothing has come from it for \d+ ms$/);
+});
+
+Deno.test("a client abandons a connection that does not open, and retries", async () => {
+  using silent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  await using recorder = new Recorder(`ws://127.0.0.1:${silent.addr.port}`, { timing: { connectMs: 50 } });
+  using _first = await silent.accept();
+  using _second = await within(silent.accept(), "another attempt");
+  assert.deepEqual(recorder.told[0], "ended: it did not answer within 50 ms");
+});
+
+Deno.test("a client disconnects from a server that is not a hub, and reports it", async () => {
+  for (
+    const [frame, reason] of [
+      ["hello", "ended: it sent a frame that is not an envelope, so it is not a hub"],
+      ["[]", "ended: it sent a frame that is not an envelope, so it is not a hub"],
+      ['{"type":"n","id":5}', "ended: it sent a frame that is not an envelope, so it is not a hub"],
+      ['{"type":"n","at":5}', "ended: it sent a frame that is not an envelope, so it is not a hub"],
+      ['{"type":"a:b","id":"c"}', "ended: it sent an envelope without a topic: "],
+      [Uint8Array.of(123, 125), "ended: it sent a frame that is not text, so it is not a hub"],
+    ] as const
+  ) {
+    await using hub = new ScriptedHub();
+    await using recorder = new Recorder(hub.url);
+    const first = await hub.next();
+    first.raw(frame);
+    await recorder.until(reason);
+    await within(first.closed, "the end of the connection");
+    await hub.next();
+  }
+});
+
+Deno.test("a client waits longer after each failed attempt until the hub has answered", async () => {
+  const attempts: number[] = [];
+  let refused = true;
+  await using hub = new ScriptedHub({
+    refuse: () => {
+      attempts.push(performance.now());
+      return refused ? new Response("no", { status: 503 }) : undefined;
+    },
+  });
+  const timing = { retryMs: 4, maxRetryMs: 64 };
+  await using recorder = new Recorder(hub.url, { timing });
+  recorder.client.add("n");
+  while (attempts.length < 9) await new Promise((resolve) => setTimeout(resolve, 1));
+  // Timers never fire early. After the first few attempts, each wait is at least half of the longest.
+  for (let i = 6; i < 9; i++) assert(attempts[i] - attempts[i - 1] >= 31, `${attempts}`);
+  refused = false;
+  await (await hub.next()).accept("1");
+  await within(recorder.client.settled(), "the filter in force");
+});
+
+Deno.test("a client sends events in order and resolves each when the hub acknowledges it", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  const { client } = recorder;
+  const early = client.publish("n", envelope("early"));
+  const peer = await hub.next();
+  const published = [1, 2, 3].map((n) => client.publish("n", envelope(n)));
+  const frames = [];
+  for (let i = 0; i < 4; i++) frames.push(await peer.next());
+  assert.deepEqual(frames.map(({ payload }) => payload), ["early", 1, 2, 3]);
+  const [zero, one, two, three] = frames.map(({ ref }) => ref);
+  published[1].catch(() => {});
+  peer.send(
+    { type: "__published", payload: { ref: two, at: "20", time: timeOf(2) } },
+    { type: "__error", payload: { ref: one, reason: "the disk is full", topic: "n" } },
+    { type: "__published", payload: { ref: 99, at: "99" } },
+    { type: "__published", payload: { ref: zero, at: "0", time: timeOf(0) } },
+    { type: "__published", payload: { ref: three, at: "30", time: timeOf(3) } },
+  );
+  assert.deepEqual(await early, { id: "0", time: timeOf(0) });
+  await assert.rejects(published[0], /^BusError: ws:.*: the disk is full$/);
+  assert.deepEqual(await published[1], { id: "20", time: timeOf(2) });
+  assert.deepEqual(await published[2], { id: "30", time: timeOf(3) });
+});
+
+Deno.test("after a reconnect, a client first sends the unacknowledged events again", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  const { client } = recorder;
+  const first = await hub.next();
+  const published = [1, 2, 3].map((n) => client.publish("n", envelope(n)));
+  assert.equal(await first.publish("10"), 1);
+  await first.next();
+  await first.next();
+  await published[0];
+  first.close();
+  await recorder.until("ended");
+  published.push(client.publish("n", envelope(4)));
+  const second = await hub.next();
+  for (const n of [2, 3, 4]) assert.equal(await second.publish(`${n}0`), n);
+  assert.deepEqual((await Promise.all(published)).map(({ id }) => id), ["10", "20", "30", "40"]);
+});
+
+Deno.test("a client that subscribes and then publishes sends the subscription first", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  const { client } = recorder;
+  const peer = await hub.next();
+  await recorder.until("opened");
+  client.add("a");
+  const published = [client.publish("n", envelope(1))];
+  await peer.accept("1");
+  assert.equal(await peer.publish(), 1);
+  // A second `__subscribe` waits for the answer to the first, and events published after it wait, too.
+  client.add("b");
+  const asked = await peer.expect("__subscribe");
+  published.push(client.publish("n", envelope(2)));
+  assert.equal(await peer.publish(), 2);
+  client.add("c");
+  published.push(client.publish("n", envelope(3)));
+  peer.subscribed(asked, "1");
+  await peer.accept("1");
+  assert.equal(await peer.publish(), 3);
+  await Promise.all(published);
+});
+
+Deno.test("the publish queue and the bytes in flight are bounded", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url, { maxQueueBytes: 2_000_000 });
+  const { client } = recorder;
+  const text = "x".repeat(10_000);
+  const published = [];
+  for (;;) {
+    try {
+      published.push(client.publish("n", envelope(text)));
+    } catch (error) {
+      assert(error instanceof BusError);
+      assert.match(
+        error.message,
+        /^cannot publish "n" to ws:.*: the queue is full \(199 events, 199\d{4} bytes unacknowledged\); publish more slowly/,
+      );
+      break;
+    }
+  }
+  assert.equal(published.length, 199);
+  const small = client.publish("n", envelope("small"));
+  assert.throws(
+    () => client.publish("n", envelope("x".repeat(2_000_000))),
+    /^RefusedEventError: cannot publish "n" to ws:.*: it has 2000\d+ bytes/,
+  );
+  const peer = await hub.next();
+  const frames = [];
+  // The client sends 256 KiB of events, and no more until an answer arrives.
+  for (let i = 0; i < 26; i++) frames.push(await peer.next());
+  client.add("a");
+  await peer.accept("1");
+  await within(client.settled(), "the filter in force");
+  // By now, any further event would have arrived.
+  assert.equal(peer.waiting, 0);
+  peer.send({ type: "__published", payload: { ref: frames[0].ref, at: "1" } });
+  frames.push(await peer.next());
+  for (const { ref } of frames.slice(1)) peer.send({ type: "__published", payload: { ref, at: "1" } });
+  for (let i = frames.length; i < 200; i++) await peer.publish();
+  await Promise.all([...published, small]);
+  // The answer makes room for the next events.
+  const again = client.publish("n", envelope(text));
+  await peer.publish("5");
+  assert.equal((await again).id, "5");
+});
+
+Deno.test("a client drops an event that is too large for the hub and sends the others", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  const { client } = recorder;
+  const first = await hub.next();
+  const published = ["a", "large", "b"].map((payload) => client.publish("n", envelope(payload)));
+  published[1].catch(() => {});
+  await first.next();
+  first.close(1009);
+  const second = await hub.next();
+  assert.equal(await second.publish(), "a");
+  assert.equal((await second.next()).payload, "large");
+  second.close(1009);
+  const third = await hub.next();
+  assert.equal(await third.publish(), "b");
+  await Promise.all([published[0], published[2]]);
+  await assert.rejects(published[1], /cannot publish "n" to ws:.*bytes are more than the hub accepts/);
+});
+
+Deno.test("a client that is closed sends its queued events first", async () => {
+  await using hub = new ScriptedHub();
+  await using recorder = new Recorder(hub.url);
+  const { client } = recorder;
+  client.add("n");
+  const peer = await hub.next();
+  await peer.accept("1");
+  await within(client.settled(), "the filter in force");
+  const published = client.publish("n", envelope("last"));
+  client.add("never asked for");
+  const settled = client.settled();
+  const closed = client.close();
+  assert.throws(() => client.publish("n", envelope("later")), /was closed/);
+  await assert.rejects(client.settled(), /was closed/);
+  await assert.rejects(settled, /was closed/);
+  peer.events(5);
+  assert.equal(await peer.publish("2"), "last");
+  await published;
+  await within(closed, "the end");
+  await within(peer.closed, "the end of the connection");
+  assert.deepEqual(recorder.told, ["opened"]);
+  assert.equal(hub.size, 0);
+});
+
+Deno.test("a client that is closed does not wait forever for a silent hub", async () => {
+  await using hub = new ScriptedHub();
+  const recorder = new Recorder(hub.url, { timing: { drainMs: 20 } });
+  const published = recorder.client.publish("n", envelope("never acknowledged"));
+  const peer = await hub.next();
+  await peer.next();
+  const closed = recorder.client.close();
+  await assert.rejects(published, /was closed; the event may or may not be stored$/);
+  await within(closed, "the end");
+  // A client without queued events and without a connection closes at once.
+  const lost = new Recorder("ws://127.0.0.1:1");
+  await lost.until("ended");
+  await within(lost.client.close(), "the end");
+});
+
+Deno.test("a client that is closed when its next attempt is due does not connect", async () => {
+  let attempts = 0;
+  /** Number of attempts when the client was closed. */
+  const closed = Promise.withResolvers<number>();
+  const client = new HubClient({
+    name: "the hub",
+    canReconnect: true,
+    connect() {
+      attempts++;
+      throw new Error("the hub is away");
+    },
+  }, {
+    event() {},
+    ended(_, retryMs = 0) {
+      Deno.stat(".").then(() => {
+        client.close();
+        closed.resolve(attempts);
+      });
+      // The event loop then finds both the system's answer and the next attempt, in either order.
+      for (const end = performance.now() + retryMs + 5; performance.now() < end;);
+    },
+  }, { timing: { retryMs: 50 } });
+  const before = await closed.promise;
+  await new Promise((resolve) => setTimeout(resolve));
+  assert.equal(attempts, before);
+});

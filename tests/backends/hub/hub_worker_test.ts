@@ -1,0 +1,42 @@
+/** Workers and operators at a hub on a directory, and a worker whose network is cut. */
+import assert from "node:assert/strict";
+import { parseHubAddress } from "../../../lib/backends/hub/address.ts";
+import { TIMING } from "../../../lib/backends/hub/options.ts";
+import { transportTo } from "../../../lib/backends/hub/transport.ts";
+import { IDLE_MS } from "../../../lib/http/transports/transport.ts";
+import { HubBus, serveHub } from "../../../lib/hub/mod.ts";
+import { isLost } from "../../../lib/work/job.ts";
+import { MemoryBus } from "../../../mod.ts";
+import { testRemoteWork } from "../../hub/remote_work.ts";
+import { Switchboard } from "../../hub/switchboard.ts";
+import { until } from "../../support/deadline.ts";
+import { takeJob } from "../../support/reading.ts";
+
+testRemoteWork({
+  name: "a hub",
+  async serve(bus) {
+    // The output of a job takes many such messages.
+    const hub = await serveHub(bus, { port: 0, dashboard: false, maxMessageBytes: 8192 });
+    return { port: Number(new URL(hub.url).port), close: () => hub.close() };
+  },
+  connect: (port) => new HubBus(`ws://127.0.0.1:${port}`),
+});
+
+Deno.test("a worker whose network is cut aborts its job while the hub still keeps it", async () => {
+  assert.equal(IDLE_MS, 2 * TIMING.idleMs, "a worker infers from its own time how long the hub waits");
+  await using bus = new MemoryBus();
+  await using hub = await serveHub(bus, { port: 0, dashboard: false });
+  await using network = new Switchboard(Number(new URL(hub.url).port));
+  const transport = transportTo(parseHubAddress(`ws://127.0.0.1:${network.port}`));
+  await using client = new HubBus({ ...transport, idleMs: 500 });
+  await using jobs = client.work("g", ">", { backoffMs: [1, 1] });
+  await jobs.ready;
+  await bus.publish("a", "x");
+  const job = await takeJob(jobs);
+  network.cut();
+  await until("the loss of the job", () => isLost(job));
+  assert.equal((await bus.groups.job("g", job.id))?.state, "running");
+  network.disconnect();
+  const again = await takeJob(jobs);
+  assert.deepEqual([again.id, again.attempt], [job.id, 2]);
+});

@@ -1,0 +1,339 @@
+/** Spoke, which presents a hub as an EventTarget. */
+import assert from "node:assert/strict";
+import { createPubSub } from "@graphql-yoga/subscription";
+import { Spoke, type SpokeEvent } from "../../lib/spoke/mod.ts";
+import { BusError, FilterError, TopicError } from "../../mod.ts";
+import { startHub } from "../hub/running_hub.ts";
+import { type Peer, ScriptedHub, timeOf } from "../hub/scripted_hub.ts";
+import { within } from "../support/deadline.ts";
+import { Running } from "../support/ollie.ts";
+import { freePort } from "../support/ports.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { announced } from "./announced.ts";
+
+/** Waits until all events that a peer has sent before have been dispatched. */
+async function delivered(spoke: Spoke, peer: Peer): Promise<void> {
+  const heard = announced(spoke, "__error");
+  peer.send({ type: "__error", payload: { reason: "this was the last" } });
+  assert.equal(await heard, "this was the last");
+}
+
+Deno.test("a Spoke subscribes with the first listener and unsubscribes with the last", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  const heard: string[] = [];
+  const listener = (event: SpokeEvent) => heard.push(`function ${event.detail}`);
+  const object = { handleEvent: (event: SpokeEvent) => heard.push(`object ${event.detail}`) };
+  spoke.addEventListener("n", listener);
+  spoke.addEventListener("n", listener);
+  spoke.addEventListener("n", listener, { once: true });
+  spoke.addEventListener("n", object);
+  spoke.addEventListener("n", null);
+  assert.deepEqual(await peer.accept("p0"), { topic: ["n"], replay: 0 });
+  peer.events(1);
+  await delivered(spoke, peer);
+  assert.deepEqual(heard.splice(0), ["function 1", "object 1"]);
+  // An EventTarget treats the same listener for the capture phase as another one.
+  spoke.addEventListener("n", listener, true);
+  spoke.removeEventListener("n", listener);
+  spoke.removeEventListener("n", () => {});
+  spoke.removeEventListener("m", listener);
+  peer.events(2);
+  await delivered(spoke, peer);
+  assert.deepEqual(heard.splice(0).sort(), ["function 2", "object 2"]);
+  spoke.removeEventListener("n", object);
+  spoke.removeEventListener("n", listener, { capture: true });
+  const dropped = await peer.expect("__unsubscribe");
+  assert.deepEqual(dropped.payload, { topic: ["n"] });
+  peer.events(3);
+  await delivered(spoke, peer);
+  assert.deepEqual(heard, []);
+});
+
+Deno.test("a Spoke unsubscribes when a listener ends by `once` or by its signal", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  const heard: string[] = [];
+  const stop = new AbortController();
+  function once(this: Spoke, event: SpokeEvent): void {
+    assert.equal(this, spoke);
+    heard.push(`once ${event.detail}`);
+  }
+  spoke.addEventListener("n", once, { once: true });
+  spoke.addEventListener("n", { handleEvent: ({ detail }) => heard.push(`once, an object ${detail}`) }, { once: true });
+  spoke.addEventListener("n", ({ detail }) => heard.push(`signal ${detail}`), { signal: stop.signal });
+  spoke.addEventListener("m", () => {}, { signal: AbortSignal.abort() });
+  assert.deepEqual(await peer.accept("p0"), { topic: ["n"], replay: 0 });
+  peer.events(1, 2);
+  await delivered(spoke, peer);
+  assert.deepEqual(heard, ["once 1", "once, an object 1", "signal 1", "signal 2"]);
+  // A listener with `once` is removed after its first event.
+  spoke.addEventListener("n", once, { once: true });
+  stop.abort();
+  peer.events(3);
+  await delivered(spoke, peer);
+  assert.deepEqual(heard.slice(4), ["once 3"]);
+  assert.deepEqual((await peer.expect("__unsubscribe")).payload, { topic: ["n"] });
+  // A listener remains if another one stopped the event before it.
+  spoke.addEventListener("n", (event) => event.stopImmediatePropagation(), { once: true });
+  spoke.addEventListener("n", once, { once: true });
+  await peer.accept("p3");
+  peer.events(4, 5);
+  await delivered(spoke, peer);
+  assert.deepEqual(heard.slice(5), ["once 5"]);
+});
+
+Deno.test("a Spoke dispatches an event once for each matching filter", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  const heard: [string, SpokeEvent][] = [];
+  for (const type of [">", "message.*", "message.sent:*", "message.sent:c", "message.sent:d", "message.>"]) {
+    spoke.addEventListener(type, (event) => heard.push([type, event]));
+    spoke.addEventListener(type, (event) => assert.equal(event.type, type));
+  }
+  await peer.accept("p0");
+  const detail = { text: "hello", n: 12.5 };
+  const headers = { "content-type": "application/json" };
+  peer.send({ type: "message.sent", id: "c", payload: detail, headers, at: "1", time: timeOf(1) });
+  await delivered(spoke, peer);
+  assert.deepEqual(heard.map(([type]) => type).sort(), [
+    ">",
+    "message.*",
+    "message.>",
+    "message.sent:*",
+    "message.sent:c",
+  ]);
+  for (const [type, event] of heard) {
+    assert(event instanceof CustomEvent);
+    assert.equal(event.type, type);
+    assert.equal(event.target, spoke);
+    assert.deepEqual(event.detail, detail);
+    assert.deepEqual([event.topic, event.id, event.time], ["message.sent:c", "1", timeOf(1)]);
+    assert.deepEqual(event.headers, headers);
+  }
+});
+
+Deno.test("dispatchEvent publishes the detail as JSON and dispatches nothing locally", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  spoke.addEventListener("message.sent:c", () => assert.fail("the event was dispatched locally"));
+  await peer.accept("p0");
+  const details = [{ text: "hello" }, "red", 5, null, undefined, [1, "2"], false];
+  for (const detail of details) {
+    assert.equal(spoke.dispatchEvent(new CustomEvent("message.sent:c", { detail })), true);
+    const { type, id, payload, ref } = await peer.next();
+    assert.deepEqual({ type, id, payload }, { type: "message.sent", id: "c", payload: detail ?? null });
+    peer.send({ type: "__published", payload: { ref, at: "1", time: timeOf(1) } });
+  }
+  spoke.dispatchEvent(new Event("plain"));
+  assert.equal(await peer.publish(), null);
+});
+
+Deno.test("a Spoke rejects invalid topics, filters and details with a reason", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url, { maxQueueBytes: 1000 });
+  const publish = (topic: string, detail?: unknown) => spoke.dispatchEvent(new CustomEvent(topic, { detail }));
+  assert.throws(() => publish("a..b"), TopicError);
+  assert.throws(() => publish("__connected"), TopicError);
+  assert.throws(() => publish("n", () => {}), /^TypeError: cannot publish "n": its payload \(Function\) is not JSON/);
+  assert.throws(() => publish("n", 5n), TypeError);
+  const bytes = [new ArrayBuffer(2), Uint8Array.of(1, 2), new DataView(new ArrayBuffer(2)), new Blob(["x"])];
+  for (const detail of [...bytes, new Map([[1, 2]]), new Set([1]), Promise.resolve(1), new Error("x")]) {
+    const message = `cannot publish "n": its payload (${detail.constructor.name}) is not JSON; convert it first`;
+    assert.throws(() => publish("n", detail), { name: "TypeError", message });
+  }
+  for (const filter of ["*", "a.>", "a.*"]) assert.throws(() => publish(filter), TopicError);
+  assert.throws(() => publish("n", "x".repeat(2000)), /cannot publish "n" to ws:.*: it has 20\d\d bytes/);
+  for (let i = 0; i < 9; i++) publish("n", "x".repeat(60));
+  assert.throws(
+    () => publish("n", "x".repeat(200)),
+    (error) => error instanceof BusError && /the queue is full/.test(error.message),
+  );
+  assert.throws(() => spoke.addEventListener("a.>.b", () => {}), FilterError);
+  assert.throws(() => new Spoke("http://127.0.0.1"), BusError);
+  const peer = await hub.next();
+  const told = announced(spoke, "__error");
+  const { ref } = await peer.next();
+  peer.send({ type: "__error", payload: { reason: "you may not", topic: "n", ref } });
+  assert.match(await told, /^ws:.*: you may not$/);
+  for (let i = 0; i < 8; i++) await peer.publish();
+});
+
+Deno.test("a Spoke dispatches status events when it connects, disconnects and misses events", async () => {
+  const hub = new ScriptedHub({ port: await freePort() });
+  const { port, url } = hub;
+  await using spoke = new Spoke(url);
+  assert.equal(spoke.url, url);
+  assert.equal(spoke.connected, false);
+  assert.match(await announced(spoke, "__connected"), /^connected to ws:/);
+  assert.equal(spoke.connected, true);
+  const peer = await hub.next();
+  spoke.addEventListener("n", () => {});
+  assert.deepEqual(await peer.accept(), { topic: ["n"], replay: 0 });
+  await within(spoke.ready, "readiness");
+  const disconnected = announced(spoke, "__disconnected");
+  peer.close(1001, "the hub is ending");
+  assert.equal(await disconnected, "the hub is ending");
+  const refused = announced(spoke, "__error");
+  await hub[Symbol.asyncDispose]();
+  assert.match(await refused, /^cannot connect to ws:/);
+  assert.equal(spoke.connected, false);
+  const missed = announced(spoke, "__missed");
+  await using back = new ScriptedHub({ port });
+  await (await back.next()).accept();
+  assert.equal(await missed, "the hub reports no positions, since its bus keeps no events");
+});
+
+Deno.test("ready resolves for the present listeners, and rejects if the hub refuses one", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  await within(spoke.ready, "readiness of a spoke without listeners");
+  spoke.addEventListener("a", () => {});
+  const first = spoke.ready;
+  const asked = await peer.expect("__subscribe");
+  spoke.addEventListener("secret", () => {});
+  const second = spoke.ready.catch((error) => error);
+  const told = new Promise((resolve) => spoke.addEventListener("__error", ({ detail }) => resolve(detail)));
+  peer.subscribed(asked, "p1");
+  await within(first, "readiness");
+  await peer.refuse("you may not subscribe to that");
+  assert.match((await second).message, /you may not subscribe to that$/);
+  assert.deepEqual(await told, { reason: "you may not subscribe to that", topic: "secret" });
+  await spoke.close();
+  await assert.rejects(spoke.ready, /was closed/);
+});
+
+Deno.test("a closed Spoke stays closed and lets its process exit", async () => {
+  await using hub = new ScriptedHub();
+  const spoke = new Spoke(hub.url);
+  const heard: unknown[] = [];
+  spoke.addEventListener("n", ({ detail }) => heard.push(detail));
+  const peer = await hub.next();
+  await peer.accept("p0");
+  spoke.dispatchEvent(new CustomEvent("m", { detail: 1 }));
+  const closed = spoke.close();
+  peer.events(1);
+  await peer.publish();
+  await within(closed, "the end");
+  await within(peer.closed, "the end of the connection");
+  assert.throws(() => spoke.dispatchEvent(new CustomEvent("m")), /was closed/);
+  spoke.addEventListener("later", () => {});
+  assert.deepEqual(heard, []);
+  {
+    using _disposed = new Spoke(hub.url);
+    await hub.next();
+  }
+});
+
+Deno.test("two processes talk over a hub with GraphQL Yoga's createPubSub", async () => {
+  await using hub = await startHub();
+  using directory = temporaryDirectory();
+  const config = new URL("../../deno.json", import.meta.url).pathname;
+  const program = `${directory.path}/other.ts`;
+  Deno.writeTextFileSync(
+    program,
+    `
+    import { createPubSub } from ${JSON.stringify(import.meta.resolve("@graphql-yoga/subscription"))};
+    import { Spoke } from ${JSON.stringify(new URL("../../lib/spoke/spoke.ts", import.meta.url).href)};
+    const spoke = new Spoke(Deno.args[0]);
+    const pubSub = createPubSub<{ said: [room: string, { n: number }]; answered: [{ twice: number }] }>({ eventTarget: spoke });
+    const questions = pubSub.subscribe("said", "kitchen");
+    let next = questions.next();
+    await spoke.ready;
+    console.log("ready");
+    for (let result; !(result = await next).done;) {
+      next = questions.next();
+      pubSub.publish("answered", { twice: result.value.n * 2 });
+    }`,
+  );
+  await using other = new Running([
+    Deno.execPath(),
+    ...[
+      "run",
+      "--quiet",
+      "--no-prompt",
+      "--no-check",
+      "--config",
+      config,
+      "--allow-net",
+      "--allow-env",
+      "--allow-read",
+    ],
+    ...[program, hub.url],
+  ]);
+  assert.equal(await other.stdout.next(), "ready");
+
+  await using spoke = new Spoke(hub.url);
+  const pubSub = createPubSub<{ said: [room: string, { n: number }]; answered: [{ twice: number }] }>({
+    eventTarget: spoke,
+  });
+  const answers = pubSub.subscribe("answered");
+  let next = answers.next();
+  await within(spoke.ready, "readiness");
+  for (let n = 1; n <= 20; n++) {
+    pubSub.publish("said", "garden", { n: 1000 });
+    pubSub.publish("said", "kitchen", { n });
+    const { value } = await within(next, `answer ${n}`);
+    next = answers.next();
+    assert.deepEqual(value, { twice: 2 * n });
+  }
+  await answers.return();
+});
+
+Deno.test("a Spoke receives its own events, in order, if it listens", async () => {
+  await using hub = await startHub();
+  await using spoke = new Spoke(hub.url);
+  const heard: unknown[] = [];
+  const all = new Promise<void>((resolve) => {
+    spoke.addEventListener("n.*", ({ topic, detail }) => {
+      heard.push([topic, detail]);
+      if (heard.length === 1000) resolve();
+    });
+  });
+  // The test need not wait for `ready`: the Spoke subscribes before it publishes.
+  const sent = Array.from({ length: 1000 }, (_, i) => [`n.${i % 7}`, { i, text: "é".repeat(i % 50) }] as const);
+  for (const [topic, detail] of sent) spoke.dispatchEvent(new CustomEvent(topic, { detail }));
+  await within(all, "all published events");
+  assert.deepEqual(heard, sent);
+});
+
+Deno.test("a Spoke accepts an empty object, and an empty Map with toJSON", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  for (const detail of [{}, Object.create(null), Object.assign(new Map(), { toJSON: () => ({}) })]) {
+    assert.equal(spoke.dispatchEvent(new CustomEvent("n", { detail })), true);
+  }
+});
+
+Deno.test("a subscriber resumes after its event if the connection closes before the hub has answered", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  spoke.addEventListener(">", () => {});
+  await peer.accept("p0");
+  await spoke.subscribe(">").ready;
+  const events = spoke.subscribe("n");
+  await peer.expect("__subscribe");
+  peer.events(1);
+  assert.equal((await within(events.next(), "the event")).value?.detail, 1);
+  peer.close();
+  assert.deepEqual(await (await hub.next()).accept("p1"), { topic: [">", "n"], after: "p1" });
+});
+
+Deno.test("a subscriber gets a gap if the connection closes among retained events that cannot be resumed", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const peer = await hub.next();
+  const events = spoke.subscribe("n", { from: "retained" });
+  const { ref } = await peer.expect("__subscribe");
+  peer.send({ type: "n", payload: 1, at: "1", time: timeOf(1), ref });
+  assert.equal((await within(events.next(), "the event")).value?.detail, 1);
+  peer.close();
+  await (await hub.next()).accept();
+  await assert.rejects(within(events.next(), "the gap"), /cannot receive every event of "n"/);
+});

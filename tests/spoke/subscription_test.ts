@@ -1,0 +1,306 @@
+/** `Spoke.publish` and `Spoke.subscribe`: ids, types, stored events, and errors. */
+import assert from "node:assert/strict";
+import { createPubSub } from "@graphql-yoga/subscription";
+import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
+import { transportTo } from "../../lib/backends/hub/transport.ts";
+import { Hub, serveHub, Tokens } from "../../lib/hub/mod.ts";
+import {
+  BusError,
+  SlowConsumerError,
+  Spoke,
+  type SpokeEvent,
+  SpokeRelay,
+  type SpokeSubscription,
+} from "../../lib/spoke/mod.ts";
+import { MemoryBus, TopicError } from "../../mod.ts";
+import { make, nameAt } from "../backends/directory/bus_files.ts";
+import { RestartedHub } from "../hub/running_hub.ts";
+import { ScriptedHub } from "../hub/scripted_hub.ts";
+import { ServedDirectory } from "../hub/served_directory.ts";
+import { within } from "../support/deadline.ts";
+import { temporaryDirectory } from "../support/temporary.ts";
+import { announced } from "./announced.ts";
+
+const IDS = ["alice@example.com", "Living Room", "Living%20Room", "a..b", "*", ">", "a.*", "a:b", ""];
+const tokens = await Tokens.parse("secret ann pub=chat:kitchen sub=chat:kitchen");
+
+function socketOf({ url }: { readonly url: string }): string {
+  return url.replace("http", "ws");
+}
+
+async function next<Detail>(subscription: SpokeSubscription<Detail>): Promise<SpokeEvent<Detail>> {
+  return (await within(subscription.next(), "an event")).value ?? assert.fail("the subscription has ended");
+}
+
+/** Waits until the hub has received the events that were published so far. */
+async function catchUp(spoke: Spoke): Promise<void> {
+  const marks = spoke.subscribe("mark.a");
+  await spoke.publish("mark.a");
+  await next(marks);
+  await marks.return();
+}
+
+async function details(subscription: SpokeSubscription, count: number): Promise<unknown[]> {
+  const found = [];
+  while (found.length < count) found.push((await next(subscription)).detail);
+  return found;
+}
+
+Deno.test("an id that is an argument of its own arrives unchanged and matches only itself", async () => {
+  await using hub = await ServedDirectory.start();
+  await using spoke = new Spoke(socketOf(hub));
+  const subscriptions = IDS.map((id) => spoke.subscribe("user", id));
+  for (const round of [1, 2]) for (const id of IDS) await spoke.publish("user", id, round);
+  for (const [i, id] of IDS.entries()) {
+    for (const round of [1, 2]) {
+      const { name, detail } = await next(subscriptions[i]);
+      assert.deepEqual([name, detail], [{ type: "user", id }, round]);
+    }
+  }
+});
+
+Deno.test("a listener's name is type:id, or a filter if it has a wildcard", async () => {
+  await using hub = await ServedDirectory.start();
+  await using spoke = new Spoke(socketOf(hub));
+  const ids = ["alice@example.com", "Living Room", "a..b", "", "*"];
+  const heard: Record<string, string[]> = {};
+  for (const id of ids) spoke.addEventListener(`user:${id}`, ({ type, name }) => (heard[type] ??= []).push(name.id));
+  const end = spoke.subscribe("end");
+  for (const id of ids) spoke.dispatchEvent(new CustomEvent(`user:${id}`));
+  await spoke.publish("end");
+  await next(end);
+  assert.deepEqual(heard, {
+    "user:alice@example.com": ["alice@example.com"],
+    "user:Living Room": ["Living Room"],
+    "user:a..b": ["a..b"],
+    "user:": [""],
+    "user:*": ["alice@example.com", "Living Room", "a..b", "*"],
+  });
+});
+
+Deno.test("a Spoke stays subscribed while another name or subscription has the same filter", async () => {
+  await using hub = await ServedDirectory.start();
+  await using spoke = new Spoke(socketOf(hub));
+  const listener = () => {};
+  spoke.addEventListener("color:", listener);
+  const [cancelled, kept] = [spoke.subscribe("color"), spoke.subscribe("color")];
+  await spoke.ready;
+  spoke.removeEventListener("color:", listener);
+  await cancelled.return();
+  await spoke.publish("color", "red");
+  assert.equal((await next(kept)).detail, "red");
+  assert.equal((await cancelled.next()).done, true);
+});
+
+Deno.test("a typed Spoke takes only declared events, also from Yoga's createPubSub", async () => {
+  type Events = { "user:followers": [user: string, payload: { count: number }]; color: [string]; reset: [] };
+  await using hub = await ServedDirectory.start();
+  await using spoke = new Spoke<Events>(socketOf(hub));
+  const counts = spoke.subscribe("user:followers", "a.b");
+  const heard = new Promise<number>((resolve) => {
+    spoke.addEventListener("user:followers:a.b", ({ detail }) => resolve(detail.count));
+  });
+  createPubSub<Events>({ eventTarget: spoke }).publish("user:followers", "a.b", { count: 1 });
+  await spoke.publish("user:followers:a.b", { count: 2 });
+  assert.deepEqual([await heard, (await next(counts)).detail.count, (await next(counts)).detail.count], [1, 1, 2]);
+  await spoke.publish("reset");
+  // @ts-expect-error -- the type is not declared
+  await spoke.publish("colour", "red");
+  // @ts-expect-error -- a color is text
+  await spoke.publish("color", 1);
+  // @ts-expect-error -- the id is missing
+  spoke.subscribe("user:followers");
+  // @ts-expect-error -- the type is not declared
+  spoke.addEventListener("colour", () => {});
+  // @ts-expect-error -- the payloads of a filter are not declared
+  spoke.addEventListener(">", ({ detail }) => detail.count);
+});
+
+Deno.test("publish resolves to the id of the event, and rejects if the event is refused", async () => {
+  await using hub = await ServedDirectory.start({ tokens });
+  await using spoke = new Spoke(socketOf(hub), { token: "secret" });
+  const kitchen = spoke.subscribe("chat", "kitchen");
+  const { id } = await spoke.publish("chat:kitchen", "hello");
+  const event = await next(kitchen);
+  assert.deepEqual([event.id, event.publisher], [id, "ann"]);
+  await assert.rejects(spoke.publish("chat", "garden", "hello"), /ann may not publish "chat:garden"/);
+  await assert.rejects(spoke.publish("a..b", "hello"), TopicError);
+  await assert.rejects(spoke.publish("chat", "kitchen", new Map()), TypeError);
+});
+
+Deno.test("a subscription has stored events, then live ones, each once, also across a restart of the hub", async () => {
+  using directory = temporaryDirectory();
+  await using hub = await RestartedHub.start(directory.path);
+  await using spoke = new Spoke(hub.url);
+  const live = spoke.subscribe("n");
+  const numbers = Array.from({ length: 100 }, (_, n) => n);
+  for (const n of numbers.slice(0, 10)) await spoke.publish("n", n);
+  const recent = spoke.subscribe("n", { from: { last: 3 } });
+  await recent.ready;
+  const all = spoke.subscribe("n", { from: "start" });
+  for (const n of numbers.slice(10, 50)) await spoke.publish("n", n);
+  await hub.kill();
+  await hub.restart();
+  for (const n of numbers.slice(50)) await spoke.publish("n", n);
+  assert.deepEqual(await details(all, 100), numbers);
+  assert.deepEqual(await details(recent, 93), numbers.slice(7));
+  assert.deepEqual(await details(live, 100), numbers);
+});
+
+Deno.test("a slow subscriber of stored events receives all, and one of live events gets an error", async () => {
+  await using hub = await ServedDirectory.start();
+  await using spoke = new Spoke(socketOf(hub));
+  const slow = [spoke.subscribe("n", { from: "start" }), spoke.subscribe("n")];
+  const fast = spoke.subscribe("n");
+  await spoke.ready;
+  const ids = [];
+  for (let n = 0; n < 40; n++) {
+    ids.push((await hub.bus.publish("n", "x".repeat(512 * 1024))).id);
+    await next(fast);
+  }
+  for (const id of ids) assert.equal((await next(slow[0])).id, id);
+  await assert.rejects(details(slow[1], 40), SlowConsumerError);
+});
+
+for (const from of ["now", "start"] as const) {
+  Deno.test(`a subscription from ${from} rejects if the hub refuses it`, async () => {
+    await using hub = await ServedDirectory.start({ tokens });
+    await using spoke = new Spoke(socketOf(hub), { token: "secret" });
+    const garden = spoke.subscribe("chat", "garden", { from });
+    await assert.rejects(garden.ready, /may not subscribe to "chat:garden"/);
+    await assert.rejects(garden.next(), /may not subscribe to "chat:garden"/);
+    assert.equal((await garden.next()).done, true);
+  });
+
+  Deno.test(`a subscription from ${from} rejects when its token is revoked`, async () => {
+    await using bus = new MemoryBus();
+    await using stored = await ServedDirectory.start();
+    await using hub = await serveHub(from === "now" ? bus : stored.bus, { port: 0, tokens });
+    await using spoke = new Spoke(socketOf(hub), { token: "secret" });
+    const kitchen = spoke.subscribe("chat", "kitchen", { from });
+    await kitchen.ready;
+    await hub.changeTokens(await Tokens.parse("other bob"));
+    await assert.rejects(next(kitchen), /the token is not valid any more/);
+  });
+
+  Deno.test(`a subscription from ${from} ends when its signal is aborted, or the Spoke is closed`, async () => {
+    await using hub = await ServedDirectory.start();
+    const spoke = new Spoke(socketOf(hub));
+    const stop = new AbortController();
+    const [aborted, closed] = [stop.signal, undefined].map((signal) => spoke.subscribe("n", { from, signal }).next());
+    stop.abort();
+    assert.equal((await within(aborted, "the end")).done, true);
+    await spoke.close();
+    assert.equal((await within(closed, "the end")).done, true);
+    await assert.rejects(spoke.subscribe("n", { from }).next(), /was closed/);
+  });
+}
+
+Deno.test("a gap ends a subscription with an error, unless it has onGap", async () => {
+  await using hub = await RestartedHub.start("mem:");
+  await using spoke = new Spoke(hub.url);
+  const gaps: BusError[] = [];
+  const [strict, lenient] = [spoke.subscribe("n"), spoke.subscribe("n", { onGap: (gap) => gaps.push(gap) })];
+  await spoke.publish("n", 1);
+  assert.deepEqual(await details(lenient, 1), [1]);
+  const missed = announced(spoke, "__missed");
+  await hub.kill();
+  await hub.restart();
+  await missed;
+  await spoke.publish("n", 2);
+  assert.deepEqual(await details(strict, 1), [1]);
+  await assert.rejects(strict.next(), /^BusError: cannot receive every event of "n": /);
+  assert.deepEqual([await details(lenient, 1), gaps.length], [[2], 1]);
+});
+
+Deno.test("a Spoke has one socket, however many subscriptions and states begin with stored events", async () => {
+  let sockets = 0;
+  await using hub = await ServedDirectory.start();
+  for (const n of [1, 2, 3]) await hub.bus.publishJson("n", n);
+  const transport = transportTo({ url: socketOf(hub), token: undefined });
+  await using spoke = new Spoke({ ...transport, connect: () => (sockets++, transport.connect()) });
+  await catchUp(spoke);
+  const live = spoke.subscribe("n");
+  const stored = Array.from(
+    { length: 20 },
+    (_, i) => spoke.subscribe("n", { from: { last: 1 + i % 3 } }),
+  );
+  const state = spoke.state("n");
+  await Promise.all([live, state, ...stored].map(({ ready }) => ready));
+  assert.equal(state.get("n")?.detail, 3);
+  for (const n of [4, 5]) await spoke.publish("n", n);
+  for (const [i, subscription] of stored.entries()) {
+    assert.deepEqual(await details(subscription, 3 + i % 3), [1, 2, 3, 4, 5].slice(2 - i % 3));
+  }
+  assert.deepEqual([await details(live, 2), state.get("n")?.detail, sockets], [[4, 5], 5, 1]);
+});
+
+Deno.test("a Spoke receives the stored events of a hub over a port, and a relay refuses them", async () => {
+  await using served = await ServedDirectory.start();
+  await served.bus.publishJson("n", 1);
+  const [hub, relay] = [new Hub(served.bus), new SpokeRelay(socketOf(served))];
+  const [direct, relayed] = [hub, relay].map((server) => {
+    const { port1, port2 } = new MessageChannel();
+    server.addConnection(port1);
+    return new Spoke(port2);
+  });
+  assert.deepEqual(await details(direct.subscribe("n", { from: "start" }), 1), [1]);
+  const live = relayed.subscribe("n");
+  await assert.rejects(next(relayed.subscribe("n", { from: "start" })), /a relay cannot replay events/);
+  await assert.rejects(relayed.state("n").ready, /a relay cannot replay events/);
+  await relayed.publish("n", 2);
+  assert.deepEqual(await details(live, 1), [2]);
+  await Promise.all([direct, relayed, hub, relay].map((open) => open.close()));
+});
+
+Deno.test("only the subscription that replays an unreadable or a removed event gets a gap", async () => {
+  using directory = temporaryDirectory();
+  const names = [1, 2, 3].map((n) => nameAt(n));
+  make(directory.path, names, "x");
+  await prune(directory.path, { keep: 1 });
+  Deno.truncateSync(`${directory.path}/events/${names[2]}`, 11 * 1024 * 1024);
+  await using bus = new DirectoryBus(directory.path);
+  await using hub = await serveHub(bus, { port: 0 });
+  await using spoke = new Spoke(socketOf(hub));
+  const gaps: BusError[] = [];
+  const live = spoke.subscribe("n");
+  const stored = spoke.subscribe("n", { from: { after: names[0] }, onGap: (gap) => gaps.push(gap) });
+  await Promise.all([live.ready, stored.ready]);
+  await spoke.publish("n", 4);
+  assert.deepEqual([await details(stored, 1), gaps.length, await details(live, 1)], [[4], 2, [4]]);
+});
+
+Deno.test("a wrong token rejects ready, publish, subscriptions and states", async () => {
+  await using hub = await ServedDirectory.start({ tokens });
+  await using spoke = new Spoke(socketOf(hub), { token: "wrong" });
+  await using state = spoke.state("chat:kitchen");
+  const waiting = [spoke.ready, spoke.publish("n"), spoke.subscribe("n").next(), state.ready];
+  waiting.push(spoke.subscribe("n", { from: "start" }).next());
+  const message = `cannot connect to ${spoke.url}: the hub does not accept the token (401)`;
+  await within(Promise.all(waiting.map((promise) => assert.rejects(promise, new BusError(message)))), "the errors");
+});
+
+Deno.test("a missing token rejects ready where the WebSocket hides the status", async () => {
+  await using hub = await ServedDirectory.start({ tokens });
+  const connect = () => {
+    throw new Error("the connection failed");
+  };
+  await using spoke = new Spoke({ ...transportTo({ url: socketOf(hub), token: undefined }), connect });
+  await assert.rejects(within(spoke.ready, "the error"), /the hub requires a token, and none was given/);
+});
+
+Deno.test("a subscription is not ready when it only shares an event with a live filter", async () => {
+  await using hub = new ScriptedHub();
+  await using spoke = new Spoke(hub.url);
+  const live = spoke.subscribe("n");
+  const peer = await hub.next();
+  await peer.accept("p0");
+  await live.ready;
+  const all = spoke.subscribe(">");
+  const request = await peer.expect("__subscribe");
+  peer.events(1);
+  await next(live);
+  assert.equal(await Promise.race([all.ready, "pending"]), "pending");
+  peer.subscribed(request, "p1");
+  await within(all.ready, "the answer");
+});
