@@ -158,7 +158,8 @@ export class ServerConnection {
    */
   async askJetStream<Answer>(request: JetStreamRequest<Answer>): Promise<Answer> {
     const mayRecover = this.hasJetStream && (this.isClustered || this.nats.info?.version.startsWith("2.9."));
-    const deadline = performance.now() + ANSWER_TIMEOUT_MS;
+    // The last refusal must reach a command before its own timeout hides the reason.
+    const deadline = performance.now() + ANSWER_TIMEOUT_MS - PROBE_MS;
     for (;;) {
       try {
         return await request(this.nats);
