@@ -69,7 +69,7 @@ export {
 export { BusError, RefusedEventError, SlowConsumerError } from "./lib/errors/bus_error.ts";
 export { GapError, OversizedEventError, UnreadableEventError } from "./lib/event/errors.ts";
 export { reply, REPLY_ERROR, REPLY_TO, RequestError } from "./lib/bus/request.ts";
-export { Job, JobCancelledError } from "./lib/work/job.ts";
+export { Job, JobCancelledError, type RetryOptions } from "./lib/work/job.ts";
 export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner, JobStanding, LeaseAction } from "./lib/work/job.ts";
 export type {
   Attempt,

@@ -11,6 +11,7 @@ import type { Bus, Published } from "../bus/bus.ts";
 import type { BusError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import { payloadOfJson, readPayload } from "../event/readable_payload.ts";
+import { partsOf } from "../event/type_and_id.ts";
 import {
   type AnyEvents,
   type EventArguments,
@@ -96,8 +97,8 @@ export function createPubSub<Events extends EventMap<Events> = AnyEvents>(
 export function createPubSub(source: Spoke | Bus): Record<keyof PubSub, unknown> {
   return {
     async publish(type: string, ...args: EventArguments): Promise<Published> {
-      if (!("publishJson" in source)) return await source.publish(type, ...args);
       const { topic, json } = outgoingEvent(type, args);
+      if (!("publishJson" in source)) return await source.publish(partsOf(topic), args.at(-1));
       // The bytes are those that a hub stores for the same payload.
       return await source.publish(topic, payloadOfJson(JSON.parse(json)));
     },

@@ -113,7 +113,7 @@ export class JobSession {
       if (isLost(job)) continue;
       const mayRead = this.#client?.access?.()?.mayRead(job.topic, job.payload) ?? true;
       if (mayRead) return { name: this.#hold(job.withoutPayload()), job };
-      await job.release(delayMs);
+      await job.release({ delayMs });
     }
     return undefined;
   }

@@ -7,7 +7,7 @@
  *
  * const spoke = new Spoke("ws://127.0.0.1:8080/"); // the default of `ollie hub`
  * spoke.addEventListener("message.*", ({ topic, detail }) => console.log(topic, detail));
- * await spoke.publish("message.sent", "conv-123", { text: "hello" });
+ * await spoke.publish("message.sent:conv-123", { text: "hello" });
  * ```
  *
  * @module
@@ -31,7 +31,13 @@ export type {
   UndeclaredName,
 } from "../event/typed_events.ts";
 export { FilterError } from "../filter/filter.ts";
-export { Spoke, type SpokeOptions, type SpokeStatusType, type SpokeTransport } from "./spoke.ts";
+export {
+  Spoke,
+  type SpokeOptions,
+  type SpokePublishOptions,
+  type SpokeStatusType,
+  type SpokeTransport,
+} from "./spoke.ts";
 export type { ClientSocket, OtherWebSocket, Transport } from "../backends/hub/transport.ts";
 export type { HubResponse } from "../backends/hub/http_request.ts";
 export { SpokeEvent, type SpokeEventInit, type SpokeListener, type SpokeStatus } from "./event.ts";

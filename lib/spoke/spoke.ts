@@ -14,6 +14,7 @@ import { type Transport, transportOver } from "../backends/hub/transport.ts";
 import type { Published } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { PRESENCE_TOPIC, RESERVED_PREFIX } from "../event/topic.ts";
+import type { TypeAndId } from "../event/type_and_id.ts";
 import {
   type AnyEvents,
   type DeclaredName,
@@ -28,6 +29,7 @@ import {
   type UndeclaredName,
 } from "../event/typed_events.ts";
 import { filterList } from "../filter/filter.ts";
+import { withMembers } from "../hub/protocol/envelope.ts";
 import { envelopeWithJson } from "../hub/protocol/founding.ts";
 import { checkGroupName, type Jobs, type WorkOptions } from "../work/work.ts";
 import { connect, toTransport } from "./connect.ts";
@@ -67,6 +69,14 @@ export interface SpokeOptions {
    * @default {1_048_576}
    */
   readonly maxQueueBytes?: number;
+}
+
+/** Options of {@linkcode Spoke.publish}. */
+export interface SpokePublishOptions {
+  /** Metadata of the payload, such as its `content-type`. */
+  readonly headers?: Readonly<Record<string, string>>;
+  /** An idempotency key. With one, an event that is sent again after a reconnect is stored once. */
+  readonly deduplicationId?: string;
 }
 
 /**
@@ -147,7 +157,7 @@ interface Registered {
  * const heard = new Promise((resolve) => {
  *   spoke.addEventListener("said:*", ({ name, detail }) => resolve(`${name.id}: ${detail.text}`));
  * });
- * await spoke.publish("said", "Living Room", { text: "hello" });
+ * await spoke.publish("said:Living Room", { text: "hello" });
  * assert.equal(await heard, "Living Room: hello");
  *
  * await spoke.close();
@@ -337,26 +347,43 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   /**
    * Publishes an event, and waits until the hub has acknowledged it, however long the hub is away.
    *
-   * @param type type of the event; `type:id` if no id follows
-   * @param args its id, if the type has one, and its payload
+   * @param name `type`, or `type:id`
+   * @param args the payload, which is a JSON value, and options, in the order of `Bus.publish`
    * @returns the id and the time that the bus gave the event
    * @throws {TopicError} If the type breaks a rule of topics, or the id is too long.
-   * @throws {TypeError} If the payload is not a JSON value, such as bytes or a `Map`.
+   * @throws {TypeError} If the payload is not a JSON value, such as bytes or a `Map`, or an option is unknown.
    * @throws {BusError} If the hub refuses the event or the token, the queue is full, or the `Spoke` is closed.
-   */
-  publish<Type extends keyof Events & string>(type: Type, ...args: Events[Type]): Promise<Published>;
-  /**
-   * Publishes a declared event by its name.
-   *
-   * @param name `type:id`
-   * @param payload a JSON value
    */
   publish<Name extends DeclaredName<Events>>(
     name: Name,
-    payload: PayloadNamed<Events, Name>,
+    ...args: null extends PayloadNamed<Events, Name>
+      ? [payload?: PayloadNamed<Events, Name>, options?: SpokePublishOptions]
+      : [payload: PayloadNamed<Events, Name>, options?: SpokePublishOptions]
   ): Promise<Published>;
-  async publish(name: string, ...args: unknown[]): Promise<Published> {
-    return await this.#send(outgoingEvent(name, args));
+  /**
+   * Publishes an event, on a `Spoke` whose events are not declared.
+   *
+   * @param name `type`, `type:id`, or the `name` of a received event
+   * @param payload a JSON value
+   * @param options of the event
+   */
+  publish(
+    name: string extends keyof Events ? string | TypeAndId : never,
+    payload?: unknown,
+    options?: SpokePublishOptions,
+  ): Promise<Published>;
+  async publish(name: string | TypeAndId, payload?: unknown, options: SpokePublishOptions = {}): Promise<Published> {
+    const event = typeof name === "string"
+      ? outgoingEvent(name, [payload])
+      : outgoingEvent(name.type, [name.id, payload]);
+    const { headers, deduplicationId, ...unknown } = options;
+    if (typeof options !== "object" || Object.keys(unknown).length > 0) {
+      throw new TypeError(
+        `cannot publish ${JSON.stringify(event.topic)}: the options of a Spoke are headers and deduplicationId; ` +
+          'with an id, write publish("type:id", payload)',
+      );
+    }
+    return await this.#send(event, { headers, deduplicationId });
   }
 
   /**
@@ -468,8 +495,9 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     );
   }
 
-  #send({ topic, json }: OutgoingEvent): Promise<Published> {
-    return this.#client.publish(topic, envelopeWithJson(topic, json));
+  #send({ topic, json }: OutgoingEvent, { headers, deduplicationId }: SpokePublishOptions = {}): Promise<Published> {
+    const members = JSON.stringify({ headers, deduplication_id: deduplicationId });
+    return this.#client.publish(topic, withMembers(envelopeWithJson(topic, json), members));
   }
 
   #subscribeListeners(type: string, filter: string): void {

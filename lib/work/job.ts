@@ -115,6 +115,18 @@ const MAX_REASON = 4000;
 
 const NOTHING = new Uint8Array();
 
+/** Options of {@linkcode Job.retry} and {@linkcode Job.release}. */
+export interface RetryOptions {
+  /**
+   * Time until a worker may have the job again, in milliseconds.
+   *
+   * @default the worker's `backoffMs` for `retry`, and 0 for `release`
+   */
+  readonly delayMs?: number;
+  /** Why the attempt ended. The operator sees the last 4000 characters. */
+  readonly reason?: string;
+}
+
 /** The connection of a job to the group that it belongs to. */
 export interface JobOwner {
   /** Name of the group. */
@@ -207,11 +219,9 @@ export class Job extends BusEvent {
    * Records that this attempt has failed. The job waits, then a worker tries again. After the last attempt that the
    * worker's options allow, it is dead instead.
    *
-   * @param delayMs time until the next attempt in milliseconds; `undefined` stands for the `backoffMs` of the worker
-   * @param reason why it has failed, for the operator, who sees the last 4000 characters
    * @throws {BusError} as {@linkcode Job.ack} does
    */
-  retry(delayMs?: number, reason?: string): Promise<void> {
+  retry({ delayMs, reason }: RetryOptions = {}): Promise<void> {
     return this.#answer({ type: "retry", delayMs, reason: shortenReason(reason) });
   }
 
@@ -228,11 +238,9 @@ export class Job extends BusEvent {
   /**
    * Gives the job back without counting the attempt, for example because the worker stops.
    *
-   * @param delayMs time until a worker may have it, in milliseconds `@default {0}`
-   * @param reason why, for the operator
    * @throws {BusError} as {@linkcode Job.ack} does
    */
-  release(delayMs?: number, reason?: string): Promise<void> {
+  release({ delayMs, reason }: RetryOptions = {}): Promise<void> {
     return this.#answer({ type: "release", delayMs, reason: shortenReason(reason) });
   }
 

@@ -131,8 +131,14 @@ export interface JobRow extends EventHead {
   readonly reason: string;
 }
 
-/** Why a worker gets no job: `"empty"` until an event arrives, or the time at which it should ask again. */
-export type Refusal = "empty" | number;
+/** Why a worker gets no job: the group is empty until an event arrives, or its jobs must wait. */
+export type NoJob =
+  | { readonly type: "empty" }
+  /** `until` is in milliseconds since 1970; it is `Infinity` if only another change of the group ends the wait. */
+  | { readonly type: "wait"; readonly until: number };
+
+/** The result of a worker's request for a job. */
+export type TakeResult = { readonly type: "job"; readonly job: JobRow } | NoJob;
 
 const stores = new WeakMap<GroupDatabase, JobStore>();
 
@@ -420,20 +426,23 @@ export class JobStore {
   }
 
   /** Begins an attempt of the next job of a group. */
-  take(name: string, { number: worker }: Member): JobRow | Refusal {
+  take(name: string, { number: worker }: Member): TakeResult {
     const group = this.group(name);
     const { limit, rate } = group.settings;
     const running = "SELECT count(*) AS number FROM jobs WHERE name = ? AND state IN ('running', 'cancelling')";
-    if (group.paused || (limit && (this.#number(running, name) ?? 0) >= limit)) return Infinity;
+    if (group.paused || (limit && (this.#number(running, name) ?? 0) >= limit)) {
+      return { type: "wait", until: Infinity };
+    }
     let starts = 0;
     if (rate) {
       starts = this.#number("SELECT max(number) AS number FROM starts WHERE name = ?", name) ?? 0;
       const sql = "SELECT at AS number FROM starts WHERE name = ? AND number = ?";
       const free = (this.#number(sql, name, starts - rate.jobs + 1) ?? -Infinity) + rate.periodMs;
-      if (free > this.#now) return free;
+      if (free > this.#now) return { type: "wait", until: free };
     }
-    const job = this.#next(group);
-    if (typeof job !== "object") return job;
+    const next = this.#next(group);
+    if (next.type !== "job") return next;
+    const { job } = next;
     if (rate) {
       this.#sql.run("INSERT INTO starts VALUES (?, ?, ?)", name, starts + 1, this.#now);
       this.#sql.run("DELETE FROM starts WHERE name = ? AND number <= ?", name, starts + 1 - rate.jobs);
@@ -444,20 +453,23 @@ export class JobStore {
     if (attempts > MAX_ATTEMPTS) {
       this.#sql.run("DELETE FROM attempts WHERE job = ? AND number <= ?", job.number, attempts - MAX_ATTEMPTS);
     }
-    return { ...job, state: "running", at: this.#now, worker, attempts };
+    return { type: "job", job: { ...job, state: "running", at: this.#now, worker, attempts } };
   }
 
   /** Chooses the next job. New jobs and further attempts take turns, so that neither starves the others. */
-  #next(group: Group): JobRow | Refusal {
+  #next(group: Group): TakeResult {
     const dueRetry = () => this.#first(group, "retrying", this.#now);
     const prefersRetry = this.#preferRetries.delete(group.name);
     if (!prefersRetry) this.#preferRetries.add(group.name);
     const job = (prefersRetry ? dueRetry() : undefined) ?? this.#first(group, "waiting");
-    if (job !== undefined) return job;
+    if (job !== undefined) return { type: "job", job };
     // On a full disk, more blocked jobs would take the room that the others need.
     const mayPull = !this.database.lacksRoom || this.#first(group, "blocked") === undefined;
-    if (mayPull && this.#pull(group)) return this.#first(group, "waiting") ?? dueRetry() ?? this.#now;
-    return dueRetry() ?? this.#first(group, "retrying")?.at ?? (mayPull ? "empty" : Infinity);
+    const hasPulled = mayPull && this.#pull(group);
+    const fallback = (hasPulled ? this.#first(group, "waiting") : undefined) ?? dueRetry();
+    if (fallback !== undefined) return { type: "job", job: fallback };
+    const until = hasPulled ? this.#now : this.#first(group, "retrying")?.at;
+    return until === undefined && mayPull ? { type: "empty" } : { type: "wait", until: until ?? Infinity };
   }
 
   #first({ name }: Group, state: StoredState, until = MAX_TIME): JobRow | undefined {

@@ -13,7 +13,7 @@ import { isLocked } from "../files/sqlite.ts";
 import { isOutOfFiles, messageOf, warn } from "../runtime/errors.ts";
 import { type GroupHost, type ProcessLock, toGroupError } from "./group_host.ts";
 import { Job, type JobAnswer, JobCancelledError } from "./job.ts";
-import { type JobRow, JobStore, type Member, type Refusal } from "./job_store.ts";
+import { type JobRow, JobStore, type Member, type NoJob } from "./job_store.ts";
 import type { Jobs, WorkOptions } from "./work.ts";
 import { LEAVE_MS, WorkerJobs } from "./worker_jobs.ts";
 
@@ -273,13 +273,13 @@ export class Workers {
       let waitMs = Infinity;
       try {
         if (group.workers.values().some(({ isReady, jobs }) => isReady && jobs.wanted > 0)) {
-          const { taken, refusal } = await this.#change(() => takeJobs(store, group));
+          const { taken, noJob } = await this.#change(() => takeJobs(store, group));
           for (const job of taken) {
             // A thousand workers may wait, and it takes 5 ms to read 10 MiB.
             if (isTurnOver()) await yieldToEventLoop();
             this.#deliver(job, store);
           }
-          if (typeof refusal === "number") waitMs = Math.min(refusal - Date.now(), POLL_INTERVAL_MS);
+          if (noJob?.type === "wait") waitMs = Math.min(noJob.until - Date.now(), POLL_INTERVAL_MS);
         }
       } catch (error) {
         this.#fail(group.workers, error);
@@ -335,16 +335,16 @@ export class Workers {
   }
 }
 
-/** Takes a job for each call of `next()` that waits. `refusal` is the reason if there are too few. */
-function takeJobs(store: JobStore, { name, workers }: LocalGroup): { taken: Taken[]; refusal?: Refusal } {
+/** Takes a job for each call of `next()` that waits. `noJob` is the reason if there are too few. */
+function takeJobs(store: JobStore, { name, workers }: LocalGroup): { taken: Taken[]; noJob?: NoJob } {
   const taken: Taken[] = [];
   for (const worker of workers) {
     const { member, jobs, isReady } = worker;
     if (!isReady || member === undefined) continue;
     for (let wanted = jobs.wanted; wanted > 0; wanted--) {
-      const row = store.take(name, member);
-      if (typeof row !== "object") return { taken, refusal: row };
-      taken.push({ worker, member, row });
+      const result = store.take(name, member);
+      if (result.type !== "job") return { taken, noJob: result };
+      taken.push({ worker, member, row: result.job });
     }
   }
   return { taken };

@@ -63,10 +63,10 @@ export function testWork(backend: Backend): void {
       await using jobs = bus.work("g", ">", { retries: 1, backoffMs: [1, 1] });
       await jobs.ready;
       await bus.publish("a", "x");
-      await (await takeJob(jobs)).retry(undefined, "no disk");
+      await (await takeJob(jobs)).retry({ reason: "no disk" });
       const second = await takeJob(jobs);
       assert.equal(second.attempt, 2);
-      await second.retry(undefined, "still no disk");
+      await second.retry({ reason: "still no disk" });
       const [dead] = await bus.groups.jobs("g");
       assert.deepEqual([dead.id, dead.state, dead.failures, dead.reason], [second.id, "dead", 2, "still no disk"]);
       assert.equal(await bus.groups.retry("g"), 1);
@@ -139,7 +139,7 @@ export function testWork(backend: Backend): void {
     for (const state of states) ids.push((await bus.publish("n", state)).id);
     const other = await bus.publish("other", "");
     const [dead, retrying] = [await takeJob(jobs), await takeJob(jobs), await takeJob(jobs)];
-    await Promise.all([dead.fail("odd"), retrying.retry(HOUR_MS)]);
+    await Promise.all([dead.fail("odd"), retrying.retry({ delayMs: HOUR_MS })]);
     const found = await Promise.all(ids.map((id) => bus.groups.job("g", id)));
     assert.deepEqual(found.map((job) => job?.state), states);
     const payloads = await Promise.all(ids.map((id) => bus.groups.payload("g", id)));
@@ -154,7 +154,7 @@ export function testWork(backend: Backend): void {
     await using jobs = bus.work("g", "n");
     await jobs.ready;
     const { id } = await bus.publish("n", "x");
-    await (await takeJob(jobs)).retry(HOUR_MS);
+    await (await takeJob(jobs)).retry({ delayMs: HOUR_MS });
     assert.equal(await bus.groups.cancel("g", [id]), 1);
     const [{ jobs: counts, done }] = await bus.groups.list();
     assert.deepEqual([counts, done], [{ waiting: 0, running: 0, retrying: 0, dead: 0 }, 0]);

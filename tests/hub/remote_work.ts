@@ -52,8 +52,8 @@ export function testRemoteWork(kind: ServerKind): void {
     const { id } = await bus.publish("a:b&c+d", payload, { headers });
     await using jobs = bus.work("g", ">", { worker: "w", backoffMs: [1, 1] });
     const answers = [
-      (job: Job) => job.release(0, "5 too early"),
-      (job: Job) => job.retry(undefined, "exit status 1"),
+      (job: Job) => job.release({ delayMs: 0, reason: "5 too early" }),
+      (job: Job) => job.retry({ reason: "exit status 1" }),
       (job: Job) => job.ack(),
     ];
     for (const [index, answer] of answers.entries()) {

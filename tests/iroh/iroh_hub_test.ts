@@ -73,7 +73,7 @@ Deno.test("a program works on jobs over Iroh, and ollie jobs lists them", async 
   await bus.publish("image.one", "1");
   await bus.publish("image.two", "2");
   await (await jobs.next()).value?.ack();
-  await (await jobs.next()).value?.retry(undefined, "too large");
+  await (await jobs.next()).value?.retry({ reason: "too large" });
   assert.match(await succeed("jobs", "-g", "resize", hub.address), /dead.*too large/);
   assert.equal(await bus.groups?.drop("resize"), 1);
 });

@@ -50,7 +50,7 @@ Deno.test("an id that is an argument of its own arrives unchanged and matches on
   await using hub = await ServedDirectory.start();
   await using spoke = new Spoke(socketOf(hub));
   const subscriptions = IDS.map((id) => spoke.subscribe("user", id));
-  for (const round of [1, 2]) for (const id of IDS) await spoke.publish("user", id, round);
+  for (const round of [1, 2]) for (const id of IDS) await spoke.publish(`user:${id}`, round);
   for (const [i, id] of IDS.entries()) {
     for (const round of [1, 2]) {
       const { name, detail } = await next(subscriptions[i]);
@@ -123,9 +123,22 @@ Deno.test("publish resolves to the id of the event, and rejects if the event is 
   const { id } = await spoke.publish("chat:kitchen", "hello");
   const event = await next(kitchen);
   assert.deepEqual([event.id, event.publisher], [id, "ann"]);
-  await assert.rejects(spoke.publish("chat", "garden", "hello"), /ann may not publish "chat:garden"/);
+  await assert.rejects(spoke.publish("chat:garden", "hello"), /ann may not publish "chat:garden"/);
   await assert.rejects(spoke.publish("a..b", "hello"), TopicError);
-  await assert.rejects(spoke.publish("chat", "kitchen", new Map()), TypeError);
+  await assert.rejects(spoke.publish("chat:kitchen", new Map()), TypeError);
+});
+
+Deno.test("publish takes a payload and options, as on a bus", async () => {
+  await using hub = await ServedDirectory.start();
+  await using spoke = new Spoke(socketOf(hub));
+  const events = spoke.subscribe(">");
+  const options = { headers: { unit: "rgb" }, deduplicationId: "1" };
+  const { id } = await spoke.publish("c", "red", options);
+  const { topic, detail, headers } = await next(events);
+  assert.deepEqual([topic, detail, headers?.unit], ["c", "red", "rgb"]);
+  assert.equal((await spoke.publish("c", "red", options)).id, id);
+  // @ts-expect-error -- the third argument is not a payload
+  await assert.rejects(spoke.publish("c", "red", { text: "hello" }), /write publish\("type:id", payload\)/);
 });
 
 Deno.test("a subscription has stored events, then live ones, each once, also across a restart of the hub", async () => {

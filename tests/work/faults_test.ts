@@ -113,7 +113,7 @@ Deno.test("a job does not wait for a clock that has been set back by a day", asy
   const { now } = Date;
   Date.now = () => now() + 86_400_000;
   try {
-    await job.retry(10);
+    await job.retry({ delayMs: 10 });
   } finally {
     Date.now = now;
   }

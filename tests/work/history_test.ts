@@ -14,8 +14,8 @@ Deno.test("another process finds a finished job with its payload, and each attem
     const failing = await takeJob(jobs);
     failing.log("reading\n");
     failing.log("a\0b\n");
-    await failing.retry(undefined, "exit status 3\nno disk");
-    await (await takeJob(jobs)).release(0, "exit status 75");
+    await failing.retry({ reason: "exit status 3\nno disk" });
+    await (await takeJob(jobs)).release({ delayMs: 0, reason: "exit status 75" });
     const last = await takeJob(jobs);
     last.log("resized\n");
     await last.ack();

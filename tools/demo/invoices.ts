@@ -54,7 +54,7 @@ async function send(job: Job, number: number, stepMs: number): Promise<void> {
     await job.fail("the address is wrong");
   } else if (number % 6 === 2) {
     job.log("421 too many connections, try again later\n");
-    await job.retry(undefined, "the mail server is busy");
+    await job.retry({ reason: "the mail server is busy" });
   } else {
     job.log("250 accepted for delivery\n");
     await job.ack();

@@ -165,7 +165,7 @@ Deno.test("a short reason of a failure keeps no long text in memory", async () =
     for (let i = 0; i < 100; i++) {
       await bus.publish("image", "x");
       const { value: job } = await jobs.next();
-      await job.retry(3_600_000, ("the disk is full" + " ".repeat(1_000_000)).trimEnd());
+      await job.retry({ delayMs: 3_600_000, reason: ("the disk is full" + " ".repeat(1_000_000)).trimEnd() });
     }`);
   assert(held < 30_000_000, `${held} bytes are held for 100 short reasons`);
 });

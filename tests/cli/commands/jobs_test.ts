@@ -105,7 +105,7 @@ Deno.test("ollie jobs logs -f follows a job through its attempts, and reports ou
   first.log("one\n");
   assert.equal(await logs.stdout.next(), "one");
   first.log("two");
-  await first.retry(0, "exit status 1");
+  await first.retry({ delayMs: 0, reason: "exit status 1" });
   const second = await takeJob(worker);
   second.log("x".repeat(MAX_OUTPUT + 7));
   await second.ack();

@@ -7,7 +7,7 @@ export async function threeJobs(bus: DirectoryBus): Promise<string[]> {
   const jobs = bus.work("g", ">", { worker: "me\n\ttoo", retries: 0 });
   const ids = [];
   for (const topic of ["a", "b", "c"]) ids.push((await bus.publish(topic, `payload ${topic}`)).id);
-  await (await jobs.next()).value?.retry(0, "exit status 3\nlong story\nno disk");
+  await (await jobs.next()).value?.retry({ delayMs: 0, reason: "exit status 3\nlong story\nno disk" });
   await jobs.next();
   return ids;
 }

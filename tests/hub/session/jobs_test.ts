@@ -244,7 +244,7 @@ Deno.test("a worker of HubBus receives only as many jobs as it asks for", async 
   assert.equal(worker, "w");
   await first.ack();
   await second.extend();
-  await second.retry(undefined, "no disk");
+  await second.retry({ reason: "no disk" });
   assert.deepEqual(await hub.counts(), { waiting: 1, running: 0, retrying: 1, dead: 0, done: 1 });
   await assert.rejects(second.ack(), /its answer was "retry"/);
   assert.equal((await take(jobs)).text(), "3");
@@ -425,7 +425,7 @@ Deno.test("an operator sees and changes groups through a hub", async () => {
   await using others = hub.client("s3cret").work("other");
   await Promise.all([jobs.ready, others.ready]);
   await hub.publish("1", "2");
-  for (let count = 0; count < 2; count++) await (await take(jobs)).retry(undefined, "no disk");
+  for (let count = 0; count < 2; count++) await (await take(jobs)).retry({ reason: "no disk" });
   const { groups } = hub.client("l1mited");
   assert.deepEqual(await groups.list(), (await hub.bus.groups.list()).filter(({ name }) => name === "g"));
   const dead = await groups.jobs("g", ["dead"]);

@@ -66,7 +66,7 @@ Deno.test("a worker that joins without a quorum waits for one, and retries a job
   await Promise.all([nodes[1].kill(), nodes[2].kill()]);
   await using jobs = bus.work("paint");
   await nodes[1].restart();
-  await (await jobs.next()).value?.retry(0);
+  await (await jobs.next()).value?.retry({ delayMs: 0 });
   const { value: job } = await jobs.next();
   assert.deepEqual([job?.text(), job?.attempt], ["red", 2]);
 });

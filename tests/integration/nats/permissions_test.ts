@@ -41,7 +41,7 @@ async function useEvents(bus: NatsBus): Promise<void> {
 async function work(bus: NatsBus): Promise<void> {
   {
     await using jobs = bus.work("g", "a", { retries: 0 });
-    await (await jobs.next()).value?.retry(undefined, "no");
+    await (await jobs.next()).value?.retry({ reason: "no" });
     assert.deepEqual((await bus.groups?.list())?.map(({ workers, jobs }) => [workers, jobs.dead]), [[1, 1]]);
     assert.equal(await bus.groups?.retry("g"), 1);
     await (await jobs.next()).value?.ack();

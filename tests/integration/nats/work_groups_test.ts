@@ -118,7 +118,7 @@ testOnNats(
     assert.deepEqual([job.id, job.text(), old.signal.aborted], [id, "new", true]);
     // Both events have the number 1.
     await old.ack();
-    await job.retry(0);
+    await job.retry({ delayMs: 0 });
     assert.equal((await take(jobs)).attempt, 2);
   },
 );
@@ -246,7 +246,7 @@ testOnNats("a job waits for its next attempt, unless an operator retries it at o
   await using jobs = bus.work("g");
   await bus.publish("a", "x");
   const first = await take(jobs);
-  await first.retry(3_600_000, "later");
+  await first.retry({ delayMs: 3_600_000, reason: "later" });
   const [retrying] = await bus.groups?.jobs("g") ?? [];
   assert.deepEqual([retrying.state, retrying.failures, retrying.reason], ["retrying", 1, "later"]);
   assert(Math.abs(Date.parse(retrying.due ?? "") - Date.now() - 3_600_000) < 600_000);
@@ -390,7 +390,7 @@ Deno.test("a job is delivered again although another program has written over it
   await using jobs = bus.work("g", "n");
   await bus.publish("n", "1");
   const job = await take(jobs);
-  await job.retry(500);
+  await job.retry({ delayMs: 500 });
   const other = await server.connect();
   other.publish("_ollie.work.EVENTS.g.1", "not JSON");
   await other.flush();
