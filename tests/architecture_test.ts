@@ -24,7 +24,7 @@ const LAYERS = [
   ["server", "spoke"],
   ["http"],
   ["hub", "ninep", "mqtt", "ntfy"],
-  ["iroh", "pubsub"],
+  ["iroh", "pubsub", "conformance"],
   ["backends"],
   ["cli"],
 ];

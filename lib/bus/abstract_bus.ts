@@ -24,7 +24,8 @@ const MAX_GROUP_FILTERS = 100;
  *
  * @example
  * ```ts
- * import { AbstractBus, MemoryBus, type SubscribeOptions } from "@ollie/ollie";
+ * import { MemoryBus, type SubscribeOptions } from "@ollie/ollie";
+ * import { AbstractBus } from "@ollie/ollie/backend";
  * import assert from "node:assert/strict";
  *
  * // A bus whose topics lie below a prefix of another bus.

@@ -48,7 +48,8 @@ const utf8 = new TextEncoder();
  *
  * @example
  * ```ts
- * import { checkTopic, TopicError } from "@ollie/ollie";
+ * import { TopicError } from "@ollie/ollie";
+ * import { checkTopic } from "@ollie/ollie/backend";
  * import assert from "node:assert/strict";
  *
  * checkTopic("session.abc123.state");

@@ -49,7 +49,7 @@ const WILDCARD = /(?<=^|\.|[^.]:)\*(?=\.|$)/g;
  *
  * @example
  * ```ts
- * import { checkFilter, FilterError } from "@ollie/ollie";
+ * import { checkFilter, FilterError } from "@ollie/ollie/filter";
  * import assert from "node:assert/strict";
  *
  * checkFilter("session.*.agent.>");
@@ -133,7 +133,7 @@ function prefixOf(segment: string): string | undefined {
  *
  * @example
  * ```ts
- * import { compileFilter } from "@ollie/ollie";
+ * import { compileFilter } from "@ollie/ollie/filter";
  * import assert from "node:assert/strict";
  *
  * const wanted = compileFilter("session.*.state");
@@ -194,7 +194,7 @@ function treeOf(filters: readonly string[]): FilterTree<true> {
  *
  * @example
  * ```ts
- * import { filterCovers } from "@ollie/ollie";
+ * import { filterCovers } from "@ollie/ollie/filter";
  * import assert from "node:assert/strict";
  *
  * assert(filterCovers("session.>", "session.*.state"));
@@ -265,7 +265,7 @@ const NOTHING: readonly string[] = [];
  *
  * @example
  * ```ts
- * import { FilterTree } from "@ollie/ollie";
+ * import { FilterTree } from "@ollie/ollie/filter";
  * import assert from "node:assert/strict";
  *
  * const tree = new FilterTree<string>();

@@ -1,5 +1,5 @@
 /**
- * Filters by themselves, for a program that matches topics and has no bus. All of this is in the main module, too.
+ * Filters by themselves, for a program that matches topics and has no bus.
  *
  * ```ts
  * import { compileFilter } from "@ollie/ollie/filter";

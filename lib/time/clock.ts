@@ -36,7 +36,7 @@ let origin = performance.timeOrigin;
  *
  * @example
  * ```ts
- * import { formatTime, systemClock } from "@ollie/ollie";
+ * import { formatTime, systemClock } from "@ollie/ollie/backend";
  * import assert from "node:assert/strict";
  *
  * assert(formatTime(systemClock()) > "2026-05-08T12:34:56.123456789Z");
@@ -77,7 +77,7 @@ export function increasing(clock: Clock): Clock {
  *
  * @example
  * ```ts
- * import { formatTime } from "@ollie/ollie";
+ * import { formatTime } from "@ollie/ollie/backend";
  * import assert from "node:assert/strict";
  *
  * assert.equal(formatTime(1_778_243_696_123_456_789n), "2026-05-08T12:34:56.123456789Z");

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { MemoryBus, type Published, reply, REPLY_ERROR, REPLY_TO, RequestError } from "../../mod.ts";
+import { REPLY_ERROR, REPLY_TO } from "../../lib/bus/mod.ts";
+import { MemoryBus, type Published, reply, RequestError } from "../../mod.ts";
 
 Deno.test("a request returns the first answer", async () => {
   await using bus = new MemoryBus();

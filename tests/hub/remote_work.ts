@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
 import { isLost, JobCancelledError, MAX_OUTPUT } from "../../lib/work/job.ts";
-import type { Bus, Job, WorkGroups } from "../../mod.ts";
+import type { WorkGroups } from "../../lib/bus/mod.ts";
+import type { Bus, Job } from "../../mod.ts";
 import { until } from "../support/deadline.ts";
 import { takeJob } from "../support/reading.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

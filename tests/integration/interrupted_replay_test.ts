@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DirectoryBus, prune } from "../../lib/backends/directory/mod.ts";
 import type { PublishOptions, SubscribeOptions } from "../../mod.ts";
-import { type Access, hub, ninep } from "../conformance/backend.ts";
+import { type Access, hub, ninep } from "../../lib/conformance/backend.ts";
 import { within } from "../support/deadline.ts";
 import { freePort } from "../support/ports.ts";
 import { temporaryDirectory } from "../support/temporary.ts";

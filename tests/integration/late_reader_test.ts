@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { HubBus, serveHub } from "../../lib/hub/mod.ts";
 import { MemoryBus } from "../../mod.ts";
-import { hub, ninep } from "../conformance/backend.ts";
+import { hub, ninep } from "../../lib/conformance/backend.ts";
 import { Switchboard } from "../hub/switchboard.ts";
 import { within } from "../support/deadline.ts";
 import { OLLIE, Running, startServer, succeed } from "../support/ollie.ts";

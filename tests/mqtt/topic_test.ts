@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { compileFilters } from "../../lib/filter/filter.ts";
 import { MqttError } from "../../lib/mqtt/protocol/reason.ts";
 import { busFiltersOf, nameOfTopic, topicOfName } from "../../lib/mqtt/protocol/topic.ts";
-import { checkTopic } from "../../mod.ts";
+import { checkTopic } from "../../lib/bus/mod.ts";
 
 const NAMES: readonly (readonly [name: string, topic: string])[] = [
   ["home/kitchen/temperature", "home.kitchen.temperature"],

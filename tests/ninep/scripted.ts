@@ -1,13 +1,7 @@
 /** A bus that a test controls, so that it can fail at any moment. */
 import { PulledSubscription, type ReaderOptions } from "../../lib/bus/subscription/subscription.ts";
-import {
-  AbstractBus,
-  BusEvent,
-  GapError,
-  type Published,
-  type SubscribeOptions,
-  type Subscription,
-} from "../../mod.ts";
+import { AbstractBus } from "../../lib/bus/mod.ts";
+import { BusEvent, GapError, type Published, type SubscribeOptions, type Subscription } from "../../mod.ts";
 
 /** Returns an event of the topic `n`. */
 export function event(id: string, payload: Uint8Array | string = id): BusEvent {

@@ -7,15 +7,8 @@ import { HubBus } from "../../lib/hub/mod.ts";
 import { NinepBus } from "../../lib/ninep/mod.ts";
 import { NinepError } from "../../lib/ninep/protocol/error.ts";
 import { Spoke } from "../../lib/spoke/mod.ts";
-import {
-  type Bus,
-  link,
-  MAX_PAYLOAD_BYTES,
-  MemoryBus,
-  OversizedEventError,
-  type Subscription,
-  UnreadableEventError,
-} from "../../mod.ts";
+import { OversizedEventError } from "../../lib/bus/mod.ts";
+import { type Bus, link, MAX_PAYLOAD_BYTES, MemoryBus, type Subscription, UnreadableEventError } from "../../mod.ts";
 import { EventStream } from "../hub/event_stream.ts";
 import { HubProcess } from "../hub/hub_process.ts";
 import { RawWebSocket } from "../hub/raw_websocket.ts";

@@ -1,23 +1,2 @@
-/** Directories that a test uses for a while. */
-
-/** A new directory. It is removed with its content at the end of the block. */
-export interface TemporaryDirectory extends Disposable {
-  /** Its path. */
-  readonly path: string;
-}
-
-/** Creates a directory. */
-export function temporaryDirectory(): TemporaryDirectory {
-  const path = Deno.makeTempDirSync({ prefix: "ollie-" });
-  return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
-}
-
-/** Returns whether a file exists. */
-export function exists(path: string): boolean {
-  try {
-    Deno.statSync(path);
-    return true;
-  } catch {
-    return false;
-  }
-}
+/** Temporary directories. The code is in lib, since the package exports the conformance suite. */
+export * from "../../lib/conformance/support/temporary.ts";

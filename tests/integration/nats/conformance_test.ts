@@ -1,12 +1,12 @@
 /** The conformance suite on NATS, which does not keep the order of jobs. */
 import { NatsBus } from "../../../lib/backends/nats/mod.ts";
-import { storing } from "../../conformance/backend.ts";
-import { testDelayedEvents } from "../../conformance/delayed.ts";
-import { testEvents } from "../../conformance/events.ts";
-import { testGaps } from "../../conformance/gaps.ts";
-import { testPeriods } from "../../conformance/periods.ts";
-import { testRetained, testRetainedAfterRemoval } from "../../conformance/retained.ts";
-import { testEngineWork, testWork } from "../../conformance/work.ts";
+import { storing } from "../../../lib/conformance/backend.ts";
+import { testDelayedEvents } from "../../../lib/conformance/delayed.ts";
+import { testEvents } from "../../../lib/conformance/events.ts";
+import { testGaps } from "../../../lib/conformance/gaps.ts";
+import { testPeriods } from "../../../lib/conformance/periods.ts";
+import { testRetained, testRetainedAfterRemoval } from "../../../lib/conformance/retained.ts";
+import { testEngineWork, testWork } from "../../../lib/conformance/work.ts";
 import { NatsServer } from "./nats_server.ts";
 
 const jetStream = storing("a NATS stream", async (stack) => {

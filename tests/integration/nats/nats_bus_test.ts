@@ -2,14 +2,8 @@
 import { headers, jetstreamManager } from "../../../lib/backends/nats/library.ts";
 import { NatsBus } from "../../../lib/backends/nats/nats_bus.ts";
 import type { NatsOptions } from "../../../lib/backends/nats/options.ts";
-import {
-  BusError,
-  type BusEvent,
-  FilterError,
-  OversizedEventError,
-  SlowConsumerError,
-  TopicError,
-} from "../../../mod.ts";
+import { OversizedEventError } from "../../../lib/bus/mod.ts";
+import { BusError, type BusEvent, FilterError, SlowConsumerError, TopicError } from "../../../mod.ts";
 import { within } from "../../support/deadline.ts";
 import { payloadsOf, REJECT, take, textsOf } from "../../support/reading.ts";
 import { NatsServer } from "./nats_server.ts";

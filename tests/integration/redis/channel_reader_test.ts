@@ -8,7 +8,7 @@ import { RedisServer } from "../../../lib/backends/redis/redis_server.ts";
 import { Topology } from "../../../lib/backends/redis/topology.ts";
 import { LiveSelection } from "../../../lib/bus/subscription/live_source.ts";
 import { Backlog } from "../../../lib/bus/subscription/queued.ts";
-import { compileFilter } from "../../../mod.ts";
+import { compileFilter } from "../../../lib/filter/mod.ts";
 import { until, within } from "../../support/deadline.ts";
 import { take, textsOf } from "../../support/reading.ts";
 import { TestRedis } from "./redis_server.ts";

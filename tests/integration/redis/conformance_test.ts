@@ -1,10 +1,10 @@
 /** The conformance suite on Redis. */
 import { RedisBus } from "../../../lib/backends/redis/mod.ts";
-import { hubOn, storing } from "../../conformance/backend.ts";
-import { testEvents } from "../../conformance/events.ts";
-import { testGaps } from "../../conformance/gaps.ts";
-import { testPeriods } from "../../conformance/periods.ts";
-import { testRetained, testRetainedAfterRemoval } from "../../conformance/retained.ts";
+import { hubOn, storing } from "../../../lib/conformance/backend.ts";
+import { testEvents } from "../../../lib/conformance/events.ts";
+import { testGaps } from "../../../lib/conformance/gaps.ts";
+import { testPeriods } from "../../../lib/conformance/periods.ts";
+import { testRetained, testRetainedAfterRemoval } from "../../../lib/conformance/retained.ts";
 import { TestRedis } from "./redis_server.ts";
 
 const redis = storing("a Redis stream", async (stack) => {

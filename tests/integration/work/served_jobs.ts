@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { NinepClient } from "../../../lib/backends/ninep/client.ts";
 import { HubBus } from "../../../lib/hub/mod.ts";
-import type { Bus, WorkGroups } from "../../../mod.ts";
+import type { WorkGroups } from "../../../lib/bus/mod.ts";
+import type { Bus } from "../../../mod.ts";
 import { HubProcess } from "../../hub/hub_process.ts";
 import { until } from "../../support/deadline.ts";
 import { OLLIE, Running } from "../../support/ollie.ts";

@@ -1,8 +1,12 @@
 /** Live events, and the input that every bus refuses. */
 import assert from "node:assert/strict";
-import { type Bus, MAX_PAYLOAD_BYTES, RefusedEventError, reply, TopicError } from "../../mod.ts";
-import { within } from "../support/deadline.ts";
-import { payloadsOf, take, textsOf } from "../support/reading.ts";
+import type { Bus } from "../bus/bus.ts";
+import { reply } from "../bus/request.ts";
+import { RefusedEventError } from "../errors/bus_error.ts";
+import { MAX_PAYLOAD_BYTES } from "../event/event.ts";
+import { TopicError } from "../event/topic.ts";
+import { within } from "./support/deadline.ts";
+import { payloadsOf, take, textsOf } from "./support/reading.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 /** Calls `publish` with a value that its type forbids, as JavaScript can. */

@@ -1,10 +1,10 @@
 /** Which subscribers get a gap when events are removed while they are away: on each backend, directly and at a server. */
 import assert from "node:assert/strict";
-import type { Bus, SubscribeOptions } from "../../mod.ts";
-import { within } from "../support/deadline.ts";
-import { freePort } from "../support/ports.ts";
-import { take } from "../support/reading.ts";
-import { temporaryDirectory } from "../support/temporary.ts";
+import type { Bus, SubscribeOptions } from "../bus/bus.ts";
+import { within } from "./support/deadline.ts";
+import { freePort } from "./support/ports.ts";
+import { take } from "./support/reading.ts";
+import { temporaryDirectory } from "./support/temporary.ts";
 import { type Access, direct, hub, ninep, type Store, type StoringBackend } from "./backend.ts";
 
 /** Publishes events. The topic of each is its payload without digits. Returns their ids. */

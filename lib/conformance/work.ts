@@ -1,9 +1,12 @@
 /** Work groups: which worker receives which job, and the effect of each answer. */
 import assert from "node:assert/strict";
-import { JOB_STATES } from "../../lib/work/work.ts";
-import { type Bus, BusError, type JobLease, type WorkGroups, type WorkOptions } from "../../mod.ts";
-import { until, within } from "../support/deadline.ts";
-import { takeJob } from "../support/reading.ts";
+import { JOB_STATES } from "../work/work.ts";
+import type { Bus } from "../bus/bus.ts";
+import { BusError } from "../errors/bus_error.ts";
+import type { JobLease } from "../work/job.ts";
+import type { WorkGroups, WorkOptions } from "../work/work.ts";
+import { until, within } from "./support/deadline.ts";
+import { takeJob } from "./support/reading.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 const HOUR_MS = 3_600_000;

@@ -1,9 +1,9 @@
 /** Retained events: which ones a bus returns, and that they outlast the removal of old events. */
 import assert from "node:assert/strict";
-import { subscribeResumably } from "../../lib/server/resumable_subscription.ts";
-import type { Bus } from "../../mod.ts";
-import { within } from "../support/deadline.ts";
-import { REJECT, take, textsOf } from "../support/reading.ts";
+import { subscribeResumably } from "../server/resumable_subscription.ts";
+import type { Bus } from "../bus/bus.ts";
+import { within } from "./support/deadline.ts";
+import { REJECT, take, textsOf } from "./support/reading.ts";
 import { type Backend, type StoringBackend, testOn } from "./backend.ts";
 
 const RETAIN = { headers: { retain: "true" } };

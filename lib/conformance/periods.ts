@@ -3,8 +3,8 @@
  * its server.
  */
 import assert from "node:assert/strict";
-import type { Bus, Published, SubscribeOptions } from "../../mod.ts";
-import { REJECT, take, textsOf } from "../support/reading.ts";
+import type { Bus, Published, SubscribeOptions } from "../bus/bus.ts";
+import { REJECT, take, textsOf } from "./support/reading.ts";
 import { type Backend, testOn } from "./backend.ts";
 
 /** The events of a case, in their order: the last part of the topic, and the payload. */

@@ -1,0 +1,46 @@
+/**
+ * Ports for a program that cannot choose one itself, and for a server that restarts.
+ *
+ * No socket holds such a port before the server starts, or while it is down. So it must be one that neither the system
+ * nor a test in another file hands out. Each test file claims a block below the ephemeral ports, and keeps it until the
+ * file ends. The port 10,000 higher, which a server of a Redis cluster also uses, is below them too.
+ */
+
+const FIRST_PORT = 12_000;
+const BLOCKS = 100;
+const BLOCK_SIZE = 100;
+
+/** Listens on the first port of this file's block. That is the lock on the block. */
+let lock: Deno.TcpListener | undefined;
+let turn = 0;
+
+function claimBlock(): Deno.TcpListener {
+  for (;;) {
+    const port = FIRST_PORT + BLOCK_SIZE * Math.floor(Math.random() * BLOCKS);
+    try {
+      return Deno.listen({ hostname: "127.0.0.1", port });
+    } catch (error) {
+      if (!(error instanceof Deno.errors.AddrInUse)) throw error;
+    }
+  }
+}
+
+/** Returns a port of 127.0.0.1 at which no program listens. The ports of the block take turns. */
+export async function freePort(): Promise<number> {
+  lock ??= claimBlock();
+  for (;;) {
+    const port = lock.addr.port + 1 + turn++ % (BLOCK_SIZE - 1);
+    // A trial listener would outlive its `close()` in a child process that another test file is just starting.
+    if (!await listens(port)) return port;
+  }
+}
+
+/** Whether a program accepts connections at a port of 127.0.0.1. */
+export async function listens(port: number): Promise<boolean> {
+  try {
+    (await Deno.connect({ hostname: "127.0.0.1", port })).close();
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,49 @@
+/** Reading subscriptions in tests. */
+import assert from "node:assert/strict";
+import type { Job } from "../../work/job.ts";
+import type { Jobs } from "../../work/work.ts";
+import type { Bus, Subscription } from "../../bus/bus.ts";
+import type { BusEvent } from "../../event/event.ts";
+import { within } from "./deadline.ts";
+
+/** Returns the payloads of events, as text. */
+export function payloadsOf(events: readonly (BusEvent | undefined)[]): (string | undefined)[] {
+  return events.map((event) => event && new TextDecoder().decode(event.payload));
+}
+
+/** Returns the next few events; fewer if the subscription ends. */
+export async function take(subscription: Subscription, count: number): Promise<BusEvent[]> {
+  const events: BusEvent[] = [];
+  while (events.length < count) {
+    const { value } = await within(subscription.next(), `event ${events.length + 1} of ${count}`);
+    if (value === undefined) break;
+    events.push(value);
+  }
+  return events;
+}
+
+/** Returns the payloads of the next few events, as text. */
+export async function textsOf(subscription: Subscription, count: number): Promise<(string | undefined)[]> {
+  return payloadsOf(await take(subscription, count));
+}
+
+/** The payloads of all events on a bus, sorted. */
+export async function storedTexts(bus: Bus): Promise<string[]> {
+  const texts = [];
+  for await (const event of bus.subscribe(">", { from: "start", until: "now" })) texts.push(event.text());
+  return texts.sort();
+}
+
+/** Returns the next job. */
+export async function takeJob(jobs: Jobs): Promise<Job> {
+  const { value } = await within(jobs.next(), "a job");
+  assert(value !== undefined, "the worker was cancelled");
+  return value;
+}
+
+function rethrow(error: Error): never {
+  throw error;
+}
+
+/** Options that make `next()` reject with each gap and each unreadable event. */
+export const REJECT = { onGap: rethrow, onUnreadable: rethrow };
