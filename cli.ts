@@ -11,7 +11,7 @@ import type { Subcommands } from "./lib/cli/options/command.ts";
  * All subcommands, in the order of the help and the manual.
  *
  * Deno loads every module that a program names in an `import()`, before it starts. That is right for `ollie pub`, which
- * starts most often. The other subcommands would delay it by a millisecond, so `beside` hides their names.
+ * starts most often. The other subcommands would delay it by a millisecond, so `resolveModule` hides their specifiers from static analysis.
  */
 const SUBCOMMANDS: Subcommands = {
   pub: {
@@ -119,7 +119,7 @@ export async function main(args: readonly string[]): Promise<number> {
   try {
     if (!known) return await general(name, rest);
     const subcommand = await SUBCOMMANDS[name].load();
-    // The programs that ollie starts must get the user's own $TZ. `pub` settles it only if it reads a time.
+    // The programs that ollie starts must get the user's own $TZ. `pub` resolves the zone only if it parses a time.
     if (!STARTING_PROGRAMS.includes(name) && name !== "pub") {
       const zone: typeof import("./lib/cli/options/time_zone.ts") = await import(
         beside("./lib/cli/options/time_zone.ts")

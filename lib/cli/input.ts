@@ -36,7 +36,7 @@ export async function readInput(): Promise<Uint8Array> {
 }
 
 /**
- * Reads standard input in pieces of any length. A piece is valid until the next one is read.
+ * Reads standard input in chunks of any length. A chunk is valid until the next one is read.
  *
  * @throws {CommandError} If it cannot be read.
  */

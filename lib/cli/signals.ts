@@ -97,7 +97,7 @@ const SIG_IGN = 1n;
 export function keepIgnoringHangUp(): void {
   if (Deno.build.os === "windows") return;
   const action = hangUpAction();
-  // If the first action is unknown, go by standard error: `nohup` never leaves it on a terminal.
+  // If the inherited disposition is unknown, infer it from standard error: `nohup` never leaves it on a terminal.
   if (action === SIG_IGN || (action !== SIG_DFL && !Deno.stderr.isTerminal())) onSignal("SIGHUP", () => {});
 }
 

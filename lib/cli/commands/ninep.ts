@@ -63,7 +63,7 @@ export const command: Command = {
 
 const NEWLINE = 10;
 
-/** Receives an error in the place of events, after which the file continues. */
+/** Receives the error for a gap or an unreadable event. Reading then continues. */
 type OnMissed = (error: NinepError) => void;
 
 /** An action on a file. */
@@ -172,7 +172,7 @@ function addressInEnvironment(): string | undefined {
 }
 
 /**
- * Does work that may wait for ever. SIGINT aborts its `AbortSignal`, so that the client cancels its request at the
+ * Runs an operation that may block indefinitely. SIGINT aborts its `AbortSignal`, so that the client cancels its request at the
  * server.
  */
 async function interruptible<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {

@@ -112,7 +112,7 @@ export async function run(args: readonly string[]): Promise<number> {
   return 1;
 }
 
-/** Writes the options as the words of a line. */
+/** Formats the options as fields of a line in the token file. */
 function wordsOf({ topics, pub, sub, groups, link, expires }: OptionValues<typeof options>): string[] {
   return [
     ...[...topics, ...pub].map((filter) => `pub=${parseFilter(filter)}`),

@@ -195,7 +195,7 @@ export async function printHelp(command: Command): Promise<number> {
 }
 
 /**
- * Reads a word that is one of a few.
+ * Parses an argument that must be one of a fixed set of words.
  *
  * @param words all words
  * @param text the argument
@@ -244,7 +244,7 @@ function quoted(text: string): string {
 /**
  * Finds the name that a user probably meant.
  *
- * @param typed what the user typed
+ * @param typed the misspelt name
  * @param names all names
  * @returns the nearest name; `undefined` if none is near
  */
@@ -257,7 +257,7 @@ export function nearest(typed: string, names: readonly string[]): string | undef
   return best?.name;
 }
 
-/** Counts the letters to add, remove, change or swap with their neighbour to turn one word into another. */
+/** Computes the restricted Damerau-Levenshtein distance. */
 function editDistance(from: string, to: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: to.length + 1 }, (_, i) => i);

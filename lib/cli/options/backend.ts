@@ -27,7 +27,7 @@ export type FoundBus =
 
 /** How a subcommand uses its bus. */
 export interface BusUse {
-  /** Whether it fails if its server is silent or away, instead of waiting for it. `@default {false}` */
+  /** Whether it fails if its server is unresponsive or unreachable, instead of waiting for it. `@default {false}` */
   readonly isOneShot?: boolean;
   /** Whether its events wait for the disk of a database. `@default {true}` */
   readonly sync?: boolean;

@@ -92,12 +92,12 @@ function isLink(path: string): boolean {
   return unlessMissing(() => Deno.lstatSync(path))?.isSymlink === true;
 }
 
-/** Whether an operand may be a bus, in a place where it is otherwise an action or an id. */
+/** Whether an operand may be a bus, at a position where it is otherwise an action or an id. */
 export function mayBeBus(operand: string): boolean {
   return !isPath(operand) || operand.includes("/") || !isMissing(operand);
 }
 
-/** Whether an operand is a bus, in a place where a topic or a payload may also have a colon or a slash. */
+/** Whether an operand is a bus, at a position where a topic or a payload may also have a colon or a slash. */
 export function looksLikeBus(operand: string): boolean {
   return /^\.{0,2}\/|:\/\/|^(?:unix|tcp|dir|sqlite):/.test(operand);
 }

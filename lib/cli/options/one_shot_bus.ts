@@ -1,6 +1,6 @@
 /**
  * A server's bus, for a subcommand that asks once and exits. A bus reconnects and repeats its requests for as long as
- * its server is away, which suits `ollie sub` and `ollie work`. A script that runs `ollie pub` needs an error instead.
+ * its server is unreachable, which suits `ollie sub` and `ollie work`. A script that runs `ollie pub` needs an error instead.
  *
  * @module
  */
@@ -12,7 +12,7 @@ import { BusError, toUnacknowledgedError } from "../../errors/bus_error.ts";
 import { ANSWER_TIMEOUT_MS, awaitAnswer, isTimeout, NO_ANSWER } from "../../network/answer_timeout.ts";
 import { timeAt } from "../../time/clock.ts";
 
-/** A payload gets the timeout once more for each so many bytes, since a slow network takes long to send them. */
+/** Payload bytes that extend the deadline by one timeout, to allow for a slow network. */
 const BYTES_PER_TIMEOUT = 256 * 1024;
 
 /** A bus on which each wait for the server has the timeout. */
@@ -115,7 +115,7 @@ export class OneShotBus extends AbstractBus {
     return subscription;
   }
 
-  /** Whether the server answers a question for stored events on another connection. */
+  /** Whether the server answers a query for stored events on another connection. */
   async #probe(filters: readonly string[]): Promise<boolean> {
     const bus = await this.#reopen().catch(() => undefined);
     if (bus === undefined) return false;
@@ -129,7 +129,7 @@ export class OneShotBus extends AbstractBus {
     }
   }
 
-  /** @param isAlive is asked when the time is up. If it returns true, the time begins again */
+  /** @param isAlive called at each timeout; true restarts the timer */
   async #limit<Answer>(action: string, answer: Promise<Answer>, isAlive?: () => boolean) {
     for (;;) {
       try {

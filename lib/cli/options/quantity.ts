@@ -7,7 +7,7 @@ import { parseDuration as parseDurationText } from "../../time/duration.ts";
 import { UsageError } from "../errors.ts";
 
 /**
- * Reads a number of things.
+ * Parses a count.
  *
  * @param text such as `10`
  * @param option the option, for the error
@@ -51,7 +51,7 @@ const MAX_TIMER_DAYS = 24;
 const DAY_MS = 86_400_000;
 
 /**
- * Reads a length of time.
+ * Parses a duration.
  *
  * @param text such as `500ms`, `1.5s`, `2m`, `1h`, `7d`, or `5` for five seconds; a hundred years at most
  * @param option the option, for the error
@@ -81,7 +81,7 @@ export function parseAge(text: string, option: string): number {
 }
 
 /**
- * Reads how long to wait.
+ * Parses a timeout.
  *
  * @param text as for {@linkcode parseDuration}; 24 days at most
  * @param option the option, for the error

@@ -119,7 +119,7 @@ export async function printEvents(
   });
   const status = await Promise.race([printing, timeUp, leaving.then(() => 0)]);
   if (isSingle && status === 0) note?.now(`that was the first event; ${MONITOR_HINT}`);
-  // A script must learn of missing events, however the subcommand ended.
+  // The exit status must report missing events, however the subcommand ended.
   return complete ? status : MISSED;
 }
 
@@ -206,7 +206,7 @@ async function print(subscription: Subscription, printing: Printing): Promise<nu
 async function isAtHand(promise: Promise<unknown>): Promise<boolean> {
   let kept = false;
   promise.then(() => kept = true, () => kept = true);
-  // An event in memory or in a file needs this many turns of the microtask queue.
+  // An event in memory or in a file needs this many microtask ticks.
   for (let turn = 0; turn < 4; turn++) await undefined;
   return kept;
 }

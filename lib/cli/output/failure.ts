@@ -40,7 +40,7 @@ export function reportFailure(who: string, error: unknown): number {
   return FAILED;
 }
 
-/** What a message is about. A log in JSON has all of it, and a terminal shows the level by a colour. */
+/** Structured fields of a log message. A log in JSON has all of them, and a terminal shows the level by a colour. */
 export interface LogDetails {
   /** How serious the message is. `@default {"info"}` */
   readonly level?: "info" | "warning" | "error";
@@ -63,7 +63,7 @@ export function logWith(writer: LogWriter): void {
  *
  * @param who the program and subcommand
  * @param message a sentence
- * @param details what it is about
+ * @param details its level and structured fields
  */
 export function logLine(who: string, message: string, details: LogDetails = {}): void {
   write(who, message, details);

@@ -109,7 +109,7 @@ export function usageOf(operands: readonly Operand[]): string {
   return first.optional ? `[${all}]` : all;
 }
 
-/** Headings stand out on a terminal, unless `NO_COLOR` asks that nothing does. */
+/** Headings are bold on a terminal, unless `NO_COLOR` is set. */
 function headingFor(stream: HelpStream): (text: string) => string {
   return stream.isTerminal() && !Deno.noColor ? (text) => `\x1b[1m${text}\x1b[0m` : (text) => text;
 }

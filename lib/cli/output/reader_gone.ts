@@ -12,7 +12,7 @@ const STDOUT = 1;
  * function for it. So this calls the C library, which takes the permission to load a library. Call this function first,
  * and drop the permission right after that.
  *
- * @returns never resolves without the permission, or on systems other than Linux. Then the caller learns of it only
+ * @returns never resolves without the permission, or on systems other than Linux. Then the caller detects it only
  * when the next write fails
  */
 export async function readerGone(): Promise<void> {
@@ -21,7 +21,7 @@ export async function readerGone(): Promise<void> {
     const { symbols } = Deno.dlopen(LIBRARY, {
       poll: { parameters: ["buffer", "u64", "i32"], result: "i32", nonblocking: true },
     });
-    // One struct pollfd: the descriptor, and no events, since errors are reported unasked.
+    // One struct pollfd: the descriptor, and no events, since poll(2) always reports POLLERR and POLLHUP.
     const descriptors = Int32Array.of(STDOUT, 0);
     if (await symbols.poll(descriptors, 1n, -1) === 1) return;
   }

@@ -2,7 +2,7 @@
  * Reports on a file descriptor that a subcommand is ready, as service supervisors and shell scripts expect: writes a
  * line, then closes the descriptor.
  *
- * Deno opens `/dev/fd/N` only for programs with all permissions. So this calls the C library, as `reader_gone.ts` does.
+ * Deno opens `/dev/fd/N` only for programs with all permissions. So this calls the C library, as `stdout_close.ts` does.
  *
  * @module
  */

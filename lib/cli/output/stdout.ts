@@ -8,7 +8,7 @@ import { concatenated } from "../../encoding/bytes.ts";
 import { reasonOf } from "../../runtime/errors.ts";
 import { CommandError } from "../errors.ts";
 
-/** Maximum bytes that are held back. */
+/** Buffer size that triggers a flush. */
 const HIGH_WATER_BYTES = 64 * 1024;
 
 /** Delay before another write to a full pipe, in milliseconds. */
@@ -22,13 +22,13 @@ export class Output {
   #writing: Promise<void> | undefined;
   #failure: { readonly error: Error } | undefined;
 
-  /** @param onFailure called as soon as a write fails, so that the caller need not wait for the next event to learn of it */
+  /** @param onFailure called as soon as a write fails, so that the caller need not wait for the next event to detect it */
   constructor(onFailure: () => void) {
     this.#onFailure = onFailure;
   }
 
   /**
-   * Adds bytes, and writes all once they are enough.
+   * Buffers bytes, and flushes at the high-water mark.
    *
    * @param parts the bytes, which the caller must not change afterwards
    * @throws as {@linkcode flush} does
@@ -94,7 +94,7 @@ export async function print(content: Uint8Array | string): Promise<void> {
 }
 
 /**
- * Writes an answer to standard output at once. Its reader may close the pipe before the end.
+ * Writes a result to standard output, unbuffered. Ignores a broken pipe.
  *
  * @param content bytes, or text that is written as UTF-8
  * @throws {CommandError} If it cannot be written.

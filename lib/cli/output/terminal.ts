@@ -40,7 +40,6 @@ export function tableWithTabs(rows: readonly (readonly string[])[]): string {
 /** Delay between two drawings of a live text, in milliseconds. */
 const DRAW_MS = 250;
 
-/** Time between two looks at something that does not report its changes, in milliseconds. */
 const LOOK_MS = 1000;
 
 /** Lines of a terminal that does not report its height. */
@@ -74,14 +73,14 @@ export class LiveText implements Disposable {
     // The cursor stands on a line of its own.
     const text = this.#text(Math.max(2, (Deno.consoleSize().rows || LINES) - 1));
     const up = this.#lines === 0 ? "" : `\x1b[${this.#lines}F`;
-    // Without line breaks by the terminal, each line takes one row.
+    // With auto-wrap (DECAWM) off, each line takes one row.
     writeAllSync(Deno.stdout, `${up}\x1b[J\x1b[?7l${text}\x1b[?7h`);
     this.#lines = text.split("\n").length - 1;
   }
 }
 
 /**
- * Shows a text again and again. It ends with an error only.
+ * Polls a text and redraws it, until `read` throws.
  *
  * @param read returns the text
  * @throws what `read` throws
@@ -157,7 +156,7 @@ export class TerminalNote {
     this.#who = who;
   }
 
-  /** Writes a message, unless this note has written one. */
+  /** Writes a message, unless this instance has written one. */
   now(message: string): void {
     if (this.#isDue) logLine(this.#who, message);
     this.#isDue = false;

@@ -19,7 +19,7 @@ const KINDS = ["read", "write", "net", "env", "run", "sys", "ffi", "import"] as 
 export function permissionsFor({ files = [], sockets = [], hosts = [] }: BusAccess): PermissionKind[] {
   return [
     ...files.length + sockets.length > 0 ? ["read", "write"] as const : [],
-    // A socket in the file system is a file and a part of the network.
+    // A Unix socket needs both the file and the network permissions.
     ...sockets.length + hosts.length > 0 ? ["net"] as const : [],
   ];
 }

@@ -53,13 +53,13 @@ export interface Serving extends Pick<Bus, "noStream"> {
   readonly keepsEvents: boolean | undefined;
 }
 
-/** The topic of the trial subscriptions. They work with or without events. */
+/** The topic of the probe subscriptions. They work with or without events. */
 const TRIAL_TOPIC = "ollie";
 
 serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
   const { who } = supervisor;
   const tokens = await readTokens(who, settings);
-  // Do not wait for the bus once the server is stopped, since the bus may be away for long.
+  // Do not wait for the bus once the server is stopped, since the bus may be unreachable for long.
   const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (bus === undefined) return;
   await using interfaces = new Interfaces(who, bus, settings, { ...settings.options, tls: settings.files.tls, tokens });

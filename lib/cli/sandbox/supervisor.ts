@@ -1,5 +1,5 @@
 /**
- * Runs a server in a sandboxed worker, which may use only its bus and the addresses where it listens. So a hole in the
+ * Runs a server in a sandboxed worker, which may use only its bus and the addresses where it listens. So a vulnerability in the
  * code that parses clients' messages does not give access to the rest of the disk or the network. Only a bus that
  * discovers its hosts leaves the network open. This module starts the worker, and `worker.ts` runs in it.
  *
@@ -215,7 +215,7 @@ function startWorker(module: URL, { files, sockets, hosts, discoversHosts }: Wor
   return new Worker(module, { type: "module", deno: { permissions: { read: paths, write: paths, net, ...rest } } });
 }
 
-/** Names a socket as a part of the network, where Deno takes no relative path. */
+/** Formats a Unix socket for the `net` permission, which requires an absolute path. */
 function unixScope(path: string): string {
   return `unix:${path.startsWith("/") ? path : `${Deno.cwd()}/${path}`}`;
 }

@@ -101,7 +101,7 @@ async function openServedBus(
 ): Promise<Bus> {
   const { path, database } = locateBus(address);
   if (path !== undefined) makeBus(path);
-  // The worker may read no modules, and the names of those that bring packages are hidden. So write the names as
+  // The worker may read no modules, and modules that depend on packages are imported by computed specifiers. So write the specifiers as
   // literals here: Deno then loads the modules in advance.
   await import("../../time/cron.ts");
   if (tunnelProxyOf(address) !== undefined) await import("../../backends/hub/tunnel.ts");

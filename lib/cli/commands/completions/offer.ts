@@ -12,9 +12,9 @@ export interface Offer {
   readonly value: string;
   /** Whole words, each with its meaning, which may be empty. */
   readonly words: Words;
-  /** Starts of words. After `unix:`, the name of a file follows. */
+  /** Address prefixes. After `unix:`, the name of a file follows. */
   readonly prefixes: readonly string[];
-  /** Names of files. */
+  /** Which paths the shell completes. */
   readonly files: "none" | "directories" | "files";
 }
 
@@ -22,7 +22,7 @@ export interface Offer {
  * Lists the values of a subcommand that can be completed.
  *
  * @param command the subcommand
- * @returns their completions by place: `sub --format` for the value of an option, `sub 1` for an operand
+ * @returns their completions by argument slot: `sub --format` for the value of an option, `sub 1` for an operand
  */
 export function offersOf({ name, options, operands }: Command): (readonly [place: string, offer: Offer])[] {
   const places: (readonly [string, Offer])[] = [
@@ -31,7 +31,7 @@ export function offersOf({ name, options, operands }: Command): (readonly [place
     ),
     ...operands.map((operand, i) => {
       const offer = offerOf(operand);
-      // The next operand may be in its place.
+      // If the user skips this operand, the next one takes its position.
       return [
         `${name} ${i + 1}`,
         operand.skippable ? { ...offerOf(operands[i + 1]), words: offer.words } : offer,

@@ -36,14 +36,14 @@ export const CLOCK_TOLERANCE_MS = 2000;
 /** Age from which on a file in `tmp/` counts as left by a killed publisher, in milliseconds, as for `ollie prune`. */
 const LEFTOVER_MS = 3_600_000;
 
-/** A check reports a limit if at least this share of it is in use. */
+/** A check reports a limit if at least this fraction of it is in use. */
 const NEARLY_ALL = 0.95;
 
 /**
  * Checks a directory.
  *
  * @param path the directory
- * @param facts what the system says of it
+ * @param facts its access rights, file system and resource usage
  * @returns the results, in the order in which an operator should look at them
  */
 export async function checkDirectory(path: string, facts: SystemFacts): Promise<readonly Finding[]> {

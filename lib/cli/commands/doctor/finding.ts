@@ -7,15 +7,15 @@
 /** How serious a result is: `ok`, `note` for a limit that an operator should know, `problem` for a fault to repair. */
 export type Level = "ok" | "note" | "problem";
 
-/** What one check has found. */
+/** Result of one check. */
 export interface Finding {
   /** Name of the check, in one word. */
   readonly check: string;
   /** How serious it is. */
   readonly level: Level;
-  /** What was found. */
+  /** The observation, as a sentence. */
   readonly found: string;
-  /** What the operator can do; missing if all is well. */
+  /** Advice for the operator; absent at the level `ok`. */
   readonly remedy?: string;
 }
 

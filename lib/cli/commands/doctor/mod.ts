@@ -105,7 +105,7 @@ async function examine(
   }
 }
 
-/** Loads the checks of a backend's storage. They bring its package, so their names do not stand in the import. */
+/** Loads the checks of a backend's storage. Computed specifiers keep Deno from preloading the client library. */
 async function loadStorageChecks(
   backend: string,
 ): Promise<typeof import("./nats_checks.ts") | typeof import("./redis_checks.ts") | undefined> {

@@ -17,7 +17,7 @@ import { ANSWER_TIMEOUT_MS } from "../../../network/answer_timeout.ts";
 import { reasonOf } from "../../../runtime/errors.ts";
 import { explainError, type Finding, note, ok, problem } from "./finding.ts";
 
-/** The endings of the streams that a bus may have beside its own. `nats stream edit` changes each by itself. */
+/** Name suffixes of the streams that a bus may have beside its own. `nats stream edit` changes each by itself. */
 const SIDE_STREAMS = ["work", "later", "retained"];
 
 const SYNC_REMEDY = "set sync_interval: always in the jetstream block of each server (NATS 2.10 or later)";

@@ -14,7 +14,7 @@ import { VERSION } from "../../../runtime/version.ts";
 import { CLOCK_TOLERANCE_MS } from "./directory_checks.ts";
 import { explainError, type Finding, note, ok, problem } from "./finding.ts";
 
-/** What a hub answers to `GET /access`. */
+/** A hub's response to `GET /access`. */
 interface HubAccess {
   readonly name: string | undefined;
   readonly version: string;

@@ -1,5 +1,5 @@
 /**
- * What the system says of a directory: rights, file system, free space, and limits on watching files.
+ * Queries the operating system about a directory: rights, file system, free space, and limits on watching files.
  *
  * Deno reports none of this to a program with limited permissions, and does not let it read `/proc`. So a shell runs a
  * fixed script, which only reads. The directory is an argument of the script, so its name cannot become a command.
@@ -36,13 +36,13 @@ exit 0
 
 /** A resource of which there is a limited amount. */
 export interface Usage {
-  /** What is in use. */
+  /** Amount in use, in the unit of `total`. */
   readonly used: number;
   /** The limit. */
   readonly total: number;
 }
 
-/** A user, by the numbers that the system has for it. */
+/** A user's uid and gids. */
 export interface Account {
   /** `null` stands for a user who owns no file. */
   readonly uid: number | null;
@@ -52,11 +52,11 @@ export interface Account {
 /** A part of the bus whose rights are checked; `.` is its directory. */
 export type CheckedPart = "." | "events" | "tmp";
 
-/** The facts. What the system does not report is `undefined`. */
+/** Properties of a directory and its host. An unavailable value is `undefined`. */
 export interface SystemFacts {
   /** The user of this process. */
   readonly account: Account | undefined;
-  /** What this user may do with each part: some of `r`, `w` and `x`. */
+  /** This user's rights on each part: some of `r`, `w` and `x`. */
   readonly rights: Readonly<Record<CheckedPart, string>>;
   /** The type of the file system, such as `ext2/ext3` or `nfs`. */
   readonly fileSystem: string | undefined;
@@ -71,7 +71,7 @@ export interface SystemFacts {
 }
 
 /**
- * Asks the system. This takes the permission to start programs.
+ * Runs the script. Requires `--allow-run`.
  *
  * @param path the directory
  * @throws {CommandError} If there is no shell.

@@ -102,7 +102,7 @@ export function explained(what: string, explanation: string): string {
 }
 
 /**
- * Returns lines that a user can type, unchanged.
+ * Formats an example block, which roff does not fill.
  *
  * @param lines any text
  */

@@ -14,7 +14,7 @@ import { inputLineBatches } from "../../input.ts";
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
- * Publishes each line as it comes. The lines that come together share their syncs.
+ * Publishes each line as it comes. Lines from one read share an fsync.
  *
  * @param parse returns the event of a line
  * @param report receives each result, with the payload

@@ -6,7 +6,7 @@
  * names, and they need no disk and leave no file behind. macOS has no such lock.
  *
  * The processes of an attempt that has not succeeded are ended. They may have left the command's process group, and
- * closed descriptors or cleared their environment. So each of these marks identifies them:
+ * closed descriptors or cleared their environment. So each of these identifies them:
  *
  * - the process group,
  * - the label of the attempt in the variable `OLLIE_LOCK`,
@@ -39,7 +39,7 @@ const EADDRINUSE = 98;
 
 /**
  * A function for `sh` that prints the ids of the processes whose label begins with its argument. Deno lets no program
- * with restricted permissions read `/proc`, and the guard needs this function after the worker has vanished.
+ * with restricted permissions read `/proc`, and the watchdog needs this function after the worker has vanished.
  */
 const MARKED = IS_LINUX
   ? `marked() {
@@ -52,8 +52,8 @@ const MARKED = IS_LINUX
   : `marked() { ps -axEww -o pid= -o command= | grep "[O]LLIE_LOCK=$1" | while read -r pid _; do echo "$pid"; done; }`;
 
 /**
- * The guard, which kills the commands when their worker vanishes, for example by SIGKILL. It sleeps until its input ends,
- * which happens when the worker exits. Then it reads a line of marks: labels, and negative numbers of process groups.
+ * The watchdog, which kills the commands when their worker vanishes, for example by SIGKILL. It sleeps until its input ends,
+ * which happens when the worker exits. Then it reads a line of kill targets: labels, and negative numbers of process groups.
  * It ignores the signals that a service manager sends to all processes, since SIGKILL may follow for the worker.
  */
 const GUARD = `${MARKED}
@@ -73,7 +73,7 @@ for mark in $marks; do
   done
 done`;
 
-/** Width of a mark in that line. SIGKILL can cut a write at the end of a page, and must not leave half a number. */
+/** Width of a kill target in that line. SIGKILL can cut a write at the end of a page, and must not leave half a number. */
 const MARK_WIDTH = 64;
 
 /** One attempt, which has the lock of its job until it is disposed of. */
@@ -98,12 +98,12 @@ export class Attempts implements AsyncDisposable {
   readonly #environment: readonly Variable[];
   readonly #guard: Child;
   readonly #toGuard: Descriptor;
-  /** The marks of the running attempts, and the file in which the guard finds them. */
+  /** The kill targets of the running attempts, and the file in which the watchdog finds them. */
   readonly #marks = new Set<string>();
   readonly #marksFile = openNamelessFile("ollie-guard", new Uint8Array());
 
   /**
-   * Starts the guard.
+   * Starts the watchdog.
    *
    * @param children starts the processes
    * @param environment the variables for `sh`
@@ -137,13 +137,13 @@ export class Attempts implements AsyncDisposable {
       // By now, the job may belong to a later attempt.
       if (signal.aborted) return undefined;
       if (found.length > 0) return found;
-      // A process without a mark may still have the lock.
+      // A process without the label may still have the lock.
       isLocked ||= lock !== undefined && tryLock(lock, name);
       return isLocked ? undefined : [];
     };
     if ((!isLocked || isRepeated) && !await endProcesses(findEarlier)) return undefined;
     if (signal.aborted) return undefined;
-    // The id of this process keeps its guard from killing a later attempt.
+    // The id of this process keeps its watchdog from killing a later attempt.
     return this.#attempt(`${name}-${Deno.pid}-`, lock, held.move());
   }
 

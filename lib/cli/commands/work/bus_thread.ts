@@ -26,7 +26,7 @@ const DRAIN_MS = [10, 500] as const;
 /** Time for which a job waits if the bus has not reported its identity, in milliseconds. */
 const IDENTITY_MS = 1000;
 
-/** A job for the other thread. */
+/** A job for the main thread. */
 export interface ReceivedJob {
   readonly type: "job";
   /** Identifies this attempt. */
@@ -46,19 +46,19 @@ export interface Handled {
   readonly reply?: Reply;
 }
 
-/** A message of the other thread: a new worker, with a port of its own. */
+/** A message from the main thread: a new worker, with a port of its own. */
 export interface NewWorker {
   readonly settings: Pick<Handler, "group" | "filters" | "concurrency" | "options" | "drains">;
   readonly port: MessagePort;
 }
 
-/** A message of the other thread to a worker: a request to take no more jobs, or an action on a job. */
+/** A message from the main thread to a worker: a request to take no more jobs, or an action on a job. */
 export type WorkerMessage = "stop" | { readonly name: string; readonly action: JobAction; readonly reply?: Reply };
 
 /** The end of a worker: with an error, or with the number of jobs that have died if it has drained its group. */
 export type WorkerEnd = { readonly type: "ended"; readonly error?: string; readonly died?: number };
 
-/** A message of a worker to the other thread. */
+/** A message of a worker to the main thread. */
 export type WorkerReport =
   /** The group exists. */
   | { readonly type: "ready" }
@@ -70,7 +70,7 @@ export type WorkerReport =
 const warn = oncePerMinute((message) => logLine("ollie work", message, { level: "warning" }));
 
 /**
- * Passes jobs to the other thread, and their results back, until the worker is stopped or has drained its group.
+ * Passes jobs to the main thread, and their results back, until the worker is stopped or has drained its group.
  *
  * @returns the number of jobs that have died, if it has drained its group
  * @throws {BusError} If the worker cannot continue.
@@ -81,7 +81,7 @@ async function relayJobs(bus: Bus, { settings, port }: NewWorker): Promise<numbe
   const countDeaths = settings.drains ? await beginDrain(bus, settings.group) : undefined;
   const session = new JobSession(bus, settings);
   const stopping = new AbortController();
-  /** Receives the result of each job that the other thread has, by name. */
+  /** Receives the result of each job that the main thread has, by name. */
   const pending = new Map<string, (handled: Handled) => void>();
   port.onmessage = ({ data }: MessageEvent<WorkerMessage>) => {
     if (data === "stop") stopping.abort();
@@ -89,7 +89,7 @@ async function relayJobs(bus: Bus, { settings, port }: NewWorker): Promise<numbe
     else session.settle(data.name, data.action);
   };
 
-  /** Lets the other thread handle a job, and returns the answer. */
+  /** Lets the main thread handle a job, and returns the answer. */
   async function relayJob({ name, job }: TakenJob): Promise<JobAnswer> {
     const { group, id, time, topic, attempt, headers, signal } = job;
     let key;

@@ -45,11 +45,11 @@ export interface Child {
   readonly status: Promise<ExitStatus>;
 }
 
-/** All child processes of this process. It collects each one that exits, so `Deno.Command` cannot be used beside it. */
+/** All child processes of this process. It reaps each one that exits, so `Deno.Command` cannot be used beside it. */
 export class Children implements Disposable {
   readonly #running = new Map<number, (status: ExitStatus) => void>();
   readonly #listener = onSignal("SIGCHLD", () => this.#collect());
-  /** The pipes that are empty, by their descriptors. */
+  /** Callbacks that wait for a pipe to become readable, by descriptor. */
   readonly #awaited = new Map<number, () => void>();
   /** A byte in this pipe interrupts poll(2), so that the next call includes another pipe. */
   readonly #wake = openPipe();
@@ -58,7 +58,7 @@ export class Children implements Disposable {
   #isPolling = false;
 
   constructor() {
-    // The shell that has become this process may have left children.
+    // A shell that started this process with `exec` may have left children.
     this.#collect();
   }
 
@@ -85,7 +85,7 @@ export class Children implements Disposable {
     }
   }
 
-  /** Collects all that have exited. Process 1 also inherits the orphans of others, which would stay as zombies. */
+  /** Reaps all exited children. Process 1 also inherits the orphans of others, which would stay as zombies. */
   #collect(): void {
     const status = new Int32Array(1);
     for (let pid; (pid = libc().waitpid(-1, status, WNOHANG)) > 0;) {
@@ -102,7 +102,7 @@ export class Children implements Disposable {
    * Reads a pipe until its last writer has closed it, and then closes it.
    *
    * @param reader its end for reading
-   * @param take gets each piece; the next one is read when this has returned
+   * @param take receives each chunk; the next one is read when this has returned
    */
   async read(reader: Descriptor, take: (bytes: Uint8Array) => void | Promise<void>): Promise<void> {
     using _ = reader;

@@ -9,7 +9,7 @@ import { NO_WORK_GROUPS } from "../../../work/errors.ts";
 
 /**
  * Returns the number of jobs that have died in this run, with any worker. Returns `undefined` while a job is waiting,
- * running or retrying, or the bus is away.
+ * running or retrying, or the bus is unreachable.
  */
 export type CountDeaths = () => Promise<number | undefined>;
 
@@ -21,7 +21,7 @@ export type CountDeaths = () => Promise<number | undefined>;
 export async function beginDrain({ groups }: Bus, group: string): Promise<CountDeaths> {
   if (groups === undefined) throw new BusError(`cannot use --drain: ${NO_WORK_GROUPS}`);
   const countJobs = async () => (await groups.list()).find(({ name }) => name === group)?.jobs;
-  // The time is a part of a death, since an operator may retry a job, which then dies again.
+  // The key includes the time, since an operator may retry a job, which then dies again.
   const listDeaths = async () => (await groups.jobs(group, ["dead"])).map(({ id, since }) => `${id} ${since}`);
   const earlier = new Set((await countJobs())?.dead ? await listDeaths() : []);
   return async () => {

@@ -14,7 +14,7 @@ export interface WorkerOptions {
   readonly thread: MessagePort;
   /** Aborted when the worker should take no more jobs. It then ends once its jobs are handled. */
   readonly stopped: AbortSignal;
-  /** Aborted when the worker should also abort its jobs, and give them back. */
+  /** Aborted when the worker should also abort its jobs, and release them. */
   readonly cancelled: AbortSignal;
   /** Is called once the group exists. */
   onReady(): void;

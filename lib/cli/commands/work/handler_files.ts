@@ -37,7 +37,7 @@ const OPTIONS_LINE = /^[^\p{L}\p{N}]*ollie:(.*?)(?:\*\/|-->)?\s*$/u;
 /** A word, which may be in quotes as for a shell. */
 const WORD = /'([^']*)'|"([^"]*)"|(\S+)/g;
 
-/** The bits of a file that its users may run. */
+/** The execute bits of a file mode. */
 const EXECUTABLE = 0o111;
 
 /** Handles the jobs of a handler, as `runWorker` does. */
@@ -51,7 +51,7 @@ export type RunHandler = (
  *
  * @param directory as the user has written it
  * @param bus the directory of the worker's bus, if it is one
- * @throws {CommandError} If it is missing or within a bus. A server may write to its bus, so a hole in the server could
+ * @throws {CommandError} If it is missing or within a bus. A server may write to its bus, so a vulnerability in the server could
  * start programs.
  */
 export function resolveHandlerDirectory(directory: string, bus: string | undefined): string {
@@ -182,7 +182,6 @@ function readOptionLines(path: string): string[] {
   return lines.flatMap((line) => OPTIONS_LINE.exec(line)?.[1] ?? []);
 }
 
-// Files that no other user can change: a program may run them as its own.
 
 /** The bit of a directory in which users can rename and remove only their own files, as in `/tmp`. */
 const STICKY = 0o1000;

@@ -64,7 +64,7 @@ export class JobHandler {
 
   /**
    * @param handler the command
-   * @param runner runs it
+   * @param runner the state that all handlers share
    */
   constructor(handler: Handler, runner: Runner) {
     this.#handler = handler;
@@ -110,7 +110,7 @@ export class JobHandler {
     return { answer, ...replies && isDead ? { reply: { payload: "", error: answer.reason } } : {} };
   }
 
-  /** Returns `undefined` if the command has not started, since it is not wanted or an earlier attempt still runs. */
+  /** Returns `undefined` if the command has not started, since the job is aborted or an earlier attempt still runs. */
   async #run(job: Job, key: string): Promise<CommandEnd | undefined> {
     const { command, timeoutMs, replies } = this.#handler;
     const { children, attempts } = this.#runner;
@@ -124,7 +124,7 @@ export class JobHandler {
     return await runCommand(run, attempt, children);
   }
 
-  /** Whether this worker is stopping. If SIGTERM has ended a command, its own may be on the way. */
+  /** Whether this worker is stopping. If SIGTERM has ended a command, the worker's own SIGTERM may still be pending. */
   async #isStopping({ code, signal }: ExitStatus): Promise<boolean> {
     const { stopped } = this.#runner;
     const isTerminated = signal === "SIGTERM" || code === TERMINATED;

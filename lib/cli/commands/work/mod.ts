@@ -31,7 +31,7 @@ import { checkSystem } from "./system.ts";
 
 const WHO = "ollie work";
 
-/** Maximum time to end the commands and to give their jobs back after a second signal, in milliseconds. */
+/** Maximum time to end the commands and to release their jobs after a second signal, in milliseconds. */
 const GIVE_BACK_MS = 10_000;
 
 /** Time for which a server keeps the jobs of a worker that it has lost, in milliseconds. */
@@ -125,7 +125,7 @@ export async function run(args: readonly string[]): Promise<number> {
     if (running === 0) return;
     logLine(WHO, "finishing the commands that run; another signal ends them and gives their jobs back");
   });
-  // Do not wait for longer: a bus that is away takes no jobs back.
+  // Do not wait for longer: an unreachable bus cannot release jobs.
   cancelled.addEventListener("abort", () => setTimeout(finish, GIVE_BACK_MS));
   const status = await runSandboxed({
     who: WHO,
@@ -167,7 +167,7 @@ function findHandler(
 }
 
 /**
- * Refuses a program that is missing, so that the user learns it before the first event. Only a path is checked, not a
+ * Refuses a program that is missing, so that the error appears before the first event. Only a path is checked, not a
  * name for the shell's `PATH`.
  *
  * @throws {CommandError} If the program is missing.

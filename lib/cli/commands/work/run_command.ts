@@ -149,7 +149,7 @@ class OutputPipe implements Disposable {
    * @param aborted ends the wait for a slow reader of this process's output
    */
   async readRest(aborted: Promise<unknown>): Promise<void> {
-    // The time for that reader does not count. One more piece empties the pipe.
+    // The time for that reader does not count. One more read empties the pipe.
     await Promise.race([this.#taking, aborted]);
     await waitAtMost(REST_MS, this.#reading);
     await Promise.race([this.#taking, aborted]);

@@ -183,7 +183,7 @@ export function ownEnvironment(): Variable[] {
   return variables;
 }
 
-/** Returns texts as C takes a list of them: their addresses, a null pointer, and then the texts themselves. */
+/** Encodes texts as a `char *[]`: their addresses, a null pointer, and then the texts themselves. */
 function cList(texts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   let offset = (texts.length + 1) * BigUint64Array.BYTES_PER_ELEMENT;
   const list = new Uint8Array(new ArrayBuffer(texts.reduce((sum, { length }) => sum + length, offset)));
