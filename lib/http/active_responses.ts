@@ -34,7 +34,7 @@ export interface ActiveResponse {
 export interface Reader {
   /** Its request. */
   readonly request: Request;
-  /** What the client may do; everything if it is `undefined`. */
+  /** Permissions of the client; `undefined` allows everything. */
   readonly access: Access | undefined;
   /** Its IP address, if it is known. */
   readonly address?: string;
@@ -48,7 +48,7 @@ export interface Reader {
   readonly mayRead: (access: Access) => boolean;
 }
 
-/** What the hub lists of a reader. */
+/** The fields of a client that `GET /connections` reports. */
 type ListedReader = Pick<Reader, "access" | "address" | "kind" | "filters" | "group">;
 
 /** A client, with its response while one is open. */
@@ -59,9 +59,9 @@ interface Client {
   response: ActiveResponse | undefined;
   /** Number of filters of the response. */
   filters: number;
-  /** Stops following the permissions of the client. */
+  /** Stops watching for permission changes. */
   stop: () => void;
-  /** Runs between two requests. When it ends, the client has left. */
+  /** Grace timer between two polls. When it fires, the client counts as disconnected. */
   away: Timer | undefined;
 }
 
@@ -90,7 +90,7 @@ export class ActiveResponses {
   );
   /** All clients, also those between two requests. */
   readonly #clients = new Set<Client>();
-  /** Clients between two requests, by what they ask for. */
+  /** Clients between two requests, by client key. */
   readonly #away = new Map<string, Client[]>();
   readonly #access: ClientAccess;
   readonly #admit: () => void;
@@ -101,7 +101,7 @@ export class ActiveResponses {
   #closed = false;
 
   /**
-   * @param access follows the permissions of the clients
+   * @param access reports permission changes
    * @param admit throws if there are as many connections as the hub accepts
    * @param announce reports that a client has joined or left
    * @param options `awayMs` is how long a client that polls counts as connected after its last request, in
@@ -179,7 +179,7 @@ export class ActiveResponses {
     if (client === undefined) return;
     client.stop();
     this.#open.delete(response);
-    // Thousands of clients may be away. So keep nothing of their requests, which have 64 KB each at most.
+    // Release the request: it takes up to 64 KB, and thousands of clients may be idle.
     client.stop = () => {};
     client.response = undefined;
     const { size } = this.#clients;
@@ -202,7 +202,7 @@ export class ActiveResponses {
     if (!this.#closed) this.#announce("left", statusOf(client));
   }
 
-  /** Returns the client that asked for the same a moment ago, or a new one. */
+  /** Reuses an idle client with the same key, or registers a new one. */
   #join(reader: ListedReader, response: ActiveResponse): Client {
     const known = this.#takeAway(keyOf(reader));
     if (known !== undefined) {
@@ -217,7 +217,7 @@ export class ActiveResponses {
     return client;
   }
 
-  /** Removes and returns the client that has been away longest, of those with the same kind of request. */
+  /** Removes and returns the client that has been idle longest under a key. */
   #takeAway(key: string): Client | undefined {
     const clients = this.#away.get(key);
     const first = clients?.shift();
@@ -269,7 +269,7 @@ export class ActiveResponses {
   }
 }
 
-/** Returns a key that two clients share if their names, their addresses and what they ask for are equal. */
+/** Returns a key that two clients share if their names, their addresses and their subscriptions are equal. */
 function keyOf({ access, address, kind, filters, group }: ListedReader): string {
   return JSON.stringify([access?.name, address, kind, filters, group]);
 }
@@ -301,7 +301,7 @@ export class ResponseCounters {
   deliveredBytes = 0;
   /** Clients whose stream the hub ended because they did not read. */
   slowConsumers = 0;
-  /** How late events were sent. */
+  /** Delivery latency. */
   readonly lateness: LatencyHistogram = new LatencyHistogram();
 
   /**

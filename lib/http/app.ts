@@ -1,5 +1,5 @@
 /**
- * The start of each server's routes: a Hono app that refuses foreign pages, and turns errors into responses.
+ * The base of each server's routes: a Hono app that enforces the origin policy, and turns errors into responses.
  *
  * @module
  */
@@ -64,7 +64,7 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
     const { status, headers } = context.res;
     if (status === 101) return;
     headers.set("x-content-type-options", "nosniff");
-    // A page of another site could show its user the events of a server as if they were its own.
+    // Another site must not frame the responses and present them as its own.
     headers.set("x-frame-options", "sameorigin");
     // The response may have a `Vary` already, so add to it.
     for (const [name, value] of Object.entries(originPolicy.corsHeaders(request))) headers.append(name, value);

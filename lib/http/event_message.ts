@@ -1,6 +1,6 @@
 /**
  * An event in an HTTP message: its headers, and its payload as the body. Some headers have the same name in both. The
- * others are marked with {@linkcode MARK}. So the headers that a client, a proxy or a browser adds do not become
+ * others are prefixed with {@linkcode MARK}. So the headers that a client, a proxy or a browser adds do not become
  * headers of the event, and those programs ignore the event's headers.
  *
  * @module
@@ -17,10 +17,10 @@ import { IncompleteBytes, type MemoryBudget } from "../runtime/memory_budget.ts"
 /** Begins the name of a header that is only for the event: `ollie-header-NAME`. */
 const MARK = "ollie-header-";
 
-/** The headers that need no mark. */
+/** The headers that need no prefix. */
 const UNMARKED = /^(?:content-type|traceparent|tracestate|ce-.*)$/;
 
-/** Content types that `curl -d` and `fetch` add to any body. A client that means one of them marks it. */
+/** Content types that `curl -d` and `fetch` add to any body. To set one on an event, a client prefixes the header. */
 const ADDED_BY_CLIENTS = ["application/x-www-form-urlencoded", "text/plain;charset=UTF-8"];
 
 /** A header of an HTTP message, with its name in lower case. */
@@ -35,7 +35,7 @@ export function eventHeadersOf(headers: Iterable<HttpHeader>): EventHeaders {
   const found: Record<string, string> = {};
   for (const [name, value] of headers) {
     if (name.startsWith(MARK)) found[name.slice(MARK.length)] = decodeHeader(value);
-    // A marked header replaces the same one without a mark.
+    // A prefixed header overrides the unprefixed one.
     else if (UNMARKED.test(name) && !ADDED_BY_CLIENTS.includes(value)) found[name] ??= decodeHeader(value);
   }
   return found;
@@ -55,7 +55,7 @@ export function responseHeadersOf(headers: EventHeaders = {}): Record<string, st
 }
 
 /**
- * Finds the type of a payload whose event does not say it.
+ * Detects the media type of a payload whose event has no `content-type`.
  *
  * @param payload any bytes
  * @param read the result of `readPayload` for them
@@ -94,7 +94,7 @@ export function withoutHttpPriority(value: string): string {
 export interface BodyLimits {
   /** Maximum bytes of the body. */
   readonly maxBytes: number;
-  /** The memory that incomplete bodies share. */
+  /** The memory budget that incomplete bodies share. */
   readonly memory: MemoryBudget;
 }
 
@@ -149,7 +149,7 @@ async function readBytes(request: Request, { maxBytes, memory }: BodyLimits): Pr
     }
     // The caller may parse it. Thousands of clients can complete a body at the same time, so always wait.
     if (body.size > LONG_BYTES) await yieldForLongStep();
-    // The bodies of other clients may have needed the memory. Without this check, the event would be empty.
+    // The memory budget may have evicted this body meanwhile. Without this check, the event would be empty.
     if (body.isDropped) throw tooMuch();
     return body.take();
   } catch (error) {

@@ -1,7 +1,7 @@
 /**
  * A stream of events as the body of a response.
  *
- * The stream reads its subscription when the client has room. So a slow client costs a position, not memory.
+ * The stream reads its subscription only as fast as the client reads. So a slow client costs a position, not memory.
  *
  * @module
  */
@@ -46,7 +46,7 @@ const CHUNK_BYTES = 16 * 1024;
 
 /**
  * Stands for the first position on a bus that keeps no events, and for that of a retained event. A client that
- * reconnects with it learns that it cannot resume.
+ * reconnects with it receives an error that it cannot resume.
  */
 export const NO_POSITION = "__none";
 
@@ -83,7 +83,7 @@ export class EventStream {
   ready: Promise<Position | undefined> = Promise.resolve(undefined);
   readonly #options: EventStreamOptions;
   readonly #texts: EventTexts;
-  /** The next text, if the stream waits for it already. */
+  /** The pending read of the next record, kept across pulls. */
   #next: Promise<Uint8Array | undefined> | undefined;
   /** When the stream was opened. */
   readonly #since = timeAt(Date.now());
@@ -92,15 +92,15 @@ export class EventStream {
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   /** Whether the subscription is cancelled. The body may stay open for a last chunk. */
   #ended = false;
-  /** The texts of the next chunk, while the client has room for one. */
+  /** The records of the next chunk, during a pull. */
   #batch: Uint8Array[] | undefined;
-  /** Number of heartbeats in a row that the client had no room for. */
+  /** Number of heartbeats in a row that were skipped because of backpressure. */
   #stalled = 0;
 
   /**
    * Subscribes to the bus.
    *
-   * @param options the subscription, and what the client may read
+   * @param options the subscription, and the client's permissions
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
    */
@@ -153,14 +153,14 @@ export class EventStream {
     return position;
   }
 
-  /** Sends a heartbeat if the client has room. Drops a client that has had none for too long. */
+  /** Sends a heartbeat unless there is backpressure. Drops a client that has stalled for too long. */
   #sendHeartbeat(controller: ReadableStreamDefaultController<Uint8Array>): void {
     const { format, waitMs, counters, onStall } = this.#options;
     if ((controller.desiredSize ?? 0) > 0) {
       this.#stalled = 0;
-      // A client that waits for a first event gets it soon, or the end.
+      // A long poll has its own timeout and needs no heartbeat.
       if (waitMs !== undefined) return;
-      // The position must not overtake unsent texts.
+      // The position must not overtake unsent records.
       controller.enqueue(format.heartbeat(this.#batch?.length ? undefined : this.#texts.moveOn()));
     } else if (++this.#stalled === MAX_STALLED) {
       counters.slowConsumers++;
@@ -175,7 +175,7 @@ export class EventStream {
   /** Sends one chunk. */
   async #pull(): Promise<void> {
     const batch: Uint8Array[] = this.#batch = [];
-    // Many clients can replay thousands of events at once. Each piece of a stream waits for its turn.
+    // Many clients can replay thousands of events at once.
     if (isTurnOver()) await yieldToEventLoop();
     const isLast = await this.#fill(batch);
     this.#batch = undefined;
@@ -190,7 +190,7 @@ export class EventStream {
     if (this.#ended) this.#close();
   }
 
-  /** Adds the next text to a batch, and those that follow without a wait. Returns whether the stream ends with them. */
+  /** Adds the next record to a batch, and any that are ready. Returns whether the stream ends with them. */
   async #fill(batch: Uint8Array[]): Promise<boolean> {
     let deadline = this.#texts.isEnough ? later() : undefined;
     for (let bytes = 0; bytes < CHUNK_BYTES;) {
@@ -200,7 +200,7 @@ export class EventStream {
       if (text === "later") {
         if (!this.#texts.isEnough && !this.#ended) return false;
         if (!this.#texts.hasEvent) return true;
-        // The stream is about to end, but another event is there. It only waits for its turn.
+        // The stream is about to end, but another event is waiting for a time slice to be encoded.
         deadline = undefined;
         continue;
       }
@@ -227,7 +227,7 @@ export interface StreamSelection {
   readonly until: SubscribeOptions["until"];
   /** Number of events after which the stream ends. */
   readonly limit: number;
-  /** For a stream that ends after the events that are there: how long to wait for a first event, in milliseconds. */
+  /** For a long poll: how long to wait for a first event, in milliseconds. */
   readonly waitMs?: number;
 }
 
@@ -265,7 +265,7 @@ export interface EventTextsOptions extends StreamSelection {
 }
 
 /**
- * The events of a subscription as the texts of an event stream: those that the client may receive, with gaps and
+ * The events of a subscription as the encoded records of a stream: those that the client may receive, with gaps and
  * unreadable events in their place, until the stream is to end.
  */
 class EventTexts {
@@ -289,7 +289,7 @@ class EventTexts {
   /**
    * Subscribes to the bus.
    *
-   * @param options the subscription, and what the client may read
+   * @param options the subscription, and the client's permissions
    * @throws {FilterError} If one of the filters is invalid.
    * @throws {BusError} If the stream is to begin with stored events, and the bus keeps none.
    */
@@ -341,12 +341,12 @@ class EventTexts {
     return counted;
   }
 
-  /** Whether a waiting client has an event. The stream then ends, unless another text follows without a wait. */
+  /** Whether a long poll has returned an event. The stream then ends, unless another record is ready. */
   get isEnough(): boolean {
     return this.#options.waitMs !== undefined && this.#returned > 0;
   }
 
-  /** Returns the next text; `undefined` at the end. */
+  /** Returns the next record; `undefined` at the end. */
   async next(): Promise<Uint8Array | undefined> {
     this.hasEvent = false;
     while (!this.#ended && this.#returned < this.#options.limit) {
@@ -359,7 +359,7 @@ class EventTexts {
           for (let turn; (turn = turnToEncode(value.payload.length)) !== undefined;) await turn;
           this.#returned++;
           this.#time = value.time;
-          // Do not measure how late a copy is sent, since its link has delayed it.
+          // Exclude linked events from the latency, which would include the link's delay.
           if (value.via === undefined) this.#firstTime ??= value.time;
           // To resume after the id of a retained event would replay all that was published since.
           const substitute = this.#options.from === "retained" ? NO_POSITION : value.id;

@@ -2,7 +2,7 @@
  * The address of a hub over Iroh: `iroh://SECRET@ENDPOINT`, or `iroh://SECRET:TOKEN@ENDPOINT` for a hub with tokens.
  *
  * ENDPOINT is a ticket of Iroh itself. It has the public key of the hub, and where to find it. SECRET proves to the hub
- * that the client was given the address: others can learn the public key, too.
+ * that the client was given the address: the public key is not confidential.
  *
  * @module
  */

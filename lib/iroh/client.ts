@@ -18,7 +18,7 @@ import { type IrohAddress, parseIrohAddress } from "./address.ts";
 import { bindEndpoint, irohReason, IrohStream, isLocal, PROTOCOL } from "./endpoint.ts";
 import { type Endpoint, type IrohLibrary, loadIroh } from "./library.ts";
 
-/** Time without a frame from the hub before the client asks whether it is there, in milliseconds. */
+/** Time without a frame from the hub before the client probes it, in milliseconds. */
 const IDLE_MS = 5000;
 
 /** How long the library has to close a connection while the process exits, in milliseconds. */
@@ -101,7 +101,7 @@ async function ask(address: IrohAddress, method: string, path: string, body: str
   }
 }
 
-/** Returns the options that lead a request of `node:http` to a hub. */
+/** Returns the options that route a request of `node:http` to a hub. */
 function optionsFor(address: IrohAddress, signal?: AbortSignal) {
   return {
     headers: address.token === undefined ? {} : { authorization: `Bearer ${address.token}` },
@@ -149,10 +149,10 @@ async function openStream(address: IrohAddress, signal?: AbortSignal): Promise<D
   }
 }
 
-/** Closes a connection while the process exits. Otherwise the hub would find out by itself, which takes ten seconds. */
+/** Closes a connection while the process exits. Otherwise the hub would wait for its idle timeout of ten seconds. */
 function closeBeforeExit(stream: IrohStream): void {
   stream.close();
-  // A thread of the library tells the hub. The exit would stop it, so this waits.
+  // A thread of the library notifies the hub. The exit would stop it, so this waits.
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, EXIT_MS);
 }
 

@@ -9,7 +9,7 @@ import { messageOf } from "../runtime/errors.ts";
 import type { BidirectionalStream, Connection, Endpoint, IrohLibrary } from "./library.ts";
 
 /**
- * The protocol that the peers agree on: HTTP/1.1 on the only stream of a connection, after the secret of the address.
+ * The ALPN identifier. The protocol is HTTP/1.1 on the only stream of a connection, after the secret of the address.
  */
 export const PROTOCOL: readonly number[] = Array.from(new TextEncoder().encode("ollie-hub/1"));
 
@@ -73,7 +73,7 @@ export function isLocal(address: string): boolean {
 }
 
 /**
- * Returns the reason in an error of the library. Its message is a chain of causes, with places in the source of the
+ * Returns the reason in an error of the library. Its message is a chain of causes, with locations in the source of the
  * library, and a backtrace.
  *
  * @param error the value that was thrown
@@ -125,7 +125,7 @@ export class IrohStream implements DuplexStream {
     return piece.length;
   }
 
-  /** Closes the direction to the peer. */
+  /** Half-closes the stream. */
   async closeWrite(): Promise<void> {
     await this.#explained(this.#send.finish());
   }

@@ -10,7 +10,7 @@ import process from "node:process";
 import { BusError } from "../errors/bus_error.ts";
 import { reasonOf, withoutPermission } from "../runtime/errors.ts";
 
-/** The builds of the library. The keys are the names that compilers have for the machines. */
+/** The builds of the library. The keys are target triples. */
 const BUILDS: Readonly<Record<string, string>> = {
   "x86_64-unknown-linux-gnu": "linux-x64-gnu",
   "aarch64-unknown-linux-gnu": "linux-arm64-gnu",
@@ -35,7 +35,7 @@ async function load(): Promise<IrohLibrary> {
   const build = BUILDS[target];
   if (build === undefined) throw new BusError(`cannot use Iroh: it has no library for ${target}`);
   try {
-    // Deno and bundlers see no name here, so that they leave the package out.
+    // A computed specifier keeps the package out of the static module graph.
     return await import(new URL("./package.ts", import.meta.url).href);
   } catch (error) {
     // The package reports each failure as a missing file.

@@ -48,10 +48,10 @@ export interface ServedIroh extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Maximum number of connections that have yet to show the secret. */
+/** Maximum number of connections that have yet to send the secret. */
 const MAX_UNPROVEN = 1000;
 
-/** Maximum time for a client to show the secret, in milliseconds. */
+/** Maximum time for a client to send the secret, in milliseconds. */
 const PROOF_MS = 10_000;
 
 /** Maximum time for the relay to answer, in milliseconds. */
@@ -130,7 +130,7 @@ async function acceptAll(endpoint: Endpoint, secret: string, hub: Pick<ServedHub
   }
 }
 
-/** Accepts a client. Returns its stream once it has shown the secret; `undefined` if it did not. */
+/** Accepts a client. Returns its stream once it has sent the secret; `undefined` if it did not. */
 async function accept(incoming: Incoming, secret: string): Promise<IrohStream | undefined> {
   const connection = await (await incoming.accept()).connect();
   const refuse = () => connection.close(WRONG_SECRET, Array.from(utf8.encode("the secret in the address is wrong")));

@@ -1,5 +1,5 @@
 /**
- * Finds out what a bus can do for MQTT clients.
+ * Probes a bus for the capabilities that MQTT needs.
  *
  * @module
  */
@@ -20,7 +20,7 @@ export interface Capabilities {
 const TOPIC = "mqtt";
 
 /**
- * Finds out what a bus can do. Waits while the bus is away.
+ * Probes a bus with trial subscriptions. Waits while the bus is unreachable.
  *
  * @param bus any bus
  * @throws {BusError} If the bus cannot be subscribed to.

@@ -63,7 +63,7 @@ export function webSocketApp(
   return app;
 }
 
-/** Returns a connection whose first byte has been read as one that still has it. */
+/** Wraps a stream so that it returns its consumed first byte again. */
 function unreadFirstByte(stream: DuplexStream, first: number): DuplexStream {
   let isRead = false;
   return {
@@ -80,7 +80,7 @@ function unreadFirstByte(stream: DuplexStream, first: number): DuplexStream {
   };
 }
 
-/** A client. */
+/** A client of the MQTT server. */
 export class MqttClient implements FilterOwner {
   readonly #stream: DuplexStream;
   readonly #host: ProtocolHosts;
@@ -207,7 +207,7 @@ class WebSocketStream implements ByteStream {
     }
     const piece = this.#rest.subarray(0, into.length);
     into.set(piece);
-    // An empty part of the message would keep all of it in memory.
+    // An empty subarray of the message would keep all of it in memory.
     this.#rest = piece.length < this.#rest.length ? this.#rest.subarray(piece.length) : new Uint8Array();
     return piece.length;
   }

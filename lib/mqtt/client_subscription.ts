@@ -30,7 +30,7 @@ export class ClientSubscription implements Receiver, Sender {
   #hasEnded = false;
   /** The running search for retained events. */
   #search: Subscription | undefined;
-  /** Sends the retained event that waits for room. */
+  /** Retries the retained event that backpressure has blocked. */
   #sendRetained: (() => void) | undefined;
   /** The ids of recent events that the search has sent, by their topics. The feed may offer them again. */
   readonly #sent = new Map<string, string>();
@@ -47,7 +47,7 @@ export class ClientSubscription implements Receiver, Sender {
   }
 
   /**
-   * Lets events pass, once the client has its SUBACK or CONNACK. They still wait for retained messages that are owed.
+   * Starts delivery after the SUBACK or CONNACK. Pending retained messages come first.
    *
    * @param since when the packet of the client has arrived, in milliseconds since 1970
    */
@@ -57,7 +57,7 @@ export class ClientSubscription implements Receiver, Sender {
   }
 
   /**
-   * Sends the retained messages that the client is owed. Does nothing while another call sends them.
+   * Sends the pending retained messages. Does nothing while another call sends them.
    *
    * @throws {BusError} If the bus cannot be read.
    */

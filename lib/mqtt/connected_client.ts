@@ -16,7 +16,7 @@ import type { Session } from "./sessions.ts";
 export interface ClientHost {
   /** The bus that has the events. */
   readonly bus: Bus;
-  /** What the bus can do. */
+  /** The capabilities of the bus. */
   readonly capabilities: Capabilities;
   /** Maximum number of topic filters of a client. */
   readonly maxSubscriptions: number;
@@ -24,9 +24,9 @@ export interface ClientHost {
   readonly filters: FilterQuota;
   /** The feeds of the shared subscriptions. */
   readonly sharedFeeds: SharedFeeds;
-  /** The memory for messages that clients have yet to read or acknowledge. */
+  /** The memory budget for messages that clients have yet to read or acknowledge. */
   readonly unread: MemoryBudget;
-  /** Receives what a client did wrong, as a sentence. */
+  /** Receives a client's violation, as a sentence. */
   readonly report: (message: string) => void;
   /**
    * Receives a kind of error, and a sentence about events that a client has missed. MQTT cannot report them to the
@@ -35,7 +35,7 @@ export interface ClientHost {
   readonly warn: (kind: string, message: string) => void;
 }
 
-/** A client. */
+/** A client of the MQTT server. */
 export interface ConnectedClient {
   /** The server. */
   readonly host: ClientHost;
@@ -43,7 +43,7 @@ export interface ConnectedClient {
   readonly packets: PacketStream;
   /** Its client identifier. */
   readonly id: string;
-  /** What it may do; everything if it is `undefined`. It changes with the tokens of the server. */
+  /** Its permissions; `undefined` allows everything. They change with the tokens of the server. */
   access: Access | undefined;
   /** Its session. */
   readonly session: Session;

@@ -22,7 +22,7 @@ import { ClientSubscriber } from "./subscriber.ts";
 
 /** The server, as its connections use it. */
 export interface ConnectionHost extends ClientHost, PacketStreamOptions {
-  /** The memory that the incomplete packets of clients share once these have logged in. */
+  /** The memory budget that the incomplete packets of clients share once these have logged in. */
   readonly memory: MemoryBudget;
   /** The sessions of all clients. */
   readonly sessions: Sessions;
@@ -38,12 +38,12 @@ export interface ConnectionHost extends ClientHost, PacketStreamOptions {
   readonly connected: () => void;
 }
 
-/** A client that the server has let in. */
+/** An authenticated client. */
 export interface Login {
   /** The permissions of the client; `undefined` stands for all. */
   readonly access: Access | undefined;
   /**
-   * Follows the permissions.
+   * Watches for permission changes.
    *
    * @param listener receives changed permissions, or `undefined` and a reason when there are none any more
    * @returns a function that stops it
@@ -66,7 +66,7 @@ const FAREWELL_MS = 1000;
 /** Maximum time for which a session outlasts its connection, in milliseconds: a day. */
 const MAX_SESSION_MS = 86_400_000;
 
-/** What a client may do once its token is revoked, until its connection has closed. */
+/** The permissions of a client once its token is revoked, until its connection has closed. */
 const NONE = new Access({ publish: [], subscribe: [], work: [] });
 
 /** Maximum characters of a client identifier. The server may keep many of them. */
@@ -80,11 +80,11 @@ interface Service {
   readonly outbox: Outbox;
   /** Whether the CONNECT has asked for a session that outlasts the connection. */
   readonly isDurable: boolean;
-  /** Stops following the permissions of the client. */
+  /** Stops watching for permission changes. */
   readonly forget: () => void;
 }
 
-/** A connection. */
+/** The state of one client connection. */
 export class MqttConnection implements FilterOwner, SessionOwner {
   readonly #host: ConnectionHost;
   readonly #packets: PacketStream;
@@ -153,7 +153,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     this.#fail(new MqttError(Reason.quotaExceeded, "the clients of this server have too many subscriptions"));
   }
 
-  /** Closes the connection of a server that stops. The will is not published, since the client has not gone. */
+  /** Closes the connection of a server that stops. The will is not published, since the client has not failed. */
   async shutDown(): Promise<void> {
     this.#will = undefined;
     await this.#fail(new MqttError(Reason.serverShuttingDown, "this server is closing; connect again later"));
@@ -214,7 +214,7 @@ export class MqttConnection implements FilterOwner, SessionOwner {
     this.close();
   };
 
-  /** Returns the packet that tells the client of a refusal, if there is one. */
+  /** Returns the packet that reports an error to the client, if there is one. */
   #farewell({ reason: reasonCode, message }: MqttError): Mqtt.Packet | undefined {
     const properties = { reasonString: message };
     if (this.#isOpen) {

@@ -12,7 +12,7 @@ import { type BusError, SlowConsumerError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import type { BusFilters } from "./protocol/topic.ts";
 
-/** The answer to an offered event. After `"busy"`, the receiver calls {@linkcode Feed.offer} once it has room. */
+/** The answer to an offered event. After `"busy"`, the receiver calls {@linkcode Feed.offer} once it can send. */
 export type Answer = "taken" | "declined" | "busy";
 
 /** A connected client of a feed. */
@@ -29,7 +29,7 @@ export interface FeedOptions {
   readonly bus: Bus;
   /** The filter of the clients. */
   readonly filters: BusFilters;
-  /** What the feed keeps for a client that returns. */
+  /** The state that the feed keeps while no client is connected. */
   readonly keeps: "nothing" | "position" | "subscription";
   /** Receives gaps and unreadable events. MQTT cannot report them to a client. */
   readonly onMissed: (error: BusError) => void;

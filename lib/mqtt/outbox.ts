@@ -1,5 +1,5 @@
 /**
- * Sends messages to a client, as far as it has room, and follows each until the client has acknowledged it.
+ * Sends messages to a client, with flow control, and tracks each until the client has acknowledged it.
  *
  * The session keeps no payloads, only where the bus has each event. If the client reconnects, the outbox reads these
  * events again, and sends them with their first packet identifiers. So a message of quality 2 arrives exactly once.
@@ -26,7 +26,7 @@ const MAX_ID = 65_535;
 
 /** Code that waits until it can send a message. */
 export interface Sender {
-  /** Is called once when there is room. A message that it sends at once has that room. */
+  /** Called once when the outbox has capacity. It can then send one message synchronously. */
   retry(): void;
 }
 
@@ -39,11 +39,11 @@ export class Outbox {
   readonly #aliases = new Map<string, number>();
   /** The identifiers of the messages in flight that this connection has yet to send again. */
   readonly #unsent: Set<number>;
-  /** The senders without room, in the order of their turns. */
+  /** The blocked senders, in FIFO order. */
   readonly #waiting = new Set<Sender>();
   /** Continues {@linkcode resend}. */
   #resume: (() => void) | undefined;
-  /** The write after which the outbox looks for room again. */
+  /** The write after which the outbox checks its capacity again. */
   #awaited: Promise<void> | undefined;
   readonly #ended = new AbortController();
 
@@ -58,14 +58,14 @@ export class Outbox {
     this.#unsent = new Set(client.session.inFlight.keys());
   }
 
-  /** Returns whether {@linkcode send} may be called now. If not, the sender gets a later turn. */
+  /** Returns whether {@linkcode send} may be called now. If not, queues the sender for a retry. */
   hasRoom(sender: Sender): boolean {
     if (this.#unsent.size === 0 && !this.#isFull()) return true;
     this.#waiting.add(sender);
     return false;
   }
 
-  /** Cancels the turn of a sender. */
+  /** Removes a sender from the retry queue. */
   forget(sender: Sender): void {
     this.#waiting.delete(sender);
   }

@@ -32,7 +32,7 @@ export const MAX_ALIAS = 16;
  * Returns the topic of a message that a client may publish.
  *
  * @param message as the client has sent it
- * @param access what the client may do; everything if it is `undefined`
+ * @param access permissions of the client; `undefined` allows everything
  * @throws {MqttError} If it may not publish the message.
  * @throws {TopicError} If a bus cannot have the topic.
  */

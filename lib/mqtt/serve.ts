@@ -51,7 +51,7 @@ const INCOMPLETE_PACKETS = 4;
 /** Maximum bytes of all large messages that clients have yet to read, and of the events that sessions hold. */
 const UNREAD_BYTES = 1024 * 1024 * 1024;
 
-/** Maximum number of sessions and subscriptions of clients that are away. */
+/** Maximum number of sessions and subscriptions of offline clients. */
 const MAX_KEPT = 100_000;
 
 /**
@@ -69,7 +69,7 @@ const CHECK_MS = 1000;
  * client has subscribed, it first receives the last retained event of each topic.
  *
  * @param bus the bus to serve; it stays the caller's
- * @param options where to listen, which clients to let in, and limits
+ * @param options where to listen, authentication, and limits
  * @returns a promise of the server, which resolves once clients can connect
  * @throws {BusError} If the server cannot listen there, if the bus cannot be subscribed to, or if other machines could
  * use the server without a password and `anonymous` does not allow it.

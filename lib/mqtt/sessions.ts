@@ -1,5 +1,5 @@
 /**
- * The sessions of a server: what it knows of each client. A session can outlast its connection, so that the client
+ * The sessions of a server: its state for each client. A session can outlast its connection, so that the client
  * resumes. The will of the client can wait for that.
  *
  * @module
@@ -130,7 +130,7 @@ export interface Will {
   readonly publish: () => Promise<void>;
 }
 
-/** The session of a client that is away. */
+/** The session of an offline client. */
 interface KeptSession {
   readonly session: Session;
   /** When the connection has closed, in milliseconds since 1970. */
@@ -147,13 +147,13 @@ interface KeptSession {
 /** The sessions by the names of their clients. */
 export class Sessions {
   readonly #owners = new Map<string, SessionOwner>();
-  /** The sessions of clients that are away, the oldest first. */
+  /** The sessions of offline clients, the oldest first. */
   readonly #kept = new Map<string, KeptSession>();
   #keptSize = 0;
   readonly #maxKept: number;
 
   /**
-   * @param maxKept maximum number of sessions of clients that are away, with their subscriptions and messages; the
+   * @param maxKept maximum number of sessions of offline clients, with their subscriptions and messages; the
    * oldest sessions are removed first
    */
   constructor(maxKept: number) {
@@ -207,7 +207,7 @@ export class Sessions {
   /**
    * Publishes the wills that are due, and removes the sessions that have expired.
    *
-   * @param now milliseconds since 1970; `Infinity` ends all sessions of clients that are away
+   * @param now milliseconds since 1970; `Infinity` ends all sessions of offline clients
    */
   async expire(now: number): Promise<void> {
     const wills = this.#kept.keys().map((name) => this.#expire(name, now));

@@ -25,7 +25,7 @@ export class ClientSubscriber {
   readonly #outbox: Outbox;
   /** The subscriptions of the session that this connection has begun, by topic filter. */
   readonly #begun = new Map<string, ClientSubscription>();
-  /** The subscriptions that wait for their turn to search for retained messages. */
+  /** The subscriptions that are queued to search for retained messages. */
   readonly #toSearch = new Set<ClientSubscription>();
   #searches = 0;
   /** Whether the connection has closed. Then another one may use the session, so this object must not change it. */
@@ -213,7 +213,7 @@ function warning(warn: ClientHost["warn"], subscriber: string): FeedOptions["onM
   return ({ name, message }) => warn(name, `${JSON.stringify(subscriber)} has missed events: ${message}`);
 }
 
-/** Calls a function for each item, and waits for all results. Other clients have their turn between the calls. */
+/** Calls a function for each item, and waits for all results. Yields whenever the time slice ends. */
 async function inTurns<Item, Result>(items: Iterable<Item>, call: (item: Item) => Promise<Result>): Promise<Result[]> {
   const results: Promise<Result>[] = [];
   for (const item of items) {

@@ -24,7 +24,7 @@ export interface ServeNinepOptions {
    */
   readonly mode?: number;
   /**
-   * Maximum number of connections. A new one beyond that replaces the oldest connection that has not begun to speak 9P.
+   * Maximum number of connections. A new one beyond that replaces the oldest connection that has not negotiated a version.
    * If there is none, the server closes the new one.
    *
    * @default {1_000}

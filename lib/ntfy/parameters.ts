@@ -83,7 +83,7 @@ export class Parameters {
   }
 }
 
-/** Reads a truth value; `undefined` if the text is not one. */
+/** Parses a boolean; `undefined` if the text is not one. */
 export function booleanOf(text: string): boolean | undefined {
   if (/^(1|yes|true)$/i.test(text)) return true;
   return /^(0|no|false)$/i.test(text) ? false : undefined;

@@ -236,7 +236,7 @@ export class NtfyServer {
     async function* storedAndScheduled(): AsyncGenerator<Uint8Array> {
       yield* stream.body;
       for await (const event of scheduledEvents(bus, (topic) => matches(topic) && mayReceive(topic))) {
-        // The stream has ended, so nothing else follows the permissions of the client.
+        // The stream has ended, so nothing else watches for permission changes.
         checkMaySubscribe(await clients.of(login), event.topic);
         if (event.time >= since && accepts?.(event) !== false) yield format.event(event);
       }
@@ -253,7 +253,7 @@ function checkWebSocket(request: Request): void {
 /** Turns the connection into a WebSocket that has the messages of a stream. */
 function upgrade(peer: Peer<WsSocket>, body: ReadableStream<Uint8Array>): Response {
   const response = peer.upgrade(undefined, (socket) => void sendLines(body, socket));
-  // The client has gone.
+  // The client has disconnected.
   if (!body.locked) body.cancel();
   return response;
 }

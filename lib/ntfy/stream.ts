@@ -102,14 +102,14 @@ async function startOf(since: string, bus: Bus, filters: readonly string[]): Pro
  * client.
  *
  * @returns the reason if it cannot
- * @throws {BusError} If no subscription can begin, for example because the bus is away.
+ * @throws {BusError} If no subscription can begin, for example because the bus is unreachable.
  */
 async function refusalOf(from: StartPosition, bus: Bus, filters: readonly string[]): Promise<BusError | undefined> {
   const attempt = async (from: StartPosition) => (await trySubscribe(bus, filters, { from, resumable: true })).refusal;
   if (await attempt(from) === undefined) return undefined;
   const failure = await attempt("now");
   if (failure !== undefined) throw failure;
-  // The bus may have been away only for the first attempt.
+  // The bus may have been unreachable only for the first attempt.
   return await attempt(from);
 }
 
@@ -180,7 +180,7 @@ export function formatNamed(
 /**
  * Sends each line of a stream as a message, as fast as the client reads. Ends one when the other ends.
  *
- * @param body each of its pieces has whole lines
+ * @param body each of its chunks has whole lines
  * @param socket an open WebSocket
  */
 export async function sendLines(body: ReadableStream<Uint8Array>, socket: WsSocket): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * Reads times as ntfy's clients write them: seconds since 1970, lengths such as `1h30m` or `2 days`, and words such as
+ * Reads times as ntfy's clients write them: seconds since 1970, durations such as `1h30m` or `2 days`, and words such as
  * `tomorrow, 10am`.
  *
  * @see https://docs.ntfy.sh/publish/#scheduled-delivery
@@ -16,7 +16,7 @@ const END_MS = Date.UTC(10_000, 0);
 /** Maximum characters of a time. Longer texts would make the expressions below slow. */
 const MAX_CHARACTERS = 64;
 
-/** One part of a length of time. */
+/** One part of a duration. */
 const LENGTH = /([\d.]+) *(ms|d(?:ays?)?|h(?:ours?)?|m(?:in(?:ute)?s?)?|s(?:ec(?:ond)?s?)?)/g;
 
 /** A day, a time of day, or both. */
@@ -28,7 +28,7 @@ const WEEKDAYS = ["sunday", "monday", "tuesday", "wednesday", "thursday", "frida
  * Reads when to publish a message. A time of day is in the zone of the server.
  *
  * @returns in the form of `formatTime`
- * @throws {Refusal} If the text is not a time to come.
+ * @throws {Refusal} If the text is not a future time.
  */
 export function parseDelay(text: string): string {
   const now = Date.now();
@@ -46,7 +46,7 @@ export function parseDelay(text: string): string {
 }
 
 /**
- * Reads a time in the past: seconds since 1970, a length of time before now, or a date.
+ * Reads a time in the past: seconds since 1970, a duration before now, or a date.
  *
  * @returns in the form of `formatTime`; `undefined` if the text is none of them
  */
@@ -61,7 +61,7 @@ function secondsOf(text: string): number | undefined {
   return /^\d{1,11}$/.test(text) ? Number(text) * 1000 : undefined;
 }
 
-/** Reads a length of time as milliseconds. */
+/** Reads a duration as milliseconds. */
 function lengthOf(text: string): number | undefined {
   if (text === "" || text.length > MAX_CHARACTERS || text.replace(LENGTH, "").trim() !== "") return undefined;
   let sum = 0;

@@ -1,5 +1,5 @@
 /**
- * What a hub reports of its connections: to `GET /connections`, and to the subscribers of `__presence`.
+ * The connection status that a hub reports to `GET /connections`, and to the subscribers of `__presence`.
  *
  * @module
  */
@@ -18,7 +18,7 @@ const MAX_LISTED_CHARACTERS = 2000;
  */
 export type ConnectionKind = "websocket" | "stream" | "poll" | "worker";
 
-/** A connection. */
+/** The state of one client connection. */
 export interface ConnectionStatus {
   /** Unique within the hub, until it restarts. */
   readonly id: string;
@@ -30,7 +30,7 @@ export interface ConnectionStatus {
   readonly address?: string;
   /** When the client connected: ISO 8601, UTC. */
   readonly since: string;
-  /** What it has subscribed to: the first hundred filters, and fewer if they are long. */
+  /** Its subscriptions: the first hundred filters, and fewer if they are long. */
   readonly filters: readonly string[];
   /** The work groups that it works in. */
   readonly groups: readonly string[];
@@ -40,7 +40,7 @@ export interface ConnectionStatus {
   readonly queuedBytes: number;
 }
 
-/** What has happened to a connection. */
+/** A change of a client's presence. */
 export type PresenceChange = "joined" | "left";
 
 /** Lists the first filters of a client. */

@@ -1,6 +1,6 @@
 /**
  * Limits the number of filters that all clients have together. Each takes about a kilobyte, so without a limit, a few
- * hundred clients could end the server.
+ * hundred clients could exhaust the server's memory.
  *
  * @module
  */

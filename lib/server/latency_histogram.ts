@@ -1,9 +1,9 @@
 /**
- * How late events are sent: the time from an event's date until the hub hands it to a socket, as a histogram for
+ * Delivery latency: the time from an event's date until the hub hands it to a socket, as a histogram for
  * Prometheus.
  *
  * If the hub sends a client several events together, it records only the oldest. If it sends events to many WebSockets
- * in one turn of the event loop, it records only the first of them. Reading the clock for each would take a tenth of
+ * in one time slice, it records only the first of them. Reading the clock for each would take a tenth of
  * the time that the hub spends on them.
  *
  * @module
@@ -26,7 +26,7 @@ export interface LatencyStats {
   readonly sum: number;
 }
 
-/** Records how late events are sent. */
+/** Records the delivery latency of events. */
 export class LatencyHistogram implements LatencyStats {
   readonly bounds: readonly number[] = BOUNDS;
   readonly counts: number[] = new Array(BOUNDS.length + 1).fill(0);
@@ -39,7 +39,7 @@ export class LatencyHistogram implements LatencyStats {
    * Records that a client has been sent an event.
    *
    * @param time of the event: ISO 8601, UTC
-   * @param since when the client connected. A stored event that is older is not late.
+   * @param since when the client connected. Older events are replayed, and are not recorded.
    */
   record(time: string, since: string): void {
     if (time < since) return;

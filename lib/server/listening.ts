@@ -88,7 +88,7 @@ type Address = Pick<ListenOptions, "hostname" | "port">;
 /**
  * Returns the policy for the web pages that may use a server.
  *
- * @param served what the server serves, for the error
+ * @param served name of the protocol, for the error
  * @param options of the server
  * @throws {BusError} If other machines could use the server without a token, and `anonymous` does not allow it.
  */

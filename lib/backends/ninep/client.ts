@@ -49,9 +49,9 @@ interface Pending {
   flushing: boolean;
 }
 
-/** Time between two looks at whether the server has sent anything, in milliseconds. */
+/** Interval between liveness checks, in milliseconds. */
 const LOOK_MS = 10_000;
-/** Number of looks in a row without a byte from the server after which the connection is lost. */
+/** Number of consecutive liveness checks without a byte from the server after which the connection is lost. */
 const MAX_SILENT_LOOKS = 3;
 
 const MESSAGE_BYTES = 1024 * 1024;
@@ -80,7 +80,7 @@ export class NinepClient implements AsyncDisposable {
   #nextFid = ROOT + 1;
   #ended: BusError | undefined;
   #reading: Promise<void> | undefined;
-  /** Whether the server has sent anything since the last look. */
+  /** Whether the server has sent anything since the last liveness check. */
   #isHeard = false;
   #looks: Timer | undefined;
   readonly #signal: AbortSignal | undefined;
@@ -307,7 +307,7 @@ export class NinepClient implements AsyncDisposable {
   }
 
   #freeTag(type: Request): number {
-    // Keep tags for the requests that free others.
+    // Reserve tags for Tflush and Tclunk, which free other tags.
     const most = type === "Tflush" || type === "Tclunk" ? NOTAG : NOTAG - SPARE_TAGS;
     if (this.#pending.size >= most) {
       throw new BusError(`too many requests: ${most} wait for ${this.#where}; send more when it has answered`);
@@ -442,7 +442,7 @@ export class RemoteFile implements AsyncDisposable {
   /**
    * Clunks the file.
    *
-   * @throws {NinepError} If the server could not keep the last write.
+   * @throws {NinepError} If the server could not commit the last write.
    */
   async close(): Promise<void> {
     await this.#call("Tclunk", {});

@@ -21,7 +21,7 @@ export class Connections {
   readonly #signal: AbortSignal;
   #connecting: Promise<NinepConnection> | undefined;
   #connected: NinepConnection | undefined;
-  /** Whether there has been a connection. Then the bus waits for a server that is away. */
+  /** Whether there has been a connection. Then the bus retries while the server is unreachable. */
   #isKnown = false;
   #attempts = 0;
   /** When the last connection was lost or could not be made, on the clock of `performance.now()`. */
@@ -36,7 +36,7 @@ export class Connections {
     this.#signal = signal;
   }
 
-  /** Whether a server that was reached before is away, as far as this process knows. */
+  /** Whether a server that was reached before is unreachable, as far as this process knows. */
   get isAway(): boolean {
     return this.#isKnown && (this.#connected === undefined || this.#connected.client.ended);
   }
@@ -59,7 +59,7 @@ export class Connections {
     }
   }
 
-  /** Records that the server has answered. So the next delay is short again. */
+  /** Resets the reconnect backoff after a successful request. */
   worked(): void {
     this.#attempts = 0;
   }

@@ -29,7 +29,7 @@ import { NinepSubscription } from "./subscription.ts";
 const READS = 16;
 const FEW_READS = 2;
 const MANY_SUBSCRIPTIONS = 1000;
-/** Maximum bytes of events that wait to be published while the server is away. */
+/** Maximum bytes of events that wait to be published while the server is unreachable. */
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 
 const utf8 = new TextEncoder();
@@ -42,7 +42,7 @@ const utf8 = new TextEncoder();
  * event is delivered once. If the bus keeps no events (`mem:`), the subscription cannot resume, and fails with a
  * {@linkcode BusError}.
  *
- * While a known server is away, published events wait. If the connection closes before the server has answered, the
+ * While the bus reconnects, published events are queued. If the connection closes before the server has answered, the
  * event is published again. So it may be on the bus twice, but it is never lost.
  *
  * @example
@@ -70,7 +70,7 @@ export class NinepBus extends AbstractBus {
   readonly #connections: Connections;
   /** Resolves when the server has answered for all earlier events. */
   #publishing: Promise<unknown> = Promise.resolve();
-  /** Bytes of the events that wait for that. */
+  /** Bytes of the queued and in-flight events. */
   #queuedBytes = 0;
 
   /**
@@ -87,7 +87,7 @@ export class NinepBus extends AbstractBus {
   }
 
   /**
-   * Publishes one event. Resolves when the server has answered. If the server was reached before and is away, waits for
+   * Publishes one event. Resolves when the server has answered. If the server was reached before and is unreachable, waits for
    * it.
    *
    * @throws {TopicError} If the topic breaks a rule.
@@ -156,7 +156,7 @@ export class NinepBus extends AbstractBus {
   }
 
   /**
-   * Returns the identity of the bus that the server serves. If the server was reached before and is away, waits for it.
+   * Returns the identity of the bus that the server serves. If the server was reached before and is unreachable, waits for it.
    *
    * @throws {BusError} If the server was never reached and cannot be, or does not report the identity.
    */
@@ -170,7 +170,7 @@ export class NinepBus extends AbstractBus {
     });
   }
 
-  /** Reads the file `id` again, for which the server pings its own bus. Waits for a server that is away. */
+  /** Reads the file `id` again, for which the server pings its own bus. Retries while the server is unreachable. */
   override async ping(): Promise<void> {
     await this.#retried(({ client }) => this.#readIdentity(client));
   }
@@ -182,7 +182,7 @@ export class NinepBus extends AbstractBus {
     await this.#connections.close();
   }
 
-  /** Runs an action that can be repeated, on one connection after another until it succeeds. */
+  /** Runs a repeatable operation, and retries it after each lost connection. */
   async #retried<Result>(work: (connection: NinepConnection) => Promise<Result>): Promise<Result> {
     for (;;) {
       let connection: NinepConnection | undefined;

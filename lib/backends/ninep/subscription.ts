@@ -79,7 +79,7 @@ export class NinepSubscription extends RemoteSubscription {
   readonly #released = Promise.withResolvers<void>();
   /** It is `"started"` once a server has accepted the request. No event may be missed from then on. */
   #state: "starting" | "started" | "released" = "starting";
-  /** The file whose reads count. After one read has failed, others may still return later events, which are ignored. */
+  /** The current file. After one read has failed, others may still return later events, which are ignored. */
   #file: RemoteFile | undefined;
 
   /** @param options the request and the connections */
@@ -118,7 +118,7 @@ export class NinepSubscription extends RemoteSubscription {
     return false;
   }
 
-  /** A subscription without a position repeats its request. From now on, that would miss events. */
+  /** Without a position, a reconnect repeats the request. With `from: "now"`, that would miss events. */
   get #canResume(): boolean {
     const { from = "now", until } = this.#options.options;
     if (this.#received !== undefined) return true;

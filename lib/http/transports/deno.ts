@@ -46,7 +46,7 @@ export function denoPeer(request: Request, info?: { readonly remoteAddr?: Deno.A
   };
 }
 
-/** Deno closes a WebSocket by itself if its client is silent or breaks the protocol. Only an `error` tells why. */
+/** Deno closes a WebSocket by itself if its client is silent or breaks the protocol. Only `error` has the reason. */
 function logDrops(socket: WebSocket, address: string | undefined, logDrop: DropLog): WebSocket {
   socket.addEventListener("error", (event) => {
     const message = event instanceof ErrorEvent ? event.message : "";

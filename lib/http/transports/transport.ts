@@ -15,7 +15,7 @@ export interface Peer<Socket> {
    * Turns the connection into a WebSocket. Call {@linkcode checkHandshake} first.
    *
    * @param protocol the selected subprotocol, if the client offered any
-   * @param onSocket receives the socket at once, unless the client has gone. The socket may have yet to open
+   * @param onSocket receives the socket at once, unless the client has disconnected. The socket may have yet to open
    * @returns the response, which the handler must return unchanged
    */
   upgrade(protocol: string | undefined, onSocket: (socket: Socket) => void): Response;

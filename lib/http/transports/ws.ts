@@ -37,7 +37,7 @@ const MAX_PIPELINED = 100;
 const INCOMPLETE_BYTES = 256 * 1024 * 1024;
 const INCOMPLETE_MESSAGES = 8;
 
-/** Maximum bytes of the long frames and bodies that clients have yet to read. One for many clients counts once. */
+/** Maximum bytes of the long frames and bodies that clients have yet to read. A shared buffer counts once. */
 const UNREAD_BYTES = 1024 * 1024 * 1024;
 
 /** The response to a connection that exceeds the limit. */
@@ -89,12 +89,12 @@ export function serveOnWs(
   };
 }
 
-/** A connection, and how far its client is. */
+/** A connection, with the state for its timeouts. */
 class Connection extends NodeStream {
   readonly handle: Handler<WsSocket>;
   /** Number of requests that have not been answered. */
   requests = 0;
-  /** Resolves when they have been. */
+  /** Resolves when all pending responses have been sent. */
   answered: Promise<void> = Promise.resolve();
   /** The request that is being answered. */
   request: IncomingMessage | undefined;
@@ -258,7 +258,7 @@ export class WsConnections {
     connection.begin(incoming);
     const gone = new AbortController();
     const abort = () => gone.abort();
-    // A client that sends no more may still read a response. But it may have gone, so it gets none that takes long.
+    // A client that sends no more may still read a response. But it may have disconnected, so abort long responses.
     connection.on("close", abort).on("end", abort);
     if (connection.readableEnded) abort();
     let isUpgraded = false;

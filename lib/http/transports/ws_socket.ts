@@ -1,6 +1,6 @@
 /**
  * The WebSockets of the transport `ws`. The npm package `ws` reads and encodes the frames, and limits the size of a
- * message. This module adds what the package lacks: time limits, a memory that the incomplete messages of all clients
+ * message. This module adds what the package lacks: timeouts, a memory budget that the incomplete messages of all clients
  * share, and one write for several frames.
  *
  * @module
@@ -21,7 +21,7 @@ const EXCESS_BYTES = 1024 * 1024;
 /** Maximum number of fragments of a message, and of reads for one fragment. Each takes memory besides its bytes. */
 const MAX_PIECES = 16 * 1024;
 
-/** Bytes of the head of a client's ping or pong. */
+/** Bytes of the frame header of a client's ping or pong. */
 const CONTROL_HEAD_BYTES = 6;
 
 /** Whether a body or a message takes too long to arrive. A client may be as slow as a kilobyte a second. */
@@ -43,7 +43,7 @@ export class WsHandshakes {
 
   /**
    * @param maxMessageBytes maximum bytes of a message that the server accepts
-   * @param memory the memory that incomplete messages share
+   * @param memory the memory budget that incomplete messages share
    */
   constructor(maxMessageBytes: number, memory: MemoryBudget) {
     this.#memory = memory;
@@ -58,7 +58,7 @@ export class WsHandshakes {
     });
   }
 
-  /** Opens a WebSocket. Returns `undefined` if the client has gone, or the package has refused its handshake. */
+  /** Opens a WebSocket. Returns `undefined` if the client has disconnected, or the package has refused its handshake. */
   accept(request: IncomingMessage, stream: NodeStream, protocol: string | undefined): WsSocket | undefined {
     let socket: WsSocket | undefined;
     this.#protocol = protocol;
@@ -159,7 +159,7 @@ export class WsSocket implements MemoryOwner {
   /** Pings a silent client, and closes the connection if it exceeds a time limit. `now` is of `performance.now()`. */
   check(now: number): void {
     const { bytesRead, isHeld, connection: { idleMs = IDLE_MS } } = this.stream;
-    // A client whose messages are not read is not slow.
+    // The timeouts do not run while the server has paused reading.
     if (bytesRead > this.#heardBytes || isHeld) [this.#heardAt, this.#hasPinged] = [now, false];
     this.#heardBytes = bytesRead;
     this.#incompleteSince = this.#incompleteBytes > 0 && !isHeld ? this.#incompleteSince ?? now : undefined;

@@ -215,7 +215,7 @@ function unsupported(): MqttError {
 /**
  * Encodes a packet of the server.
  *
- * @param packet the packet. Version 3.1.1 has no place for its reason code and its properties
+ * @param packet the packet. Version 3.1.1 has no fields for its reason code and its properties
  * @param dialect of the connection
  */
 export function encodePacket(packet: Mqtt.Packet, dialect: Dialect): Uint8Array {

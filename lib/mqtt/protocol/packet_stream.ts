@@ -17,13 +17,13 @@ export interface PacketStreamOptions {
   readonly maxPacketBytes: number;
   /** Maximum number of topic filters in a packet. */
   readonly maxSubscriptions: number;
-  /** The memory that the incomplete packets of all connections share until their clients have logged in. */
+  /** The memory budget that the incomplete packets of all connections share until their clients have logged in. */
   readonly strangersMemory: MemoryBudget;
-  /** The memory for large messages that clients have yet to read. */
+  /** The memory budget for large messages that clients have yet to read. */
   readonly unread: MemoryBudget;
 }
 
-/** Maximum bytes of incomplete or unread packets that take nothing from the shared memory. */
+/** Maximum bytes of incomplete or unread packets that do not count against the memory budget. */
 const FREE_BYTES = 4096;
 
 /** Maximum bytes of a CONNECT. Each of its six long fields has 64 KB at most. */
@@ -37,7 +37,7 @@ const MANY_PACKETS = 32;
 export class PacketStream {
   /** The variant of MQTT that the client speaks, once its CONNECT says it. */
   dialect: Dialect = { protocolVersion: 4, bridgeMode: false };
-  /** The memory for incomplete packets. It changes between two packets, once the client has logged in. */
+  /** The memory budget for incomplete packets. It changes between two packets, once the client has logged in. */
   memory: MemoryBudget;
   readonly #stream: ByteStream;
   readonly #input: Input;
@@ -115,7 +115,7 @@ export class PacketStream {
             this.#input.consume(head + body);
             return parsePacket(bytes.subarray(0, head + body), this.dialect, maxSubscriptions);
           }
-          // Count what has come. If the announced length counted, clients could disconnect others without sending it.
+          // Count received bytes. If the announced length counted, clients could disconnect others without sending it.
           if (bytes.length > FREE_BYTES) this.#reserve(bytes.length - received);
           received = bytes.length;
         }
@@ -137,7 +137,7 @@ export class PacketStream {
   }
 
   /**
-   * Exists while many bytes are queued, and resolves when they are written. Then ask again before you queue an event: a
+   * Exists while many bytes are queued, and resolves when they are written. Check it again before queuing an event: a
    * thousand subscriptions of the client may wait for the same promise, and the first event may fill the queue.
    */
   get full(): Promise<void> | undefined {
@@ -177,7 +177,7 @@ export class PacketStream {
         const bytes = concatenated(this.#queue.splice(0));
         for (let done = 0; done < bytes.length;) {
           this.#writingSince = performance.now();
-          // If this memory is full, the client that has read nothing for longest is disconnected. So take it anew.
+          // Renew the reservation: a full budget evicts the oldest one and disconnects its client.
           unread.give(this.#owner);
           if (bytes.length > FREE_BYTES) unread.take(this.#owner, bytes.length);
           done += await this.#stream.write(bytes.subarray(done));

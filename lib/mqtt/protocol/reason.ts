@@ -53,7 +53,7 @@ export class MqttError extends Error {
   }
 }
 
-/** What version 3.1.1 answers to a refused CONNECT, by the reasons of version 5. */
+/** The CONNACK return codes of version 3.1.1, by the reasons of version 5. */
 const RETURN_CODES: Readonly<Record<number, number>> = {
   [Reason.success]: 0,
   [Reason.unsupportedProtocolVersion]: 1,

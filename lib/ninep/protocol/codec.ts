@@ -293,7 +293,7 @@ export class Encoder {
     for (const [name, kind] of steps) this[kind](values[name]);
   }
 
-  /** Makes room for bytes, and returns where they begin. */
+  /** Reserves bytes, and returns their offset. */
   #pass(bytes: number): number {
     const at = this.#at;
     const end = at + bytes;

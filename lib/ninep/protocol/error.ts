@@ -97,7 +97,7 @@ export function hasDetails({ message }: NinepError): boolean {
   return !Object.values(REFUSALS).some(([common]) => common === message);
 }
 
-/** Returns the text from which a mount of plain 9P2000 learns the number of an error. */
+/** Returns the text from which a mount of plain 9P2000 derives the errno. */
 export function mountTextOf({ message, errno }: NinepError): string {
   return MOUNT_TEXTS[errno] ?? message;
 }

@@ -56,7 +56,7 @@ function otherProtocol(start: Uint8Array): string | undefined {
   return start[0] === 0x16 && start[1] === 3 ? "TLS" : undefined;
 }
 
-/** Writes messages to a stream. Those sent in one turn leave in one write, and so do those sent during a write. */
+/** Writes messages to a stream. It batches those that are sent synchronously, or during a write. */
 export class FrameWriter extends Encoder {
   readonly #stream: ByteStream;
   readonly #onFailure: (error: unknown) => void;
@@ -75,12 +75,12 @@ export class FrameWriter extends Encoder {
     this.#onFailure = onFailure;
   }
 
-  /** Resolves when the output has room; `undefined` if it has room now. */
+  /** Resolves when the output has drained; `undefined` without backpressure. */
   get room(): Promise<void> | undefined {
     return this.#room?.promise;
   }
 
-  /** Queues a message. It leaves at the end of the turn. */
+  /** Queues a message. A microtask writes the queue. */
   send(message: Message): void {
     if (this.#failed) return;
     this.add(message);

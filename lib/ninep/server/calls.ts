@@ -7,13 +7,13 @@ import { waitAtMost } from "../../async/timers.ts";
 import type { Message } from "../protocol/message.ts";
 import type { OpenFile, ReadRequest } from "../tree/file.ts";
 
-/** How the connection answers. */
+/** Sends the replies of a connection. */
 export interface Answers {
   /** Sends an answer. */
   send(message: Message): void;
   /** Returns the answer to a request that has failed. */
   errorFor(tag: number, error: unknown): Message;
-  /** Resolves when the connection has room for an answer; `undefined` if it has room now. */
+  /** Resolves when the output has drained; `undefined` without backpressure. */
   readonly room: Promise<void> | undefined;
 }
 
@@ -68,13 +68,13 @@ class ReadCall implements ReadRequest, Call {
 
 /** The unanswered requests, by tag. */
 export class Calls {
-  /** How the connection answers. */
+  /** Sends the replies of a connection. */
   readonly answers: Answers;
   readonly #calls = new Map<number, Call>();
   /** Resolves when all requests are answered, once the server is closing. */
   #idle: PromiseWithResolvers<void> | undefined;
 
-  /** @param answers how the connection answers */
+  /** @param answers sends the replies */
   constructor(answers: Answers) {
     this.answers = answers;
   }
@@ -176,7 +176,7 @@ export class Calls {
     }
   }
 
-  /** Forgets all requests. Late answers then have no effect. */
+  /** Discards all requests. Late answers then have no effect. */
   clear(): void {
     this.#calls.clear();
   }

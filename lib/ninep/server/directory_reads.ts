@@ -32,7 +32,7 @@ const PAGE_BYTES = 64 * 1024;
 export class Listings {
   #last = Promise.resolve();
 
-  /** Waits until no other directory is being listed. Returns a function that ends the listing. */
+  /** Waits until no other directory is being listed. Returns a function that releases the mutex. */
   async begin(): Promise<() => void> {
     const before = this.#last;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -64,7 +64,7 @@ export class DirectoryReads implements OpenFile, MemoryOwner {
   /**
    * @param directory the directory to read
    * @param how the mode in which it was opened
-   * @param listings those of the connection
+   * @param listings serializes the listings of the connection
    */
   constructor(directory: Directory, how: OpenMode, listings: Listings) {
     this.#directory = directory;

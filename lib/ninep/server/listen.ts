@@ -41,7 +41,7 @@ export async function listenAt(address: NinepAddress, mode: number): Promise<Lis
 }
 
 /**
- * Listens at an address. The caller has prepared the place of a socket in the file system.
+ * Listens at an address. The caller has prepared the path of a socket in the file system.
  *
  * @param address where to listen
  * @throws {BusError} If this process cannot listen there.

@@ -37,7 +37,7 @@ export interface NinepServerOptions {
   readonly log?: (message: string) => void;
 }
 
-/** Maximum bytes of all long messages that have not come completely. */
+/** Maximum bytes of all long messages that are partly received. */
 const MAX_MESSAGE_BYTES = 256 * 1024 * 1024;
 /** Maximum bytes that all open files keep for the next reads of their clients. */
 const MAX_FILE_BYTES = 512 * 1024 * 1024;
@@ -142,7 +142,7 @@ export class NinepServer {
   }
 
   /**
-   * Closes the oldest connection whose client has not begun to speak 9P.
+   * Closes the oldest connection whose client has not negotiated a version.
    *
    * @returns whether there was one
    */

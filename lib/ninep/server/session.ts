@@ -58,7 +58,7 @@ export interface SessionOptions {
   readonly maxMessageBytes: number;
   /** Maximum number of fids. */
   readonly maxFids: number;
-  /** Limits the bytes of long messages that have not come completely. */
+  /** Limits the bytes of long messages that are partly received. */
   readonly messageMemory: MemoryBudget;
   /** Limits the bytes that open files keep for the next reads of their clients. */
   readonly fileMemory: MemoryBudget;
@@ -86,7 +86,7 @@ const GRACE_MS = 500;
 const MAX_UNWRITTEN_BYTES = 4 * 1024 * 1024;
 /** The same for all clients together. Beyond that, each of them may have only {@linkcode MIN_WRITE_BYTES}. */
 const MAX_ALL_UNWRITTEN_BYTES = 256 * 1024 * 1024;
-/** Maximum bytes of an incomplete message that takes nothing from the shared memory. It fits in the usual buffer. */
+/** Maximum bytes of an incomplete message that is exempt from the memory budget. It fits in the usual buffer. */
 const LONG_MESSAGE_BYTES = 64 * 1024;
 /**
  * Minimum bytes that an unfinished write counts as. A write of two bytes can publish an event, which takes a directory
@@ -102,7 +102,7 @@ const MAX_LAST_ERROR_CHARACTERS = 2000;
 const TREE_NAMES = ["", "/", "ctl"];
 /** Number of requests that are received together, so that a Tflush comes in time for the request before it. */
 const TOGETHER = 16;
-/** Bytes of a request above which it may take a millisecond, so that the session looks whether the turn is over. */
+/** Bytes of a request above which it may take a millisecond, so that the session checks the time slice. */
 const LONG_REQUEST_BYTES = 8 * 1024;
 
 const utf8 = new TextEncoder();
@@ -143,7 +143,7 @@ export class Session implements Answers, MemoryOwner {
     this.#options = options;
     this.#fids = new FidTable(options.maxFids);
     this.#frames = new FrameReader(stream, FIRST_MESSAGE_BYTES);
-    // A client that cannot be written to has gone.
+    // A client that cannot be written to has disconnected.
     this.#output = new FrameWriter(stream, () => this.#end());
   }
 
@@ -157,7 +157,7 @@ export class Session implements Answers, MemoryOwner {
     return this.#fids.kilobytes + Math.ceil(this.#calls.size / 4);
   }
 
-  /** Closes the connection, which holds more than any other. */
+  /** Closes the connection, which uses the largest part of the exceeded quota. */
   dropAll(): void {
     this.abandon(
       "the fids, filters and requests of all clients took too much memory, " +
@@ -203,7 +203,7 @@ export class Session implements Answers, MemoryOwner {
     }
   }
 
-  /** Closes the connection, whose client has sent a part of a long message and then nothing for longer than others. */
+  /** Closes the connection, whose partial message the memory budget has evicted. */
   drop(): void {
     this.abandon("its message was incomplete, and so were too many others");
   }
@@ -244,7 +244,7 @@ export class Session implements Answers, MemoryOwner {
     this.#filesClosed = Promise.all([this.#filesClosed, this.#closeFiles(this.#fids.takeAll())]);
   }
 
-  /** Closes the files of fids that are gone. It takes a second to forget a million filters. */
+  /** Closes the files of fids that are gone. It takes a second to remove a million filters. */
   async #closeFiles(fids: readonly Fid[]): Promise<void> {
     const how = this.#closing === undefined ? "hangup" : "shutdown";
     for (const { opened } of fids) {
@@ -270,7 +270,7 @@ export class Session implements Answers, MemoryOwner {
     this.#output.send(message);
   }
 
-  /** Resolves when the output has room; `undefined` if it has room now. */
+  /** Resolves when the output has drained; `undefined` without backpressure. */
   get room(): Promise<void> | undefined {
     return this.#output.room;
   }
@@ -542,7 +542,7 @@ export class Session implements Answers, MemoryOwner {
     this.#calls.addPromise(tag, closing, () => ({ type: "Rclunk", tag }));
   }
 
-  /** Forgets a fid. Returns a promise if its file takes time to close. */
+  /** Releases a fid. Returns a promise if its file takes time to close. */
   #forgetFid(number: number): Promise<void> | undefined {
     const { opened } = this.#fids.take(number);
     if (typeof opened !== "object") return undefined;

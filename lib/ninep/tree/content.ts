@@ -31,7 +31,7 @@ export class FixedContent implements OpenFile {
 
 /**
  * Answers the reads of a file whose content may take time, such as a stored event. A thousand reads may wait for the
- * same content, so each also waits until the connection has room for its answer.
+ * same content, so each also waits until the connection's output has drained.
  */
 export class ContentReads {
   readonly #waiting = new Set<ReadRequest>();

@@ -26,12 +26,12 @@ import { RecordReads } from "./records.ts";
 export const LONG_BYTES = 128 * 1024;
 
 /**
- * Maximum number of long events that stay in memory while fids wait for the turns to format them. Stored events beyond
+ * Maximum number of long events that stay in memory while fids wait for a time slice to format them. Stored events beyond
  * that are read again.
  */
 const MAX_WAITING = 16;
 
-/** These events, and how many fids wait for each. */
+/** The long events in memory, with the number of fids that wait for each. */
 const waiting = new Map<BusEvent, number>();
 
 /** The format of the events in a file. */
@@ -183,7 +183,7 @@ export class EventStream implements OpenFile {
     }
   }
 
-  /** This is not an async function, since that would keep a long event in memory while it waits for its turn. */
+  /** This is not an async function, since that would keep a long event in memory while it yields. */
   #readRecord(subscription: ResumableSubscription): Promise<Uint8Array | undefined> {
     const before = subscription.position;
     return subscription.next().then(({ value: event }) => {
@@ -192,7 +192,7 @@ export class EventStream implements OpenFile {
     }, (error) => this.#failRead(subscription, error, subscription.position));
   }
 
-  /** Formats a long event in a later turn. If it cannot be read again, the next subscription resumes `before` it. */
+  /** Formats a long event in a later time slice. If it cannot be read again, the next subscription resumes `before` it. */
   #toRecordLater(subscription: ResumableSubscription, event: BusEvent, before: Position | undefined) {
     return inLongTurn(event, this.#bus, () => subscription === this.#subscription)
       .then((loaded) => this.#toRecord(subscription, loaded), (error) => this.#failRead(subscription, error, before));
@@ -247,7 +247,7 @@ export class EventStream implements OpenFile {
 }
 
 /**
- * Waits for a turn to format a long event, and returns the event. Thousands of fids may each wait with an event of
+ * Waits for a time slice to format a long event, and returns the event. Thousands of fids may each wait with an event of
  * 10 MiB, so most of them do not keep it in memory.
  */
 function inLongTurn(event: BusEvent, { catalog }: Bus, isWanted: () => boolean): Promise<BusEvent> {

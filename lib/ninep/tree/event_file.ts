@@ -78,7 +78,7 @@ class OpenEvent implements OpenFile, MemoryOwner {
     this.#keep(payload);
   }
 
-  /** Takes the memory anew, so that files which are not read lose theirs first. */
+  /** The budget evicts the oldest reservation, so renewing it gives LRU order. */
   #keep({ length }: Uint8Array): void {
     this.#memory.give(this);
     this.#memory.take(this, FILE_BYTES + length);

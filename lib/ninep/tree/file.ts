@@ -97,7 +97,7 @@ export interface ReadRequest {
   readonly offset: bigint;
   /** Maximum bytes of the answer. */
   readonly count: number;
-  /** Resolves when the connection has room for the answer; `undefined` if it has. */
+  /** Resolves when the output has drained; `undefined` without backpressure. */
   room(): Promise<void> | undefined;
   /** Answers with data, which must not change any more. */
   answer(data: Uint8Array): void;

@@ -26,7 +26,7 @@ export function logDirectory(catalog: EventCatalog, stat: Stat): Directory {
   return {
     stat,
     entries: {
-      // It would take a listing to learn whether a day has events. Without any, its directory is empty.
+      // It would take a listing to check whether a day has events. Without any, its directory is empty.
       // deno-lint-ignore require-await -- ChangingEntries requires a promise
       async get(name) {
         return DAY.test(name) && canonicalTime(`${name}T00:00Z`) !== undefined
@@ -34,7 +34,7 @@ export function logDirectory(catalog: EventCatalog, stat: Stat): Directory {
           : undefined;
       },
       async *list() {
-        // There may be thousands, and the reader may wait for its turn between two.
+        // There may be thousands, and the reader may yield to the event loop between two.
         for (const day of await catalog.days()) yield [dayStat(day)];
       },
     },

@@ -117,7 +117,7 @@ export class LinePublisher implements OpenFile {
     return this.#publish([this.#begun.take()]);
   }
 
-  /** Adds data to the begun line. Returns the complete lines. */
+  /** Adds data to the partial line. Returns the complete lines. */
   #linesWith(data: Uint8Array): Iterable<Uint8Array> {
     if (this.#begun.isDropped) throw tooMuch();
     const first = data.indexOf(NEWLINE);
@@ -135,7 +135,7 @@ export class LinePublisher implements OpenFile {
     return first + 1 === end ? [line] : splitLines(line, data.slice(first + 1, end));
   }
 
-  /** Adds a piece to the begun line. */
+  /** Adds a chunk to the partial line. */
   #begin(piece: Uint8Array): void {
     if (this.#begun.size + piece.length > MAX_LINE_BYTES) {
       throw new NinepError(
@@ -180,7 +180,7 @@ export class LinePublisher implements OpenFile {
         if (this.#reads !== undefined) this.#results.add(result);
         this.#counters.published++;
         published++;
-        // The subscribers of these events need their turns, too.
+        // Yield, so that a long write does not starve the subscribers.
         if (isTurnOver()) await yieldToEventLoop();
       }
     } catch (error) {
@@ -244,7 +244,7 @@ export class Results implements MemoryOwner {
       throw new NinepError("the results were unread for too long; the events are published", Errno.ENOBUFS);
     }
     const result = this.#unread.shift();
-    // Take the memory anew, so that results which are not read go first.
+    // Renew the reservation, so that the budget evicts in LRU order.
     this.#memory.give(this);
     if (this.#unread.size > 0) this.#memory.take(this, this.#unread.size * RESULT_BYTES);
     return result && new TextEncoder().encode(`${JSON.stringify(result)}\n`);
@@ -257,7 +257,7 @@ export class Results implements MemoryOwner {
     this.#isDropped = true;
   }
 
-  /** Forgets the results, also those of events that are still being published. */
+  /** Discards the results, also those of events that are still being published. */
   close(): void {
     this.#isClosed = true;
     this.#memory.give(this);

@@ -36,7 +36,7 @@ class BegunRecord implements MemoryOwner {
     this.#bytes = bytes;
   }
 
-  /** Takes the memory anew, so that records which are not read lose theirs first. */
+  /** Adds a reader, and renews the reservation so that the budget evicts in LRU order. */
   keepFor(reader: RecordReads): void {
     this.#readers.add(reader);
     this.#memory.give(this);
@@ -53,7 +53,7 @@ class BegunRecord implements MemoryOwner {
   }
 }
 
-/** The begun records, by their bytes. */
+/** The partly read records, by their buffers. */
 const begun = new WeakMap<ArrayBufferLike, BegunRecord>();
 
 /** The reads of one fid. It answers them in the order in which they came. */
@@ -71,9 +71,9 @@ export class RecordReads {
   #failure: { readonly error: unknown } | undefined;
   /** Whether there are no more records. */
   #isOver = false;
-  /** Whether it waits for the next record, or for room to send it. */
+  /** Whether it waits for the next record, a time slice, or the output to drain. */
   #asking = false;
-  /** Whether it has waited for a turn, and has yet to take a record. */
+  /** Whether it has just yielded. It then fetches a record even if the time slice is over. */
   #hasTurn = false;
   /** Number of calls of {@linkcode discard}. A record that was requested before the last call is dropped. */
   #discarded = 0;

@@ -29,7 +29,7 @@ export interface FileAttributes {
 }
 
 /**
- * Returns the attributes of a file. The version of its qid is always 0, which tells Linux since 6.4 not to cache the
+ * Returns the attributes of a file. The version of its qid is always 0, so Linux 6.4 and later do not cache the
  * file, whatever the options of the mount. So a stored event has a path of its own instead.
  */
 export function statOf(attributes: FileAttributes): Stat {

@@ -46,7 +46,7 @@ export function topicsDirectory(latest: LatestEvents, catalog: EventCatalog, sta
 }
 
 /**
- * Time until the events are looked up anew, in milliseconds. Until then, topics whose events were all removed are still
+ * Lifetime of the cache, in milliseconds. Until then, topics whose events were all removed are still
  * listed.
  */
 const KEEP_MS = 60_000;
@@ -92,7 +92,7 @@ export class LatestEvents {
     if (this.#found !== undefined) this.#note(event);
   }
 
-  /** Forgets the events. */
+  /** Invalidates the cache, and cancels its subscription. */
   forget(): void {
     clearTimeout(this.#timer);
     this.#live?.return();
@@ -118,7 +118,7 @@ export class LatestEvents {
     try {
       for await (const event of live) if (live === this.#live) this.#noteEvent(event);
     } catch {
-      // The next look finds the events anew, or reports the failure.
+      // The next lookup reloads the cache, or reports the failure.
     }
     if (live === this.#live) this.forget();
   }
