@@ -50,6 +50,7 @@ export type { DelayedEvent } from "./lib/bus/delayed.ts";
 export type { CursorStore } from "./lib/bus/position/cursor_store.ts";
 export { BusEvent, type EventHeaders, MAX_PAYLOAD_BYTES } from "./lib/event/event.ts";
 export { BusError, RefusedEventError, SlowConsumerError } from "./lib/errors/bus_error.ts";
+export type { ErrorCode } from "./lib/errors/error_code.ts";
 export { GapError, UnreadableEventError } from "./lib/event/errors.ts";
 export { reply, RequestError } from "./lib/bus/request.ts";
 export { Job, JobCancelledError, type RetryOptions } from "./lib/work/job.ts";

@@ -116,7 +116,9 @@ export class JwtTokens implements TokenVerifier {
         if (performance.now() >= this.#retryAt) this.#noteFailure(messageOf(error));
         onRefused?.(`cannot read the keys: ${messageOf(error)}`);
         // Do not send the reason to the client, since the URL of the keys may contain a secret.
-        throw new BusError("cannot check the token now: the hub cannot read the keys; retry later", { cause: error });
+        throw new BusError("unavailable", "cannot check the token now: the hub cannot read the keys; retry later", {
+          cause: error,
+        });
       }
       onRefused?.(error.message);
       return undefined;

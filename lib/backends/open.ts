@@ -49,12 +49,15 @@ export async function openBus(address: string, options: BusOptions = {}): Promis
   if (backend.needsDeno && !("Deno" in globalThis)) {
     const others = BACKENDS.filter(({ needsDeno }) => !needsDeno).flatMap(prefixesOf);
     throw new BusError(
+      "unsupported",
       `cannot open ${JSON.stringify(withoutSecrets(address))}: such a bus needs Deno; other runtimes have ${
         others.join(", ")
       }`,
     );
   }
   const problem = options.ca === undefined ? undefined : caProblem(options.ca);
-  if (problem !== undefined) throw new BusError(`cannot use the option ca for ${withoutSecrets(address)}: ${problem}`);
+  if (problem !== undefined) {
+    throw new BusError("invalid", `cannot use the option ca for ${withoutSecrets(address)}: ${problem}`);
+  }
   return await backend.open(address, options);
 }

@@ -36,6 +36,7 @@ export function findBackend(address: string): Backend<BusOptions> {
   if (backend !== undefined) return backend;
   const others = BACKENDS.filter((backend) => backend !== directory).flatMap(prefixesOf);
   throw new BusError(
+    "invalid",
     `${quoteAddress(address)} is not the address of a bus: ollie knows directories and ${others.join(", ")}; ` +
       "for a directory with this name, write dir: before it",
   );

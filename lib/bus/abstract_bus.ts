@@ -111,6 +111,7 @@ export abstract class AbstractBus implements Bus {
     checkGroupSettings(group, options);
     if (typeof filter === "object" && filter.length > MAX_GROUP_FILTERS) {
       throw new BusError(
+        "invalid",
         `cannot work on the group ${group}: ${filter.length} filters are too many, a group takes ${MAX_GROUP_FILTERS}; ` +
           "use wildcards, or several groups",
       );
@@ -126,7 +127,7 @@ export abstract class AbstractBus implements Bus {
    * @param _options of the worker
    */
   protected workOn(group: string, _filters: readonly string[] | undefined, _options: WorkOptions): Jobs {
-    throw new BusError(`cannot work on the group ${group}: ${NO_WORK_GROUPS}`);
+    throw new BusError("unsupported", `cannot work on the group ${group}: ${NO_WORK_GROUPS}`);
   }
 
   async close(): Promise<void> {
@@ -151,5 +152,8 @@ function withCanonicalTimes(options: SubscribeOptions): SubscribeOptions {
 function timeIn(text: string): string {
   const time = canonicalTime(text);
   if (time !== undefined) return time;
-  throw new BusError(`cannot subscribe: ${JSON.stringify(text)} is not a time; write one such as 2026-12-01T08:00Z`);
+  throw new BusError(
+    "invalid",
+    `cannot subscribe: ${JSON.stringify(text)} is not a time; write one such as 2026-12-01T08:00Z`,
+  );
 }

@@ -40,7 +40,7 @@ export class RequestError extends BusError {
    * @param isTimeout whether there was no answer in time
    */
   constructor(message: string, isTimeout = false) {
-    super(message);
+    super(isTimeout ? "timeout" : "failed", message);
     this.isTimeout = isTimeout;
   }
 }
@@ -74,7 +74,7 @@ export async function request(
     await bus.publish(topic, payload, { headers: { ...headers, [REPLY_TO]: replyTo } });
     answer = (await answers.next()).value;
     if (answer === undefined) {
-      throw new BusError(`no answer to the request ${JSON.stringify(topic)}: the bus is closed`);
+      throw new BusError("closed", `no answer to the request ${JSON.stringify(topic)}: the bus is closed`);
     }
   };
   try {

@@ -20,7 +20,7 @@ export class UnreadableEventError extends BusError {
    * @param options the event, if it is known, and what was thrown
    */
   constructor(message: string, options: ErrorOptions & { readonly event?: EventHead } = {}) {
-    super(message, options);
+    super("unreadable", message, options);
     this.event = options.event;
   }
 }
@@ -81,7 +81,7 @@ export class GapError extends BusError {
     const since = after === undefined ? "" : ` after ${JSON.stringify(after)} and`;
     // A hub does not name an event that its client may not read.
     const last = until.id === "" ? until.time : JSON.stringify(until.id);
-    super(`${where}: events${since} up to ${last} were removed before they were read`);
+    super("gap", `${where}: events${since} up to ${last} were removed before they were read`);
     this.after = after;
     this.until = until;
     this.topics = topics;

@@ -9,6 +9,10 @@ import { strictTextOf } from "../encoding/bytes.ts";
 export class TopicError extends Error {
   /** `"TopicError"`. */
   override name = "TopicError";
+  /** The kind of failure, as in a `BusError`. */
+  readonly code = "invalid";
+  /** Whether a retry can help. */
+  readonly retryable = false;
 }
 
 /** Maximum length of a topic, in bytes of a file name. The name also has a time, and a `/` or `%` takes three bytes. */

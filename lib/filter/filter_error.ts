@@ -8,4 +8,8 @@
 export class FilterError extends Error {
   /** `"FilterError"`. */
   override name = "FilterError";
+  /** The kind of failure, as in a `BusError`. */
+  readonly code = "invalid";
+  /** Whether a retry can help. */
+  readonly retryable = false;
 }

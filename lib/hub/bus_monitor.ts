@@ -92,6 +92,7 @@ export class BusMonitor {
     return new Promise((resolve, reject) => {
       if (this.#overdue > 0 && this.#failures.size > 0) {
         throw new BusError(
+          "unavailable",
           `cannot publish ${
             JSON.stringify(topic)
           }: the hub cannot reach its bus, so the event is not stored; retry later`,
@@ -115,13 +116,16 @@ export class BusMonitor {
   #tick(): void {
     this.#ticks++;
     if (this.#pingDeadline === undefined) this.#ping();
-    else if (this.#pingDeadline === this.#ticks) this.recordFailure("ping", new BusError("the bus does not answer"));
+    else if (this.#pingDeadline === this.#ticks) {
+      this.recordFailure("ping", new BusError("unavailable", "the bus does not answer"));
+    }
     for (const event of this.#inFlight) {
       if (event.deadline >= this.#ticks) break;
       this.#inFlight.delete(event);
       this.#overdue++;
       event.reject(
         new BusError(
+          "unknown-outcome",
           `cannot publish ${JSON.stringify(event.topic)}: the bus has not answered for ` +
             `${this.#publishTimeoutMs / 1000} s, so the event may or may not be stored; ` +
             "a retry can repeat it, unless it has a deduplication id",

@@ -38,6 +38,7 @@ export function parseIrohAddress(address: string): IrohAddress {
   const [matched, secret, token, endpoint] = ADDRESS.exec(address) ?? [];
   if (matched === undefined) {
     throw new BusError(
+      "invalid",
       "this is not the address of a hub over Iroh; copy the whole line that ollie hub --iroh prints; " +
         "if the hub has tokens, write :TOKEN before the @",
     );

@@ -33,7 +33,7 @@ export function loadIroh(): Promise<IrohLibrary> {
 async function load(): Promise<IrohLibrary> {
   const { target, standalone } = Deno.build;
   const build = BUILDS[target];
-  if (build === undefined) throw new BusError(`cannot use Iroh: it has no library for ${target}`);
+  if (build === undefined) throw new BusError("unsupported", `cannot use Iroh: it has no library for ${target}`);
   try {
     // A computed specifier keeps the package out of the static module graph.
     return await import(new URL("./package.ts", import.meta.url).href);
@@ -41,7 +41,7 @@ async function load(): Promise<IrohLibrary> {
     // The package reports each failure as a missing file.
     const isAllowed = Deno.permissions.querySync({ name: "ffi" }).state === "granted";
     const reason = isAllowed ? reasonOf(error) : withoutPermission("ffi", undefined);
-    if (!standalone) throw new BusError(`cannot load the library of Iroh: ${reason}`, { cause: error });
+    if (!standalone) throw new BusError("unsupported", `cannot load the library of Iroh: ${reason}`, { cause: error });
   }
   const path = `${Deno.execPath().replace(/[^/\\]*$/, "")}iroh.${build}.node`;
   const library = { exports: {} };
@@ -49,6 +49,7 @@ async function load(): Promise<IrohLibrary> {
     process.dlopen(library, path);
   } catch (error) {
     throw new BusError(
+      "unsupported",
       `cannot load the library of Iroh, which ollie does not include: ${reasonOf(error)}; ` +
         `put the file of the npm package @number0/iroh-${build} at ${path}, as docs/reference/iroh.md shows`,
       { cause: error },

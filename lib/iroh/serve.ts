@@ -5,6 +5,7 @@
  */
 import { waitAtMost } from "../async/timers.ts";
 import { BusError } from "../errors/bus_error.ts";
+import { toErrorCode } from "../errors/error_code.ts";
 import type { ServedHub } from "../hub/serve.ts";
 import { reasonOf } from "../runtime/errors.ts";
 import { SECRET_LENGTH, secretOf } from "./address.ts";
@@ -100,7 +101,9 @@ export async function serveIroh(hub: Pick<ServedHub, "accept">, options: ServeIr
   try {
     endpoint = await bindEndpoint(library, { hostname, port, key, relay });
   } catch (error) {
-    throw new BusError(`cannot listen for Iroh at UDP port ${port}: ${irohReason(error)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot listen for Iroh at UDP port ${port}: ${irohReason(error)}`, {
+      cause: error,
+    });
   }
   if (relay !== undefined) await connectRelay(endpoint, relay);
   const address = `iroh://${secret}@${library.EndpointTicket.fromAddr(endpoint.addr())}`;
@@ -113,7 +116,10 @@ async function connectRelay(endpoint: Endpoint, relay: string): Promise<void> {
   await waitAtMost(RELAY_MS, endpoint.online());
   if (endpoint.addr().relayUrl() !== null) return;
   await endpoint.close();
-  throw new BusError(`cannot use the relay ${relay}: it did not answer within ${RELAY_MS / 1000} seconds`);
+  throw new BusError(
+    "unavailable",
+    `cannot use the relay ${relay}: it did not answer within ${RELAY_MS / 1000} seconds`,
+  );
 }
 
 async function acceptAll(endpoint: Endpoint, secret: string, hub: Pick<ServedHub, "accept">): Promise<void> {
@@ -177,6 +183,6 @@ async function readKeyFile(path: string): Promise<Uint8Array> {
     if (!KEY.test(text)) throw new Error("it does not have 64 hexadecimal digits; name a new file");
     return Uint8Array.fromHex(text.trim());
   } catch (error) {
-    throw new BusError(`cannot use the key file ${path}: ${reasonOf(error)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot use the key file ${path}: ${reasonOf(error)}`, { cause: error });
   }
 }

@@ -100,7 +100,10 @@ export async function link(from: Bus | LinkEnd, to: Bus | LinkEnd, options: Link
   const signal = options.signal === undefined ? stop.signal : AbortSignal.any([stop.signal, options.signal]);
   // A server that does not answer must not delay the end of the link.
   if (await Promise.race([isSame(source, target), whenAborted(signal)])) {
-    throw new BusError(`cannot link ${source.name} to ${target.name}: they are the same bus; name another bus`);
+    throw new BusError(
+      "invalid",
+      `cannot link ${source.name} to ${target.name}: they are the same bus; name another bus`,
+    );
   }
   const { promise: begun, resolve: begin } = Promise.withResolvers<void>();
   const running = copyAll(source, target, { ...options, signal, begin });

@@ -136,7 +136,7 @@ export class Transfers {
   #checkOrder(transfer: Transfer): void {
     if (this.#target !== "failing") return;
     const first = this.#transfers.find((other) => other === transfer || isWaiting(other));
-    if (first !== transfer) throw new BusError("an earlier event has to be published first");
+    if (first !== transfer) throw new BusError("unavailable", "an earlier event has to be published first");
   }
 
   #taken(transfer: Transfer): void {

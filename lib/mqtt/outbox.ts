@@ -131,7 +131,7 @@ export class Outbox {
 
   async #read({ eventId, filters, from, onMissed, held }: Delivery): Promise<BusEvent | undefined> {
     if (held !== undefined) {
-      if (held.event === undefined) onMissed(new BusError(`the event ${eventId} was dropped to free memory`));
+      if (held.event === undefined) onMissed(new BusError("gap", `the event ${eventId} was dropped to free memory`));
       return held.event;
     }
     const { signal } = this.#ended;

@@ -43,6 +43,11 @@ export interface TakenJob {
 /** The error for a client that may not join a group. */
 export class JoinRefusedError extends BusError {
   override name = "JoinRefusedError";
+
+  /** Makes an error with the code `forbidden`. */
+  constructor(message: string, options?: ErrorOptions) {
+    super("forbidden", message, options);
+  }
 }
 
 /** The jobs of one client in one group. */

@@ -7,6 +7,7 @@
 import type { TokenVerifier } from "../auth/access.ts";
 import { OriginPolicy } from "../auth/origin_policy.ts";
 import { BusError } from "../errors/bus_error.ts";
+import { toErrorCode } from "../errors/error_code.ts";
 import { hostAndPort, isLoopback } from "../network/address.ts";
 import { ownCertificateProblem } from "../network/certificates.ts";
 import type { Certificate, ListenOptions } from "../network/listener.ts";
@@ -98,6 +99,7 @@ export function originPolicyOf(served: string, options: ServeOptions & Address):
   const loopback = isLoopback(hostname);
   if (!loopback && tokens === undefined && !anonymous) {
     throw new BusError(
+      "invalid",
       `cannot serve ${served} on ${ownHost}: other machines can reach it; pass tokens, or anonymous: true`,
     );
   }
@@ -121,9 +123,13 @@ export function startListening<Options extends Address, Server>(
   } catch (error) {
     const address = hostAndPort(options.hostname, options.port);
     const remedy = error instanceof Deno.errors.AddrInUse ? "; stop the program there or choose another port" : "";
-    throw new BusError(`cannot listen at ${address}: ${ownCertificateProblem(error) ?? reasonOf(error)}${remedy}`, {
-      cause: error,
-    });
+    throw new BusError(
+      toErrorCode(error),
+      `cannot listen at ${address}: ${ownCertificateProblem(error) ?? reasonOf(error)}${remedy}`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 
@@ -141,8 +147,12 @@ export function changeCertificate(
   try {
     server.useCertificate(certificate);
   } catch (error) {
-    throw new BusError(`cannot use the new certificate: ${ownCertificateProblem(error) ?? reasonOf(error)}`, {
-      cause: error,
-    });
+    throw new BusError(
+      "invalid",
+      `cannot use the new certificate: ${ownCertificateProblem(error) ?? reasonOf(error)}`,
+      {
+        cause: error,
+      },
+    );
   }
 }

@@ -36,7 +36,7 @@ export function connect(transport: Transport, handlers: HubClientHandlers, optio
   async function giveUp(ending: Ending): Promise<void> {
     client.pause();
     const reason = await transport.explain?.(ending.reason, ending.status) ?? ending.reason;
-    client.fail(new BusError(`cannot connect to ${transport.name}: ${reason}`));
+    client.fail(new BusError("forbidden", `cannot connect to ${transport.name}: ${reason}`));
     handlers.ended?.({ ...ending, reason });
   }
 

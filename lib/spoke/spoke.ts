@@ -453,6 +453,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
     checkGroupName(group);
     if (this.url === "") {
       throw new BusError(
+        "unsupported",
         `cannot work on the group ${group} over ${this.#transport.name}: it is a single connection; ` +
           "make a Spoke with the URL of the hub",
       );

@@ -115,7 +115,7 @@ export class SpokeState<Detail = unknown> extends EventTarget
    */
   get ready(): Promise<void> {
     if (!this.#isClosed) return this.#client.settled([this.#subscriber]);
-    return Promise.reject(new BusError(`the state of ${JSON.stringify(this.#subscriber.filter)} was closed`));
+    return Promise.reject(new BusError("closed", `the state of ${JSON.stringify(this.#subscriber.filter)} was closed`));
   }
 
   /** Returns the last event of a topic, if there is one. */

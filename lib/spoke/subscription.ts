@@ -141,8 +141,9 @@ export class QueuedEvents implements SpokeSubscription {
 
   #gap(reason: string): void {
     const message = `cannot receive every event of ${JSON.stringify(this.#name)}: ${reason}`;
-    if (this.#options.onGap === undefined) this.#fail(new BusError(`${message}; pass onGap to continue after a gap`));
-    else this.#push(new BusError(message), 0);
+    if (this.#options.onGap === undefined) {
+      this.#fail(new BusError("gap", `${message}; pass onGap to continue after a gap`));
+    } else this.#push(new BusError("gap", message), 0);
   }
 
   /** Ends the subscription with an error, which follows the queued events. */

@@ -40,6 +40,7 @@ export function parsePosition(text: string, { store, example }: IdFormat): Offse
   const [, epoch, seq, upTo, latest, floorSeq, time] = POSITION.exec(text) ?? [];
   if (epoch === undefined) {
     throw new BusError(
+      "invalid",
       `${JSON.stringify(text)} is not the id of an event in ${store}, or a position there: ` +
         `such an id looks like ${example}`,
     );

@@ -20,6 +20,7 @@ export function checkGroupFilters(
 ): void {
   if (named === undefined || named.toSorted().join(" ") === known.toSorted().join(" ")) return;
   throw new BusError(
+    "conflict",
     `cannot work on the group ${group} with the filter ${named.join(" ")}: the group has ${known.join(" ")}; ` +
       "leave the filter out, or use another group",
   );
@@ -29,13 +30,14 @@ export function checkGroupFilters(
 export function checkGroupOrder(group: string, named: string | undefined, known: string): void {
   if (named === undefined || named === known) return;
   throw new BusError(
+    "conflict",
     `cannot work on the group ${group} with the order "${named}": the group has "${known}"; use another group`,
   );
 }
 
 /** Returns the error for a group that a bus does not have. */
 export function missingGroup(group: string): BusError {
-  return new BusError(`there is no work group ${JSON.stringify(group)} on this bus; a worker creates it`);
+  return new BusError("not-found", `there is no work group ${JSON.stringify(group)} on this bus; a worker creates it`);
 }
 
 /**
@@ -45,7 +47,7 @@ export function missingGroup(group: string): BusError {
  * @param workers number of its workers
  */
 export function groupInUse(group: string, workers: number): BusError {
-  return new BusError(`cannot delete the work group ${group}: it has ${workers} workers; stop them first`);
+  return new BusError("conflict", `cannot delete the work group ${group}: it has ${workers} workers; stop them first`);
 }
 
 /** The reason and the remedy for a call that needs work groups, on a bus without them. */

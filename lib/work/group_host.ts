@@ -4,6 +4,7 @@
  * @module
  */
 import { BusError } from "../errors/bus_error.ts";
+import { toErrorCode } from "../errors/error_code.ts";
 import type { BusEvent, EventHead } from "../event/event.ts";
 import type { Sqlite } from "../files/sqlite.ts";
 import { reasonOf } from "../runtime/errors.ts";
@@ -101,5 +102,5 @@ export interface GroupHost {
 export function toGroupError(host: GroupHost, error: unknown): BusError {
   if (error instanceof BusError) return error;
   const reason = host.describeError?.(error) ?? reasonOf(error);
-  return new BusError(`cannot use the work groups of ${host.name}: ${reason}`, { cause: error });
+  return new BusError(toErrorCode(error), `cannot use the work groups of ${host.name}: ${reason}`, { cause: error });
 }

@@ -101,7 +101,7 @@ export class JobCancelledError extends BusError {
    * @param id id of its event
    */
   constructor(id: string) {
-    super(`the job ${JSON.stringify(id)} was cancelled`);
+    super("closed", `the job ${JSON.stringify(id)} was cancelled`);
   }
 }
 
@@ -307,7 +307,7 @@ export class Job extends BusEvent {
       if (this.#answered.type === answer.type) return this.#answered.recorded;
       const reason = `its answer was "${this.#answered.type}"`;
       const id = JSON.stringify(this.id);
-      return Promise.reject(new BusError(`cannot answer the job ${id} with "${answer.type}": ${reason}`));
+      return Promise.reject(new BusError("conflict", `cannot answer the job ${id} with "${answer.type}": ${reason}`));
     }
     clearTimeout(this.#logTimer);
     this.#logTimer = undefined;

@@ -501,6 +501,7 @@ export class JobStore {
     const state = this.#stateNow(taken);
     if (state === undefined) {
       throw new BusError(
+        "conflict",
         `cannot answer a job of the group ${taken.name} with "${answer.type}": the job is not this worker's any more`,
       );
     }

@@ -336,6 +336,7 @@ export function isGroupName(text: string): boolean {
 export function checkGroupName(name: string): void {
   if (isGroupName(name)) return;
   throw new BusError(
+    "invalid",
     `${JSON.stringify(name)} is not the name of a work group: use 1 to 64 letters, digits, "-" and "_"`,
   );
 }
@@ -347,7 +348,7 @@ export function checkGroupName(name: string): void {
  */
 export function checkGroupSettings(group: string, { rate, limit, history }: GroupSettings): void {
   const numbers = [["rate.jobs", rate?.jobs, 1], ["limit", limit, 1], ["history", history, 0]] as const;
-  const refusal = (reason: string) => new BusError(`cannot work on the group ${group}: ${reason}`);
+  const refusal = (reason: string) => new BusError("invalid", `cannot work on the group ${group}: ${reason}`);
   for (const [name, value, least] of numbers) {
     if (value === undefined || value === null || (Number.isSafeInteger(value) && value >= least)) continue;
     throw refusal(`${name} takes a whole number from ${least} on, not ${value}`);

@@ -211,7 +211,9 @@ export class Workers {
 
   /** Aborts the jobs that an operator has cancelled, and wakes the groups whose jobs are due. */
   #findChanges(store: JobStore, lock: ProcessLock): void {
-    if (!lock.renew()) throw new BusError(`cannot use the work groups of ${this.#host.name}: they were removed`);
+    if (!lock.renew()) {
+      throw new BusError("not-found", `cannot use the work groups of ${this.#host.name}: they were removed`);
+    }
     for (const number of this.#held.size === 0 ? [] : store.cancelling()) {
       const held = this.#held.get(number);
       held?.stop.abort(new JobCancelledError(held.id));
@@ -254,7 +256,9 @@ export class Workers {
       if (isTurnOver()) await yieldToEventLoop();
       try {
         const { store } = await this.#resources ?? {};
-        if (store === undefined) throw new BusError(`cannot change a job of ${this.#host.name}: its worker has left`);
+        if (store === undefined) {
+          throw new BusError("conflict", `cannot change a job of ${this.#host.name}: its worker has left`);
+        }
         // Changes that have come while the transaction waited for the lock share it.
         const reports = await store.write(() => this.#changes.map(({ apply }) => apply(store)));
         this.#changes.splice(0, reports.length);

@@ -57,6 +57,7 @@ Deno.test("a bus reports a file that holds no identity, and one that it cannot c
   await assert.rejects(
     new DirectoryBus(path).identity(),
     new BusError(
+      "failed",
       `cannot read the identity of ${path} from ${path}/id: it does not have 32 hexadecimal digits; remove it to get a new identity`,
     ),
   );

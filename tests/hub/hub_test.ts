@@ -243,7 +243,7 @@ Deno.test("publishers get an error for each event that the bus refuses, and stay
   const socket = new HeldSocket();
   hub.addConnection(socket);
   socket.subscribe("n");
-  bus.refusal = new BusError("the disk is full");
+  bus.refusal = new BusError("failed", "the disk is full");
   // Together, these events exceed the hub's limit for events that it has published but not yet read from the bus.
   // If the client had caused so many errors itself, the hub would close its connection.
   const count = 200;

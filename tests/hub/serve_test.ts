@@ -51,6 +51,7 @@ Deno.test("serveHub rejects an address that other machines can reach if it has n
   await assert.rejects(
     serveHub(bus, { hostname: "0.0.0.0", port: 0 }),
     new BusError(
+      "invalid",
       "cannot serve a hub on 0.0.0.0:0: other machines can reach it; pass tokens, or anonymous: true",
     ),
   );

@@ -99,7 +99,7 @@ Deno.test("a link from a bus to itself fails", async () => {
   const bus = new MemoryBus();
   await assert.rejects(
     linked(bus, bus),
-    new BusError("cannot link from to to: they are the same bus; name another bus"),
+    new BusError("invalid", "cannot link from to to: they are the same bus; name another bus"),
   );
 });
 
@@ -195,7 +195,7 @@ Deno.test("a link fails and copies no more when it cannot acknowledge an event",
     if (isFull) throw new Error("the disk is full");
   };
   const running = await link(a, b, { cursor: { load: () => undefined, save } });
-  const full = new BusError("cannot save the cursor in its store: the disk is full");
+  const full = new BusError("failed", "cannot save the cursor in its store: the disk is full");
   const failed = assert.rejects(running.finished, full);
   isFull = true;
   await a.publish("n", "1");

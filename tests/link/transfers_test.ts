@@ -66,7 +66,7 @@ class Target {
   }
 }
 
-const away = new BusError("it is away");
+const away = new BusError("unavailable", "it is away");
 
 Deno.test("a link publishes events at once and acknowledges them in order, whichever the target answers first", async () => {
   const target = new Target();
@@ -156,7 +156,7 @@ Deno.test("a link logs and acknowledges an event that its target refuses, and fa
 
 Deno.test("a link fails when it cannot acknowledge an event in flight", async () => {
   const target = new Target();
-  const full = new BusError("the disk is full");
+  const full = new BusError("failed", "the disk is full");
   const event = new AcknowledgedEvent("1", 0, () => {
     throw full;
   });

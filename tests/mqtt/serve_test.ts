@@ -128,7 +128,7 @@ Deno.test("a message that a client sends again is not acknowledged if the bus re
   await within(asked.promise, "the message");
   using second = await open(served.url, connect, mqtt.generate({ ...message, dup: true }));
   const answers = ending(second);
-  refused.reject(new BusError("the disk is full"));
+  refused.reject(new BusError("failed", "the disk is full"));
   // The session continues, and no PUBREC follows.
   assert.deepEqual(await answers, [0x20, 2, 1, 0]);
 });
@@ -232,7 +232,10 @@ Deno.test("a server is not started where other machines could use it without a p
   await using bus = new MemoryBus();
   await assert.rejects(
     serveMqtt(bus, { hostname: "0.0.0.0", port: 0 }),
-    new BusError("cannot serve MQTT on 0.0.0.0:0: other machines can reach it; pass tokens, or anonymous: true"),
+    new BusError(
+      "invalid",
+      "cannot serve MQTT on 0.0.0.0:0: other machines can reach it; pass tokens, or anonymous: true",
+    ),
   );
 });
 

@@ -214,7 +214,7 @@ Deno.test("an error of the bus is an input/output error, and the server logs it"
 
 Deno.test("the error of a write counts the lines that the bus has published", async () => {
   await using served = serve();
-  breakPublishing(served, new BusError("the disk is full"), 2);
+  breakPublishing(served, new BusError("failed", "the disk is full"), 2);
   using conversation = await attached(served.path);
   await open(conversation, 1, "pub", OWRITE);
   assert.equal(
@@ -228,7 +228,7 @@ Deno.test("the error of a write counts the lines that the bus has published", as
 Deno.test("a client learns that the server has too many open files", async () => {
   await using served = serve();
   const cause = Object.assign(new Error("Too many open files (os error 24)"), { code: "EMFILE" });
-  breakPublishing(served, new BusError("cannot publish: too many open files", { cause }));
+  breakPublishing(served, new BusError("failed", "cannot publish: too many open files", { cause }));
   using conversation = await attached(served.path);
   await open(conversation, 1, "pub", OWRITE);
   assert.equal(
@@ -308,7 +308,7 @@ Deno.test("the rest of a failed write is not published with the next", async () 
   await using served = serve(
     new ScriptedBus([], (topic, payload) => {
       lines.push(`${topic} ${new TextDecoder().decode(payload as Uint8Array)}`);
-      if (lines.length === 1) return Promise.reject(new BusError("the disk is full"));
+      if (lines.length === 1) return Promise.reject(new BusError("failed", "the disk is full"));
       return Promise.resolve({ id: `${lines.length}`, time: "" });
     }),
   );
@@ -321,7 +321,7 @@ Deno.test("the rest of a failed write is not published with the next", async () 
 });
 
 Deno.test("a replay continues after the last event read when the bus has failed", async () => {
-  const bus = new ScriptedBus([[event("a"), event("b"), new BusError("broken")], [event("c")]]);
+  const bus = new ScriptedBus([[event("a"), event("b"), new BusError("failed", "broken")], [event("c")]]);
   await using served = serve(bus);
   using conversation = await attached(served.path);
   await open(conversation, 1, "event", ORDWR);

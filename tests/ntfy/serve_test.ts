@@ -176,7 +176,10 @@ Deno.test("a server of ntfy is not started where other machines could use it wit
   await using bus = new MemoryBus();
   assert.throws(
     () => serveNtfy(bus, { hostname: "0.0.0.0", port: 0 }),
-    new BusError("cannot serve ntfy on 0.0.0.0:0: other machines can reach it; pass tokens, or anonymous: true"),
+    new BusError(
+      "invalid",
+      "cannot serve ntfy on 0.0.0.0:0: other machines can reach it; pass tokens, or anonymous: true",
+    ),
   );
 });
 

@@ -290,7 +290,10 @@ Deno.test("a wrong token rejects ready, publish, subscriptions and states", asyn
   const waiting = [spoke.ready, spoke.publish("n"), spoke.subscribe("n").next(), state.ready];
   waiting.push(spoke.subscribe("n", { from: "start" }).next());
   const message = `cannot connect to ${spoke.url}: the hub does not accept the token (401)`;
-  await within(Promise.all(waiting.map((promise) => assert.rejects(promise, new BusError(message)))), "the errors");
+  await within(
+    Promise.all(waiting.map((promise) => assert.rejects(promise, new BusError("failed", message)))),
+    "the errors",
+  );
 });
 
 Deno.test("a missing token rejects ready where the WebSocket hides the status", async () => {

@@ -51,7 +51,7 @@ export async function killWorkers(
   Deno.mkdirSync(locks);
   await using bus = await openBus(address);
   const { groups } = bus;
-  if (groups === undefined) throw new BusError(`${address} has no work groups`);
+  if (groups === undefined) throw new BusError("unsupported", `${address} has no work groups`);
   for (let job = 0; job < jobs; job++) await bus.publish("job.x", `${job}`);
 
   const handled = new Uint8Array(jobs);

@@ -43,6 +43,6 @@ Only a directory and a database take --no-sync, and the --retention of a server.
  */
 export function directoryPath(address: string): string {
   const path = address.replace(/^dir:/, "");
-  if (path === "") throw new BusError("the path of the bus is empty: for the current directory, write .");
+  if (path === "") throw new BusError("invalid", "the path of the bus is empty: for the current directory, write .");
   return path;
 }

@@ -5,6 +5,7 @@
  */
 import type { CatalogEntry } from "../../bus/catalog.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import type { BusEvent, EventHead } from "../../event/event.ts";
 import { unlessMissing } from "../../files/paths.ts";
 import { reasonOf } from "../../runtime/errors.ts";
@@ -71,6 +72,8 @@ export class DirectoryCatalog extends TableCatalog {
   }
 
   protected wrapError(error: unknown): BusError {
-    return new BusError(`cannot list the events in ${this.#bus}: ${reasonOf(error, this.#bus)}`, { cause: error });
+    return new BusError(toErrorCode(error), `cannot list the events in ${this.#bus}: ${reasonOf(error, this.#bus)}`, {
+      cause: error,
+    });
   }
 }

@@ -28,6 +28,7 @@ import type { DelayedEvents } from "../../bus/delayed.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { BusEvent, type EventParts } from "../../event/event.ts";
 import { checkedPayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
@@ -314,7 +315,7 @@ export class DirectoryBus extends AbstractBus {
       const isMissing = error instanceof Deno.errors.NotFound;
       if (isMissing && !this.#hasExisted) return;
       const reason = isMissing ? "its directory is gone; restore it, or publish an event" : reasonOf(error, this.#path);
-      throw new BusError(`cannot use ${this.#path}: ${reason}`, { cause: error });
+      throw new BusError(toErrorCode(error), `cannot use ${this.#path}: ${reason}`, { cause: error });
     }
   }
 

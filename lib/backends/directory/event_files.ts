@@ -9,6 +9,7 @@
  */
 import { isVia, MAX_HOPS } from "../../bus/identity.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { OversizedEventError, UnreadableEventError } from "../../event/errors.ts";
 import { BusEvent, type EventHeaders, type EventParts, MAX_PAYLOAD_BYTES } from "../../event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
@@ -88,7 +89,7 @@ export class EventFiles {
       if (error instanceof Deno.errors.NotFound) return name.includes("\ufffd") ? "none" : "gone";
       if (error instanceof NotPlainError && error.isDirectory) return "none";
       const message = `cannot read the event ${JSON.stringify(name)} in ${this.#bus}: ${reasonOf(error, this.#bus)}`;
-      if (isOutOfFiles(error)) throw new BusError(message, { cause: error });
+      if (isOutOfFiles(error)) throw new BusError(toErrorCode(error), message, { cause: error });
       throw new UnreadableEventError(message, { cause: error, event: head });
     }
   }

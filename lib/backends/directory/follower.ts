@@ -14,6 +14,7 @@ import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../../async/event_
 import { queuedBytes } from "../../bus/subscription/subscription.ts";
 import type { TailListener } from "../../bus/subscription/tail.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import type { BusEvent } from "../../event/event.ts";
 import { isOnNetwork } from "../../files/network_file_system.ts";
 import { unlessMissing } from "../../files/paths.ts";
@@ -300,7 +301,11 @@ export class Follower {
 
   #failure(error: unknown): BusError {
     const remedy = error instanceof PlantedFileError ? "; remove it" : "";
-    return new BusError(`cannot subscribe to ${this.#bus}: ${reasonOf(error, this.#bus)}${remedy}`, { cause: error });
+    return new BusError(
+      toErrorCode(error),
+      `cannot subscribe to ${this.#bus}: ${reasonOf(error, this.#bus)}${remedy}`,
+      { cause: error },
+    );
   }
 
   // The watch.

@@ -6,6 +6,7 @@
  */
 import { isIdentity, newIdentity } from "../../bus/identity.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { unlessMissing } from "../../files/paths.ts";
 import { readPlainText, TooLargeError } from "../../files/plain_file.ts";
 import { createPath, inheritPermissions, putFile } from "../../files/writer.ts";
@@ -30,7 +31,9 @@ export function directoryIdentity(bus: string): string {
     }
     return identity;
   } catch (error) {
-    throw new BusError(`cannot read the identity of ${bus} from ${path}: ${reasonOf(error, bus)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot read the identity of ${bus} from ${path}: ${reasonOf(error, bus)}`, {
+      cause: error,
+    });
   }
 }
 

@@ -4,6 +4,7 @@
  * @module
  */
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { unlessMissing } from "../../files/paths.ts";
 import { reasonOf } from "../../runtime/errors.ts";
 import { makePart } from "./layout.ts";
@@ -27,6 +28,6 @@ export function makeBus(path: string): void {
   try {
     if (!isBus(path)) makePart(path, "events");
   } catch (error) {
-    throw new BusError(`cannot make the bus ${path}: ${reasonOf(error, path)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot make the bus ${path}: ${reasonOf(error, path)}`, { cause: error });
   }
 }

@@ -8,6 +8,7 @@ import { RETRY_MS, sleep } from "../../async/timers.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import { type TailListener, Tails } from "../../bus/subscription/tail.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { isCorrupt } from "../../files/sqlite.ts";
 import { reasonOf } from "../../runtime/errors.ts";
 import type { Head } from "../../store/event_table.ts";
@@ -94,7 +95,7 @@ export class DirectoryReader implements TableReader {
   #checkIndex(): void {
     const { index, stall } = this.follower;
     if (index === undefined && stall !== undefined) {
-      throw new BusError(`cannot read the events in ${this.name}: ${stall}`);
+      throw new BusError("unavailable", `cannot read the events in ${this.name}: ${stall}`);
     }
   }
 
@@ -115,9 +116,13 @@ export class DirectoryReader implements TableReader {
         } catch (error) {
           if (error instanceof BusError) throw error;
           if (!isCorrupt(error) || damages === 2) {
-            throw new BusError(`cannot read the index of ${this.name}: ${reasonOf(error, this.name)}`, {
-              cause: error,
-            });
+            throw new BusError(
+              toErrorCode(error),
+              `cannot read the index of ${this.name}: ${reasonOf(error, this.name)}`,
+              {
+                cause: error,
+              },
+            );
           }
           this.follower.recover(index, error);
         }

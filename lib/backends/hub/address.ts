@@ -49,13 +49,14 @@ export function parseHubAddress(address: string | URL, token?: string, ca?: stri
   if (url.hash !== "") throw notAnAddress(address, "a WebSocket's URL cannot have a #");
   // The error does not show the user name: it may be the token.
   if (url.username !== "") {
-    throw new BusError(`a hub has no user names: write a colon before the token`);
+    throw new BusError("invalid", `a hub has no user names: write a colon before the token`);
   }
   token ??= url.password === "" ? undefined : percentDecoded(url.password);
   const query = url.search === "" ? {} : { query: url.search };
   url.password = url.search = "";
   if (token !== undefined && !SUBPROTOCOL.test(token)) {
     throw new BusError(
+      "invalid",
       `cannot send the token for ${url.href}: it must have one or more letters, digits or !#$%&'*+-.^_\`|~, and nothing else`,
     );
   }
@@ -63,12 +64,13 @@ export function parseHubAddress(address: string | URL, token?: string, ca?: stri
   const problem = denoNetwork === undefined
     ? "only Deno has it; in Node and Bun, set NODE_EXTRA_CA_CERTS"
     : denoNetwork.caProblem(ca);
-  if (problem !== undefined) throw new BusError(`cannot use the option ca for ${url.href}: ${problem}`);
+  if (problem !== undefined) throw new BusError("invalid", `cannot use the option ca for ${url.href}: ${problem}`);
   return { url: url.href, token, ca, ...query };
 }
 
 function notAnAddress(address: string | URL, reason: string): BusError {
   return new BusError(
+    "invalid",
     `${quoteAddress(`${address}`)} is not a hub's address: ${reason}; use ws://HOST:PORT/ or wss://HOST/`,
   );
 }

@@ -54,5 +54,5 @@ export function tunnelProxyOf(address: string): URL | undefined {
 function checkScheme(address: string): void {
   if (!/^http/i.test(address)) return;
   const meant = withoutSecrets(address).replace(/^http/i, "ws");
-  throw new BusError(`${quoteAddress(address)} is not the address of a hub: write ${meant}`);
+  throw new BusError("invalid", `${quoteAddress(address)} is not the address of a hub: write ${meant}`);
 }

@@ -5,6 +5,7 @@
  * @module
  */
 import { BusError } from "../../errors/bus_error.ts";
+import { classifyHttpStatus } from "../../errors/error_code.ts";
 import { UNAUTHORIZED } from "../../hub/protocol/subprotocols.ts";
 import { isTimeout, NO_ANSWER } from "../../network/answer_timeout.ts";
 import { detailOf, messageOf, missingPermission } from "../../runtime/errors.ts";
@@ -31,7 +32,7 @@ export class RevokedError extends BusError {
   readonly status: { readonly reason: string; readonly code: number };
 
   constructor(hub: string, reason: string) {
-    super(`${hub} has closed the connection: ${reason}; ask its operator for another token`);
+    super("forbidden", `${hub} has closed the connection: ${reason}; ask its operator for another token`);
     this.status = { reason, code: UNAUTHORIZED };
   }
 }
@@ -60,7 +61,10 @@ export async function connectError(
   const { opened, reason, status, code } = ending;
   if (code === UNAUTHORIZED) return new RevokedError(hub.name, reason);
   const explained = opened ? undefined : await hub.explain?.(reason, status);
-  return new BusError(`cannot connect to ${hub.name}: ${explained ?? reason}`);
+  return new BusError(
+    status === undefined ? "unavailable" : classifyHttpStatus(status),
+    `cannot connect to ${hub.name}: ${explained ?? reason}`,
+  );
 }
 
 /**

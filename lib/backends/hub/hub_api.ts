@@ -4,6 +4,7 @@
  * @module
  */
 import { BusError } from "../../errors/bus_error.ts";
+import { classifyHttpStatus } from "../../errors/error_code.ts";
 import { reasonOf } from "../../runtime/errors.ts";
 import { type HubResponse, refusalOf } from "./http_request.ts";
 import type { Transport } from "./transport.ts";
@@ -45,7 +46,9 @@ export class HubApi {
     try {
       return text === "" ? undefined as Answer : JSON.parse(text);
     } catch (error) {
-      throw new BusError(`${name} has answered with a text that is not JSON, so it is not a hub`, { cause: error });
+      throw new BusError("failed", `${name} has answered with a text that is not JSON, so it is not a hub`, {
+        cause: error,
+      });
     }
   }
 
@@ -56,14 +59,14 @@ export class HubApi {
       answer = await this.#transport.request?.(method, path, body);
     } catch (error) {
       const reason = await this.#transport.explainRequest?.(error) ?? reasonOf(error);
-      throw new BusError(`${failure}: ${reason}`, { cause: error });
+      throw new BusError("unavailable", `${failure}: ${reason}`, { cause: error });
     }
-    if (answer === undefined) throw new BusError(`${failure}: use the hub's URL`);
+    if (answer === undefined) throw new BusError("unsupported", `${failure}: use the hub's URL`);
     return answer;
   }
 
   #checked(response: HubResponse): HubResponse {
     if (response.status >= 200 && response.status <= 299) return response;
-    throw new BusError(`${this.#transport.name}: ${refusalOf(response)}`);
+    throw new BusError(classifyHttpStatus(response.status), `${this.#transport.name}: ${refusalOf(response)}`);
   }
 }

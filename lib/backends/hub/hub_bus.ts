@@ -194,7 +194,7 @@ export class HubBus extends AbstractBus {
   }
 
   #closedError(): BusError {
-    return new BusError(`the bus at ${this.#transport.name} was closed`);
+    return new BusError("closed", `the bus at ${this.#transport.name} was closed`);
   }
 
   /** Returns the client that publishes. Connects it first if needed. */
@@ -248,7 +248,7 @@ class HubSubscription extends RemoteSubscription {
       moved: (position) => this.putPosition(position),
       finished: () => this.#finish(),
       ended: (ending) => this.#disconnected(ending),
-      refused: (_filters, reason) => this.fail(new BusError(`${transport.name}: ${reason}`)),
+      refused: (_filters, reason) => this.fail(new BusError("gap", `${transport.name}: ${reason}`)),
       missed: (reason) => this.#missed(reason),
       gap: (gap) => this.put(gapErrorOf(transport.name, gap), gap.position),
       error: (reason) => this.put(new UnreadableEventError(`${transport.name}: ${reason}`)),
@@ -313,6 +313,7 @@ class HubSubscription extends RemoteSubscription {
             `cannot resume after the last of them (${reason})`,
         )
         : new BusError(
+          "gap",
           `the connection to ${this.#transport.name} closed and the subscription cannot resume (${reason}): ` +
             "events may have been missed",
         ),

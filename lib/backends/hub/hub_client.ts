@@ -248,11 +248,11 @@ export class HubClient {
   }
 
   #closedError(): BusError {
-    return this.#failure ?? new BusError(`the connection to ${this.#transport.name} was closed`);
+    return this.#failure ?? new BusError("closed", `the connection to ${this.#transport.name} was closed`);
   }
 
   #noIdentityError(): BusError {
-    return new BusError(`cannot identify the bus at ${this.#transport.name}: ${lacks("identity")}`);
+    return new BusError("unsupported", `cannot identify the bus at ${this.#transport.name}: ${lacks("identity")}`);
   }
 
   // The connection.
@@ -296,7 +296,7 @@ export class HubClient {
       this.fail(
         canReconnect
           ? new RevokedError(name, ending.reason)
-          : new BusError(`cannot reach the hub over ${name}: ${ending.reason}; open another connection`),
+          : new BusError("unavailable", `cannot reach the hub over ${name}: ${ending.reason}; open another connection`),
       );
       this.#handlers.ended?.(ending);
       return;
@@ -405,7 +405,9 @@ export class HubClient {
 
   #error(answer: Answer): void {
     const { ref, topic, reason, refused } = answer;
-    const failure = new (refused ? RefusedEventError : BusError)(`${this.name}: ${reason}`);
+    const failure = refused
+      ? new RefusedEventError(`${this.name}: ${reason}`)
+      : new BusError("failed", `${this.name}: ${reason}`);
     if (this.#queue.answered(ref, failure)) return this.flush();
     if (ref === IDENTIFY_REF) return this.#settleIdentity(failure);
     if (topic !== undefined && String(ref).startsWith(SUBSCRIBE_REF)) {

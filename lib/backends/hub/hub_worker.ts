@@ -7,6 +7,7 @@
 import { waitAtMost } from "../../async/timers.ts";
 import { ExactJson } from "../../encoding/json.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { TopicError } from "../../event/topic.ts";
 import { topicOf } from "../../event/type_and_id.ts";
 import { membersOf } from "../../hub/protocol/envelope.ts";
@@ -121,7 +122,9 @@ class HubWorker {
     const { group, filters } = this.#target;
     this.#capacity = this.#wanted;
     if (this.#client.isBare) {
-      return this.#fail(new BusError(`cannot join the group ${group} at ${this.#url}: ${lacks("work groups")}`));
+      return this.#fail(
+        new BusError("unsupported", `cannot join the group ${group} at ${this.#url}: ${lacks("work groups")}`),
+      );
     }
     this.#client.tell("__work", { ...this.#fields, group, topic: filters, jobs: this.#capacity }, JOIN);
   }
@@ -130,7 +133,9 @@ class HubWorker {
   async #disconnected(ending: Ending): Promise<void> {
     this.#loseAllJobs();
     const closed = `the connection to ${this.#url} closed before the hub had recorded the answer`;
-    for (const { reject } of this.#requests.values()) reject(new BusError(`${closed}; another worker may get the job`));
+    for (const { reject } of this.#requests.values()) {
+      reject(new BusError("unknown-outcome", `${closed}; another worker may get the job`));
+    }
     if (this.#hasJoined && !isForbidden(ending)) return;
     this.#fail(await connectError(this.#target.transport, this.#client, ending));
   }
@@ -161,6 +166,7 @@ class HubWorker {
   /** The hub gives back the jobs of a connection that has closed. */
   #loseJobs(jobs: readonly HubJob[]): void {
     const reason = new BusError(
+      "conflict",
       `cannot answer a job of the group ${this.#target.group}: its connection to ${this.#url} has closed, ` +
         "and the hub has given the job back",
     );
@@ -207,7 +213,7 @@ class HubWorker {
   #receiveJob({ job: name, attempt, event }: Readonly<Record<string, unknown>>): void {
     const received = receivedIn(event);
     if (typeof name !== "string" || received === undefined) {
-      return this.#fail(new BusError(`${this.#url} sent a job without an event, so it is not a hub`));
+      return this.#fail(new BusError("failed", `${this.#url} sent a job without an event, so it is not a hub`));
     }
     try {
       const parts = eventPartsOf(this.#url, topicOf(received), received);
@@ -225,7 +231,7 @@ class HubWorker {
       );
     } catch (error) {
       if (!(error instanceof BusError || error instanceof TopicError)) throw error;
-      this.#fail(new BusError(error.message, { cause: error }));
+      this.#fail(new BusError(toErrorCode(error), error.message, { cause: error }));
     }
   }
 
@@ -234,7 +240,10 @@ class HubWorker {
     const job = this.#held.get(name);
     if (job === undefined) return;
     if (type === "__cancelled") job.stopped.abort(new JobCancelledError(job.id));
-    else this.#lose(job, new BusError(`${this.#url}: the job ${JSON.stringify(job.id)} is not this worker's any more`));
+    else {this.#lose(
+        job,
+        new BusError("conflict", `${this.#url}: the job ${JSON.stringify(job.id)} is not this worker's any more`),
+      );}
   }
 
   /** Sends all pieces at once, so that an answer cannot come between them. */
@@ -273,7 +282,7 @@ class HubWorker {
   }
 
   #receiveError(reason: string, ref: unknown, isRefused: boolean | undefined): void {
-    const error = new BusError(`${this.#url}: ${reason}`);
+    const error = new BusError("failed", `${this.#url}: ${reason}`);
     if (ref === JOIN) return this.#fail(error);
     const pending = this.#requests.get(ref);
     if (isRefused && pending?.job !== undefined) this.#lose(pending.job, error);

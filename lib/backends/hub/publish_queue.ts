@@ -78,6 +78,7 @@ export class PublishQueue {
     }
     if (this.#bytes + bytes > this.#maxBytes) {
       throw new BusError(
+        "overloaded",
         `${this.#failureOf(topic)}: the queue is full (${this.size} events, ${this.#bytes} bytes unacknowledged); ` +
           "publish more slowly or raise maxQueueBytes",
       );
@@ -146,7 +147,9 @@ export class PublishQueue {
    */
   abandonSent(reason: string): void {
     for (const [ref, { topic }] of this.#events) {
-      if (ref < this.#unsent) this.answered(ref, new BusError(`${this.#failureOf(topic)}: ${reason}`));
+      if (ref < this.#unsent) {
+        this.answered(ref, new BusError("unknown-outcome", `${this.#failureOf(topic)}: ${reason}`));
+      }
     }
   }
 

@@ -106,7 +106,7 @@ export function receivedIn(said: unknown): Received | undefined {
 export function eventPartsOf(hub: string, topic: string, received: Received): EventParts {
   const { at: id, time, original_time: originalTime, via, headers } = received;
   if (id === undefined || time === undefined) {
-    throw new BusError(`${hub} sent an event without "at" and "time", so it is not a hub`);
+    throw new BusError("failed", `${hub} sent an event without "at" and "time", so it is not a hub`);
   }
   try {
     const payload = payloadOf(received);
@@ -121,7 +121,7 @@ export function eventPartsOf(hub: string, topic: string, received: Received): Ev
     };
   } catch (error) {
     if (!(error instanceof EnvelopeError)) throw error;
-    throw new BusError(`${hub}: ${error.message}, so it is not a hub`, { cause: error });
+    throw new BusError("failed", `${hub}: ${error.message}, so it is not a hub`, { cause: error });
   }
 }
 

@@ -331,7 +331,7 @@ export class ClientSubscriptions {
     for (const waiter of this.#waiters) {
       const tracks = waiter.members.flatMap((member) => this.#tracks.get(member) ?? []);
       const refused = tracks.find(({ state }) => state === "refused");
-      if (refused !== undefined) waiter.reject(new BusError(`${this.#client.name}: ${refused.reason}`));
+      if (refused !== undefined) waiter.reject(new BusError("failed", `${this.#client.name}: ${refused.reason}`));
       else if (tracks.every(isInForce)) waiter.resolve();
       else continue;
       this.#waiters.delete(waiter);
@@ -442,7 +442,7 @@ export class ClientSubscriptions {
     this.#move(members, { state: "refused", from: "now", reason });
     // The callbacks may remove the members, after which their callers would wait for nothing.
     this.#answerWaiters();
-    const error = new BusError(`${this.#client.name}: ${reason}`);
+    const error = new BusError("failed", `${this.#client.name}: ${reason}`);
     for (const member of members) if (typeof member !== "string") member.fail?.(error);
     this.#handlers.refused?.(filters, reason);
   }

@@ -98,7 +98,7 @@ export function transportTo(
 ): Transport {
   const { url, query = "", token } = address;
   if (typeof WebSocket === "undefined") {
-    throw new BusError(`cannot connect to ${url}: this runtime has no WebSocket; use Node 22 or later`);
+    throw new BusError("unsupported", `cannot connect to ${url}: this runtime has no WebSocket; use Node 22 or later`);
   }
   // Some servers select the first subprotocol without knowing it. Only a hub selects the second.
   const protocols = [PLAIN_PROTOCOL, BATCH_PROTOCOL];

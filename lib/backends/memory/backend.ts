@@ -30,5 +30,5 @@ serves it.`,
 };
 
 function checkAddress(address: string): void {
-  if (address !== "mem:") throw new BusError(`${JSON.stringify(address)} is not a bus: write mem: alone`);
+  if (address !== "mem:") throw new BusError("invalid", `${JSON.stringify(address)} is not a bus: write mem: alone`);
 }

@@ -172,6 +172,7 @@ export class MemoryBus extends AbstractBus {
     const { from = "now" } = options;
     if (from !== "now" && from !== "retained") {
       throw new BusError(
+        "unsupported",
         "a mem: bus keeps no events, so it has none to replay: subscribe from now, or use a directory",
       );
     }
@@ -195,6 +196,7 @@ export class MemoryBus extends AbstractBus {
   protected override workOn(group: string, filters: readonly string[] | undefined, options: WorkOptions): Jobs {
     if (options.from === "start") {
       throw new BusError(
+        "unsupported",
         `cannot begin the group ${group} with stored events: a mem: bus keeps none; begin from now, or use a directory`,
       );
     }
@@ -251,6 +253,7 @@ class MemoryDelayedEvents implements DelayedEvents {
     const bytes = parts.payload.length + EVENT_BYTES;
     if (this.#bytes + bytes - (this.#waiting.get(id)?.bytes ?? 0) > this.#maxBytes) {
       throw new BusError(
+        "overloaded",
         `cannot publish ${
           JSON.stringify(topic)
         } later: ${this.#waiting.size} events (${this.#bytes} bytes) wait already; ` +

@@ -97,6 +97,7 @@ export class MemoryHost implements GroupHost {
     if (this.#groups.has(name)) return;
     if (this.#groups.size >= MAX_GROUPS) {
       throw new BusError(
+        "conflict",
         `cannot create the group ${name}: this bus has ${MAX_GROUPS} groups; delete one of them first`,
       );
     }

@@ -117,6 +117,7 @@ function loginOf(text: string): Login {
 
 function notAnAddress(address: string, reason: string): BusError {
   return new BusError(
+    "invalid",
     `${quoteAddress(address)} is not the address of a NATS bus: ${reason}; write nats://HOST:PORT/PREFIX`,
   );
 }

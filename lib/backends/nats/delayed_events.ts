@@ -207,7 +207,10 @@ export class NatsDelayedEvents implements DelayedEvents {
       const leftMs = millisecondsOf(due) - Date.parse(`${serverTime}`);
       if (leftMs < CANCEL_MARGIN_MS || !await this.#remove(stream, "*", id)) return false;
       if (performance.now() - began < leftMs) return true;
-      throw new BusError(`cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`);
+      throw new BusError(
+        "unknown-outcome",
+        `cannot cancel ${id} for certain: it became due meanwhile; check whether the bus has it`,
+      );
     });
   }
 

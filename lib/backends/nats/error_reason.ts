@@ -3,10 +3,11 @@
  *
  * @module
  */
+import { type ErrorCode, toErrorCode } from "../../errors/error_code.ts";
 import { NO_ANSWER } from "../../network/answer_timeout.ts";
 import { certificateProblem } from "../../network/certificates.ts";
 import { reasonOf } from "../../runtime/errors.ts";
-import { errors } from "./library.ts";
+import { errors, JetStreamApiError } from "./library.ts";
 
 /**
  * Returns the reason in an error of the NATS client.
@@ -42,4 +43,15 @@ export function jetStreamReason(error: unknown): string {
 /** Whether a request has failed because the server or the account has no JetStream. */
 export function isWithoutJetStream(error: unknown): boolean {
   return /jetstream (is )?not enabled/i.test(reasonOf(error));
+}
+
+/** Finds the code for an error of the NATS client. */
+export function classifyNatsError(error: unknown): ErrorCode {
+  const isLoginRefused = error instanceof errors.AuthorizationError ||
+    error instanceof errors.UserAuthenticationExpiredError;
+  if (isLoginRefused || isForbidden(error)) return "forbidden";
+  if (isWithoutJetStream(error)) return "unsupported";
+  const isPermanent = error instanceof Deno.errors.NotCapable || certificateProblem(error) !== undefined ||
+    (error instanceof JetStreamApiError && error.status !== 503);
+  return toErrorCode(error, isPermanent ? "failed" : "unavailable");
 }

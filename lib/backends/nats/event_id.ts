@@ -50,6 +50,7 @@ export function parseEventId(id: string): EventIdParts {
   const [, digits, streamId] = EVENT_ID.exec(id) ?? [];
   if (digits === undefined) {
     throw new BusError(
+      "invalid",
       `${JSON.stringify(id)} is not the id of an event in a stream: such an id looks like 42-dfxqz1h3k0w0`,
     );
   }

@@ -28,7 +28,7 @@ import type { RetainOptions } from "../../store/retention/retention.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { type NatsAddress, parseNatsAddress } from "./address.ts";
 import { NatsDelayedEvents } from "./delayed_events.ts";
-import { natsReason } from "./error_reason.ts";
+import { classifyNatsError, natsReason } from "./error_reason.ts";
 import { type Offset, parsePosition } from "./event_id.ts";
 import { SharedSubscription } from "./live/shared_subscription.ts";
 import { SubscriptionBarrier } from "./live/subscription_barrier.ts";
@@ -233,7 +233,10 @@ export class NatsBus extends AbstractBus {
     const checked = options && checkedPublishOptions(topic, options);
     const when = recurrence ?? checked?.due;
     if (when !== undefined) {
-      return this.#connectToStream(`publish ${JSON.stringify(topic)} later`, RefusedEventError)
+      return this.#connectToStream(
+        `publish ${JSON.stringify(topic)} later`,
+        (message) => new RefusedEventError(message, { code: "unsupported" }),
+      )
         .then(({ delayed }) => delayed.add({ topic, payload: bytes, options: { ...checked } }, when));
     }
     const subject = subjectOf(this.#address.prefix, topic);
@@ -311,11 +314,13 @@ export class NatsBus extends AbstractBus {
   override async ping(): Promise<void> {
     const { connection, stream } = this.#connected ?? await this.#connect();
     const failure = `cannot use ${this.#address.shown}`;
-    if (!connection.isUp) throw new BusError(`${failure}: the connection is lost; check the servers of NATS`);
+    if (!connection.isUp) {
+      throw new BusError("unavailable", `${failure}: the connection is lost; check the servers of NATS`);
+    }
     try {
       await (stream === undefined ? awaitAnswer(connection.nats.flush()) : stream.info());
     } catch (error) {
-      throw new BusError(`${failure}: ${natsReason(error)}`, { cause: error });
+      throw new BusError(classifyNatsError(error), `${failure}: ${natsReason(error)}`, { cause: error });
     }
   }
 
@@ -378,15 +383,18 @@ export class NatsBus extends AbstractBus {
   }
 
   /** Connects for an action that needs a stream. */
-  async #connectToStream(action: string, failure = BusError): Promise<WithStream> {
+  async #connectToStream(
+    action: string,
+    toError = (message: string) => new BusError("unsupported", message),
+  ): Promise<WithStream> {
     const connected = this.#connected ?? await this.#connect();
     if (connected.stream !== undefined) return connected;
     const restart = this.#noStream?.kind === "missing" ? ", and restart the programs that run without it" : "";
-    throw new failure(`cannot ${action}: ${this.#explainNoStream()}${restart}`);
+    throw toError(`cannot ${action}: ${this.#explainNoStream()}${restart}`);
   }
 
   #connect(): Promise<Connected> {
-    if (this.#closed) return Promise.reject(new BusError(`the bus at ${this.#address.shown} was closed`));
+    if (this.#closed) return Promise.reject(new BusError("closed", `the bus at ${this.#address.shown} was closed`));
     this.#connecting ??= this.#open().catch((error) => {
       // The next call tries again.
       this.#connecting = undefined;
@@ -418,8 +426,10 @@ export class NatsBus extends AbstractBus {
     let name = this.#streamName ?? await searchStream(connection, prefix);
     if (typeof name !== "string") {
       if (!create && replicas === undefined) return name;
-      if (!create) throw new BusError(`cannot use ${shown} with ${replicas} replicas: ${name.explanation}`);
-      if (name.kind === "taken") throw new BusError(`cannot create a stream for ${shown}: ${name.explanation}`);
+      if (!create) throw new BusError("invalid", `cannot use ${shown} with ${replicas} replicas: ${name.explanation}`);
+      if (name.kind === "taken") {
+        throw new BusError("invalid", `cannot create a stream for ${shown}: ${name.explanation}`);
+      }
       // The name of a stream is that of a directory, and a word of subjects.
       name = prefix.replace(/[.\\]/g, "_");
     }

@@ -14,11 +14,12 @@
 import type { Published } from "../../bus/bus.ts";
 import type { QueueOptions } from "../../bus/publish/in_order.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../network/answer_timeout.ts";
 import { unlessThrown } from "../../runtime/errors.ts";
 import { type Clock, formatTime, increasing, systemClock } from "../../time/clock.ts";
 import { CLUSTER_UNAVAILABLE, STREAM_OFFLINE } from "./cluster.ts";
-import { natsReason } from "./error_reason.ts";
+import { classifyNatsError, natsReason } from "./error_reason.ts";
 import { formatEventId } from "./event_id.ts";
 import { appendHeaders, asHeaders, encodeHeaders, type HeaderLine, repeatableMessageId } from "./headers.ts";
 import { errors, type Msg } from "./library.ts";
@@ -190,13 +191,17 @@ export class NatsPublisher {
     const bytes = payload.length + WAITING_BYTES;
     if (this.#waiting.size > 0 && this.#bytes + bytes > this.#maxBytes) {
       throw new BusError(
+        "overloaded",
         `cannot publish to ${address}: the queue is full (${this.#waiting.size} events, ${this.#bytes} bytes unacknowledged); ` +
           "publish more slowly or raise maxQueueBytes",
       );
     }
     const queuedAt = performance.now();
     if (queuedAt < this.#failFastUntil) {
-      throw new BusError(`cannot publish to ${address}: it has stopped acknowledging events; this one was not sent`);
+      throw new BusError(
+        "unavailable",
+        `cannot publish to ${address}: it has stopped acknowledging events; this one was not sent`,
+      );
     }
     return new Promise((resolve, reject) => {
       const waiting: Waiting = {
@@ -230,7 +235,9 @@ export class NatsPublisher {
 
   /** Rejects all queued events. */
   close(): void {
-    this.#fail(new BusError(`the bus at ${this.#connection.address} was closed before it had acknowledged the event`));
+    this.#fail(
+      new BusError("closed", `the bus at ${this.#connection.address} was closed before it had acknowledged the event`),
+    );
   }
 
   /** Continues when the caller has queued all the events that it has at hand. */
@@ -275,7 +282,10 @@ export class NatsPublisher {
       if (waiting.token < this.#appended.token && !waiting.isInLog) {
         this.#reject(
           waiting,
-          addFate(waiting, new BusError(`${address} has acknowledged a later event, but not this one`)),
+          addFate(
+            waiting,
+            new BusError("unknown-outcome", `${address} has acknowledged a later event, but not this one`),
+          ),
         );
         continue;
       }
@@ -299,7 +309,9 @@ export class NatsPublisher {
     } catch (cause) {
       this.#reject(
         waiting,
-        new BusError(`cannot publish to ${this.#connection.address}: ${natsReason(cause)}`, { cause }),
+        new BusError(classifyNatsError(cause), `cannot publish to ${this.#connection.address}: ${natsReason(cause)}`, {
+          cause,
+        }),
       );
     }
   }
@@ -350,7 +362,7 @@ export class NatsPublisher {
       const denied = this.#inFlight.values().find(({ subject }) => subject === cause.subject);
       if (denied === undefined) continue;
       if (this.#atomic?.events.includes(denied)) this.#abortAtomic();
-      else this.#refuse(denied, natsReason(cause));
+      else this.#refuse(denied, natsReason(cause), "forbidden");
     }
   }
 
@@ -381,8 +393,8 @@ export class NatsPublisher {
     } else if (isTemporary(message, error)) {
       this.#isPaused = true;
     } else if (error !== undefined || typeof seq !== "number") {
-      const kind = error?.err_code === TOO_LONG ? RefusedEventError : BusError;
-      this.#refuse(waiting, error?.description ?? "JetStream sent no sequence number", kind);
+      const code = error?.err_code === TOO_LONG ? "refused" : "failed";
+      this.#refuse(waiting, error?.description ?? "JetStream sent no sequence number", code);
     } else if (duplicate) {
       this.#acknowledgeDuplicate(stream, waiting, seq);
     } else {
@@ -416,7 +428,10 @@ export class NatsPublisher {
       const id = formatEventId({ sequence, streamId: stream.id });
       this.#reject(
         waiting,
-        new BusError(`published ${id}, but ${this.#connection.address} has stored it before an earlier event`),
+        new BusError(
+          "unknown-outcome",
+          `published ${id}, but ${this.#connection.address} has stored it before an earlier event`,
+        ),
       );
     } else {
       this.#acknowledge(stream, waiting, sequence, first?.time);
@@ -452,23 +467,30 @@ export class NatsPublisher {
 
   #createTimeoutError(ms: number): BusError {
     return new BusError(
+      "unavailable",
       `${this.#connection.address} has not acknowledged the event in ${Math.ceil(ms / 1000)} seconds`,
     );
   }
 
   /** Rejects an event whose last attempt the server has refused. */
-  #refuse(waiting: Waiting, reason: string, kind = BusError): void {
+  #refuse(waiting: Waiting, reason: string, code: ErrorCode): void {
     const doubt = --waiting.attempts > 0 ? "; it may or may not have stored an earlier attempt" : "";
-    this.#reject(waiting, new kind(`${this.#connection.address} did not take the event: ${reason}${doubt}`));
+    const message = `${this.#connection.address} did not take the event: ${reason}${doubt}`;
+    if (code === "refused") this.#reject(waiting, new RefusedEventError(message));
+    else this.#reject(waiting, new BusError(waiting.attempts > 0 ? "unknown-outcome" : code, message));
   }
 
   /** Rejects an event, and those in the queue that are chained to it. */
   #reject(waiting: Waiting, error: BusError): void {
     this.#settle(waiting, error);
     if (!waiting.isChained) return;
-    const stopped = new BusError(`cannot publish to ${this.#connection.address} after an event has failed`, {
-      cause: error,
-    });
+    const stopped = new BusError(
+      "unavailable",
+      `cannot publish to ${this.#connection.address} after an event has failed`,
+      {
+        cause: error,
+      },
+    );
     for (const later of this.#waiting.values()) {
       if (later.isChained && later.token > waiting.token && !this.#inFlight.has(later)) {
         this.#settle(later, addFate(later, stopped));
@@ -490,9 +512,13 @@ export class NatsPublisher {
   }
 
   #refused(error: Error): BusError {
-    return new BusError(`${this.#connection.address} does not acknowledge events: ${natsReason(error)}`, {
-      cause: error,
-    });
+    return new BusError(
+      classifyNatsError(error),
+      `${this.#connection.address} does not acknowledge events: ${natsReason(error)}`,
+      {
+        cause: error,
+      },
+    );
   }
 
   #fail(error: BusError): void {
@@ -508,7 +534,7 @@ function isTemporary({ headers }: Msg, error: Answer["error"]): boolean {
 }
 
 /** Adds to an error whether the event may be stored. */
-function addFate({ attempts }: Waiting, { message, cause }: BusError): BusError {
+function addFate({ attempts }: Waiting, { code, message, cause }: BusError): BusError {
   const fate = attempts === 0 ? "it was not published" : "the server may or may not have stored it";
-  return new BusError(`${message}: ${fate}`, { cause });
+  return new BusError(attempts === 0 ? code : "unknown-outcome", `${message}: ${fate}`, { cause });
 }

@@ -74,7 +74,9 @@ export class NatsRetainedEvents {
       await this.#storeInTurn(await opening, copy, { ...published, payload, options });
       return published;
     } catch (error) {
-      throw new BusError(`published ${published.id}, but cannot retain it: ${messageOf(error)}`, { cause: error });
+      throw new BusError("unknown-outcome", `published ${published.id}, but cannot retain it: ${messageOf(error)}`, {
+        cause: error,
+      });
     }
   }
 

@@ -9,7 +9,7 @@ import { BusError } from "../../errors/bus_error.ts";
 import { ANSWER_TIMEOUT_MS, NO_ANSWER } from "../../network/answer_timeout.ts";
 import type { NatsAddress } from "./address.ts";
 import { isUnavailable } from "./cluster.ts";
-import { natsReason } from "./error_reason.ts";
+import { classifyNatsError, natsReason } from "./error_reason.ts";
 import { type ConnectionOptions, credsAuthenticator, errors, type NatsConnection, type Server } from "./library.ts";
 import type { NatsOptions } from "./options.ts";
 import { connect, DenoTransport } from "./transport.ts";
@@ -123,7 +123,7 @@ export class ServerConnection {
       return connection = new ServerConnection(nats, address, connectTo);
     } catch (error) {
       const reason = error instanceof errors.TimeoutError ? NO_ANSWER : natsReason(error);
-      throw new BusError(`cannot connect to ${address.shown}: ${reason}`, { cause: error });
+      throw new BusError(classifyNatsError(error), `cannot connect to ${address.shown}: ${reason}`, { cause: error });
     }
   }
 
@@ -263,7 +263,9 @@ export class ServerConnection {
     this.#closed.abort();
     this.#isUp = false;
     const why = error === undefined ? "" : `: ${natsReason(error)}`;
-    const lost = new BusError(`the connection to ${this.address} has closed${why}`, { cause: error });
+    const lost = new BusError(classifyNatsError(error), `the connection to ${this.address} has closed${why}`, {
+      cause: error,
+    });
     for (const listener of this.#listeners) listener.lost(lost);
   }
 }

@@ -84,7 +84,7 @@ export class NinepClient implements AsyncDisposable {
   #isHeard = false;
   #looks: Timer | undefined;
   readonly #signal: AbortSignal | undefined;
-  readonly #abort = () => this.#end(undefined);
+  readonly #abort = () => this.#end(undefined, "closed");
 
   private constructor(stream: ByteStream, where: string, signal: AbortSignal | undefined) {
     this.#stream = stream;
@@ -123,16 +123,17 @@ export class NinepClient implements AsyncDisposable {
     const parsed = typeof address === "string" ? parseNinepAddress(address) : address;
     const client = new NinepClient(await connectTo(parsed), formatNinepAddress(parsed), signal);
     client.#reading = client.#read();
-    if (signal?.aborted) client.#end(undefined);
+    if (signal?.aborted) client.#end(undefined, "closed");
     else signal?.addEventListener("abort", client.#abort);
     const timer = setTimeout(() => client.#lose(NO_ANSWER), connectMs);
     try {
       const { msize, version } = await client.#call("Tversion", { msize: MESSAGE_BYTES, version: "9P2000" });
       if (version !== "9P2000") {
-        throw new BusError(`${client.#where} does not speak 9P2000, but ${JSON.stringify(version)}`);
+        throw new BusError("unsupported", `${client.#where} does not speak 9P2000, but ${JSON.stringify(version)}`);
       }
       if (msize > MESSAGE_BYTES || msize <= IOHDRSZ) {
         throw new BusError(
+          "failed",
           `${client.#where} answered with messages of ${msize} bytes, which is not between ${
             IOHDRSZ + 1
           } and ${MESSAGE_BYTES}`,
@@ -230,7 +231,7 @@ export class NinepClient implements AsyncDisposable {
 
   /** Closes the connection. Unanswered requests reject. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#end(undefined);
+    this.#end(undefined, "closed");
     await this.#reading;
   }
 
@@ -310,7 +311,10 @@ export class NinepClient implements AsyncDisposable {
     // Reserve tags for Tflush and Tclunk, which free other tags.
     const most = type === "Tflush" || type === "Tclunk" ? NOTAG : NOTAG - SPARE_TAGS;
     if (this.#pending.size >= most) {
-      throw new BusError(`too many requests: ${most} wait for ${this.#where}; send more when it has answered`);
+      throw new BusError(
+        "overloaded",
+        `too many requests: ${most} wait for ${this.#where}; send more when it has answered`,
+      );
     }
     for (;;) {
       const tag = this.#nextTag;
@@ -345,14 +349,17 @@ export class NinepClient implements AsyncDisposable {
 
   /** Closes a connection that was lost. Another attempt may succeed. */
   #lose(cause: unknown): void {
-    this.#end(cause, ConnectionLostError);
+    this.#end(cause, "unavailable");
   }
 
   /** Closes the connection, and returns the error with which unanswered and later requests reject. */
-  #end(cause: unknown, Failure = BusError): BusError {
+  #end(cause: unknown, code: "closed" | "unavailable" | "failed" = "failed"): BusError {
     if (this.#ended !== undefined) return this.#ended;
-    const why = cause === undefined ? "was closed" : `ended: ${cause instanceof Error ? cause.message : cause}`;
-    this.#ended = new Failure(`the connection to ${this.#where} ${why}`, { cause });
+    const why = code === "closed" ? "was closed" : `ended: ${cause instanceof Error ? cause.message : cause}`;
+    const message = `the connection to ${this.#where} ${why}`;
+    this.#ended = code === "unavailable"
+      ? new ConnectionLostError(message, { cause })
+      : new BusError(code, message, { cause });
     for (const { reject } of this.#pending.values()) reject(this.#ended);
     this.#pending.clear();
     clearInterval(this.#looks);
@@ -416,7 +423,9 @@ export class RemoteFile implements AsyncDisposable {
   async read({ offset = 0n, count = this.iounit, signal }: RemoteReadOptions = {}): Promise<Uint8Array> {
     const most = Math.min(count, this.iounit);
     const { data } = await this.#call("Tread", { offset, count: most }, signal);
-    if (data.length > most) throw new BusError(`the server sent ${data.length} bytes in answer to a read of ${most}`);
+    if (data.length > most) {
+      throw new BusError("failed", `the server sent ${data.length} bytes in answer to a read of ${most}`);
+    }
     return data;
   }
 
@@ -433,7 +442,7 @@ export class RemoteFile implements AsyncDisposable {
       const piece = data.subarray(done, done + this.iounit);
       const { count } = await this.#call("Twrite", { offset: offset + BigInt(done), data: piece });
       if (count > piece.length || (count === 0 && piece.length > 0)) {
-        throw new BusError(`the server reported a write of ${count} bytes where ${piece.length} were sent`);
+        throw new BusError("failed", `the server reported a write of ${count} bytes where ${piece.length} were sent`);
       }
       done += count;
     } while (done < data.length);

@@ -10,6 +10,7 @@ import { isIdentity } from "../../bus/identity.ts";
 import { dueTime } from "../../bus/publish/options.ts";
 import { recurrenceOf } from "../../bus/publish/recurrence.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { checkedHeaders } from "../../event/headers.ts";
 import { checkedPayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
@@ -108,6 +109,7 @@ export class NinepBus extends AbstractBus {
     );
     if (this.#connections.isAway && this.#queuedBytes > 0 && this.#queuedBytes + line.length > MAX_QUEUE_BYTES) {
       throw new BusError(
+        "overloaded",
         `cannot publish to ${this.#address}: the server is away and ${this.#queuedBytes} bytes wait for it; publish later`,
       );
     }
@@ -129,6 +131,7 @@ export class NinepBus extends AbstractBus {
     const odd = filters.find((filter) => /\s/.test(filter) || isOption(filter));
     if (odd !== undefined) {
       throw new BusError(
+        "invalid",
         `the filter ${JSON.stringify(odd)} cannot be sent to a 9P server: white space separates filters there, ` +
           "and words such as after= and since= begin options",
       );
@@ -150,6 +153,7 @@ export class NinepBus extends AbstractBus {
   /** Refuses a worker. Over 9P, a program takes jobs from the files in `work/`. */
   protected override workOn(group: string): never {
     throw new BusError(
+      "unsupported",
       `cannot work on the group ${group}: a 9P server offers jobs only as files; use the directory or a hub on it, ` +
         `or read the file work/${group}`,
     );
@@ -177,7 +181,7 @@ export class NinepBus extends AbstractBus {
 
   /** Cancels all subscriptions, and closes the connection. */
   protected override async closeBackend(): Promise<void> {
-    this.#closed.abort(new BusError(`the bus at ${this.#address} was closed`));
+    this.#closed.abort(new BusError("closed", `the bus at ${this.#address} was closed`));
     for (const subscription of this.#subscriptions) subscription.end();
     await this.#connections.close();
   }
@@ -206,11 +210,11 @@ export class NinepBus extends AbstractBus {
       if (isIdentity(identity)) return identity;
     } catch (error) {
       if (!(error instanceof NinepError) || error.message === SERVER_ENDING) throw error;
-      throw new BusError(`${unknown}: ${error.message}`, { cause: error });
+      throw new BusError(toErrorCode(error), `${unknown}: ${error.message}`, { cause: error });
     } finally {
       await file?.[Symbol.asyncDispose]();
     }
-    throw new BusError(unknown);
+    throw new BusError("failed", unknown);
   }
 
   #publishLine(line: Uint8Array): Promise<Published> {

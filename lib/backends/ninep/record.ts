@@ -33,7 +33,7 @@ export function recordOf<Key extends string>(
   const record: Readonly<Record<string, unknown>> | null = unlessThrown(() => JSON.parse(utf8.decode(line))) ?? null;
   const missing = keys.find((key) => typeof record?.[key] !== "string");
   if (missing !== undefined) {
-    throw new BusError(`${address} sent a line without "${missing}": it is not a bus of Ollie`);
+    throw new BusError("failed", `${address} sent a line without "${missing}": it is not a bus of Ollie`);
   }
   // The check above has established the type.
   return record as Record<Key, string>;
@@ -52,7 +52,7 @@ export function eventIn(line: Uint8Array, address: string): { event: BusEvent; p
   const { id, time, original_time, topic, payload_base64, via, headers, position } = record;
   const payload = parseBase64(payload_base64);
   if (payload === undefined) {
-    throw new BusError(`${address} sent a payload that is not base64: it is not a bus of Ollie`);
+    throw new BusError("failed", `${address} sent a payload that is not base64: it is not a bus of Ollie`);
   }
   const event = new BusEvent({
     id,
@@ -79,7 +79,7 @@ export function parseBounds(line: Uint8Array, address: string): { position?: Pos
   if (typeof record === "object" && record !== null) {
     return { position: asText(record.position), end: asText(record.end) };
   }
-  throw new BusError(`${address} sent a line that is not a position: it is not a bus of Ollie`);
+  throw new BusError("failed", `${address} sent a line that is not a position: it is not a bus of Ollie`);
 }
 
 function asText(member: unknown): string | undefined {

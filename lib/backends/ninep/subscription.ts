@@ -130,7 +130,7 @@ export class NinepSubscription extends RemoteSubscription {
     const failure = toBusError(error, address);
     if (!(failure instanceof BusError)) return failure;
     const reason = this.#canResume ? failure.message : `${failure.message}, and its bus keeps no events`;
-    return new BusError(`cannot resume at ${address}: ${reason}; events may have been missed`, { cause: error });
+    return new BusError("gap", `cannot resume at ${address}: ${reason}; events may have been missed`, { cause: error });
   }
 
   /** Requests the first events, or those after the received ones. */
@@ -191,12 +191,12 @@ export class NinepSubscription extends RemoteSubscription {
   #receive(data: Uint8Array, buffer: LineBuffer): void {
     const { address, options: { from, until } } = this.#options;
     if (data.length === 0) {
-      if (until === undefined || buffer.bytes > 0) throw new BusError(`${address} has no more events`);
+      if (until === undefined || buffer.bytes > 0) throw new BusError("unavailable", `${address} has no more events`);
       this.#file = undefined;
       return this.putEnd();
     }
     if (buffer.bytes + data.length > MAX_LINE_BYTES) {
-      throw new BusError(`${address} sent a line that does not end: it is not a bus of Ollie`);
+      throw new BusError("failed", `${address} sent a line that does not end: it is not a bus of Ollie`);
     }
     const line = buffer.add(data);
     if (line === undefined) return;
@@ -244,7 +244,7 @@ function formatStartWords(from: StartPosition): string[] {
 async function writeRequest(file: RemoteFile, request: string): Promise<void> {
   const bytes = utf8.encode(request);
   if (bytes.length > file.iounit) {
-    throw new BusError(`the filters are ${bytes.length} bytes long: this server takes ${file.iounit}`);
+    throw new BusError("invalid", `the filters are ${bytes.length} bytes long: this server takes ${file.iounit}`);
   }
   await file.write(bytes);
 }

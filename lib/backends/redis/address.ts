@@ -97,7 +97,10 @@ export function parseRedisAddress(address: string): RedisAddress {
   const scheme = written.toLowerCase();
   const form = /^[^:]*sentinel/i.test(address) ? "sentinel" : /^[^:]*(unix|socket)/i.test(address) ? "unix" : "server";
   const refuse = (reason: string): never => {
-    throw new BusError(`${quoteAddress(address)} is not the address of a Redis bus: ${reason}; write ${FORMS[form]}`);
+    throw new BusError(
+      "invalid",
+      `${quoteAddress(address)} is not the address of a Redis bus: ${reason}; write ${FORMS[form]}`,
+    );
   };
   if (scheme === "") refuse("it does not begin with a scheme of Redis and //");
   // Other clients take a password after the question mark. No reason below may show a part of it.

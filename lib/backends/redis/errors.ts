@@ -4,6 +4,7 @@
  * @module
  */
 import { BusError } from "../../errors/bus_error.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
 import { SILENCE_REMEDY } from "../../network/answer_timeout.ts";
 import { certificateProblem, isAnsweredWithoutTls } from "../../network/certificates.ts";
 import { causesOf, messageOf, reasonOf, withoutPermission } from "../../runtime/errors.ts";
@@ -59,12 +60,14 @@ export function failureOf(error: unknown, address: RedisAddress): BusError | Con
     // A server repeats the arguments of a command that it does not know: a script, a payload or a password.
     error.message = error.message.replace(/, with args beginning with.*/s, "");
     if (TRANSIENT.test(error.message)) return new ConnectionLostError(error.message);
-    return new BusError(`${address.shown} ${replyReason(error.message, address)}`, { cause: error });
+    return new BusError(classifyReply(error.message), `${address.shown} ${replyReason(error.message, address)}`, {
+      cause: error,
+    });
   }
   const [, refusedHost] = /^getaddrinfo EPERM (.+)/.exec(messageOf(error)) ?? [];
   if (error instanceof Deno.errors.NotCapable || refusedHost !== undefined) {
     const reason = refusedHost === undefined ? reasonOf(error) : withoutPermission("net", refusedHost);
-    return new BusError(`cannot connect to ${address.shown}: ${reason}`, { cause: error });
+    return new BusError("failed", `cannot connect to ${address.shown}: ${reason}`, { cause: error });
   }
   const [, reason] = NETWORK_REASONS.find(([pattern]) => pattern.test(causesOf(error))) ?? [];
   return new ConnectionLostError(certificateProblem(error) ?? reason ?? reasonOf(error), { cause: error });
@@ -103,4 +106,10 @@ function replyReason(message: string, { key = "" }: RedisAddress): string {
       return "takes no events, since it cannot write them to its disk; its log says why";
   }
   return `has refused a command: ${message}`;
+}
+
+/** Finds the code for an error reply of the server. */
+function classifyReply(reply: string): ErrorCode {
+  if (FORBIDDEN.test(reply) || /^(WRONGPASS|NOAUTH)\b/.test(reply)) return "forbidden";
+  return reply.startsWith("ERR unknown command") ? "unsupported" : "failed";
 }

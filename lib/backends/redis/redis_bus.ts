@@ -102,7 +102,7 @@ export class RedisBus extends AbstractBus {
     this.keepsPublisher = key !== undefined;
     if (key === undefined) {
       if (keepEvents !== undefined || channels) {
-        throw new BusError(`--keep-events and --channels need a stream, and ${shown} names none; add /KEY`);
+        throw new BusError("invalid", `--keep-events and --channels need a stream, and ${shown} names none; add /KEY`);
       }
       this.noStream = `${shown} has only channels, which keep no events; name a stream, as in ${formOf(this.#address)}`;
       this.#publisher = new ChannelPublisher(this.#server, backlog.maxQueueBytes);
@@ -175,7 +175,7 @@ export class RedisBus extends AbstractBus {
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
     if (this.#stream === undefined && (options.from ?? "now") !== "now") {
-      throw new BusError(`cannot replay events: ${this.noStream}`);
+      throw new BusError("unsupported", `cannot replay events: ${this.noStream}`);
     }
     const subscription = this.#stream === undefined
       ? this.#channels.subscribe(filters, options)
@@ -257,7 +257,7 @@ export class RedisBus extends AbstractBus {
   }
 
   #connect(): Promise<void> {
-    if (this.#isClosed) return Promise.reject(new BusError(`the bus at ${this.#address.shown} was closed`));
+    if (this.#isClosed) return Promise.reject(new BusError("closed", `the bus at ${this.#address.shown} was closed`));
     return this.#connected ??= this.#server.connect().catch((error) => {
       // The next call tries again.
       this.#connected = undefined;

@@ -147,11 +147,15 @@ export class RedisServer {
 
   #failure(error: unknown): unknown {
     const { shown } = this.address;
-    if (this.#closed.signal.aborted) return new BusError(`the bus at ${shown} was closed`, { cause: error });
+    if (this.#closed.signal.aborted) return new BusError("closed", `the bus at ${shown} was closed`, { cause: error });
     if (!(error instanceof ConnectionLostError)) return error;
-    return new BusError(`cannot connect to ${shown}: ${error.message}${suggestRemedy(error, this.address)}`, {
-      cause: error,
-    });
+    return new BusError(
+      "unavailable",
+      `cannot connect to ${shown}: ${error.message}${suggestRemedy(error, this.address)}`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 

@@ -137,7 +137,10 @@ export class Topology {
     await client.on("error", () => {}).connect();
     const { version, mode, role } = await client.hello();
     if (parseInt(`${version}`) < OLDEST_VERSION && `${mode}` !== "sentinel") {
-      throw new BusError(`cannot use ${this.address.shown}: it is Redis ${version}; use Redis 7 or later, or Valkey`);
+      throw new BusError(
+        "unsupported",
+        `cannot use ${this.address.shown}: it is Redis ${version}; use Redis 7 or later, or Valkey`,
+      );
     }
     // A Sentinel has no databases.
     if (this.address.database !== 0 && `${mode}` !== "sentinel") await client.select(this.address.database);
@@ -147,7 +150,8 @@ export class Topology {
   /** Refuses a server of another kind than the address says. */
   async #checkMode({ server, client, mode }: Greeted): Promise<void> {
     const { shown, primary, servers, tls, database, key } = this.address;
-    const refuse = (reason: string) => new BusError(`cannot use ${shown}: ${nameOfServer(server)} ${reason}`);
+    const refuse = (reason: string) =>
+      new BusError("conflict", `cannot use ${shown}: ${nameOfServer(server)} ${reason}`);
     if (mode !== "sentinel") {
       if (primary !== undefined) throw refuse(`is not a Sentinel; name a Sentinel, or write ${FORMS.server}`);
       if (mode !== "cluster" && servers.length > 1) throw refuse("is not in a cluster; name only one server");

@@ -56,6 +56,7 @@ export class UnacknowledgedEvents {
     const bytes = length + EVENT_BYTES;
     if (this.#events.size > 0 && this.#bytes + bytes > this.#maxBytes) {
       throw new BusError(
+        "overloaded",
         `cannot publish to ${this.#server.address.shown}: the queue is full (${this.#events.size} events, ` +
           `${this.#bytes} bytes unacknowledged); publish more slowly or raise maxQueueBytes`,
       );
@@ -119,6 +120,7 @@ export class UnacknowledgedEvents {
 
   #failure(cause: Error | undefined): BusError {
     return new BusError(
+      "unknown-outcome",
       `${this.#server.address.shown} has not acknowledged the event: ${cause?.message ?? "it does not answer"}; ` +
         "the server may or may not have received it",
       { cause },

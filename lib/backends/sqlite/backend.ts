@@ -43,7 +43,7 @@ It keeps all events until ollie prune or the --retention of a server removes the
 export function parseDatabasePath(address: string): string {
   const path = address.slice("sqlite:".length);
   const refuse = (remedy: string) =>
-    new BusError(`${quoteAddress(address)} is not the address of a database: ${remedy}`);
+    new BusError("invalid", `${quoteAddress(address)} is not the address of a database: ${remedy}`);
   if (path === ":memory:") throw refuse("for a bus in memory, write mem:");
   if (path.startsWith("~/")) throw refuse("the shell leaves ~ as it is there; write $HOME in its place");
   if (/\?\w+=/.test(path)) throw refuse("it takes no options; write sqlite:FILE alone");

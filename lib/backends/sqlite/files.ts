@@ -17,6 +17,7 @@
  */
 import { newIdentity } from "../../bus/identity.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { isOnNetwork } from "../../files/network_file_system.ts";
 import { directoryOf, unlessMissing } from "../../files/paths.ts";
 import { NotPlainError, openPlain } from "../../files/plain_file.ts";
@@ -190,5 +191,5 @@ export function describeError(error: unknown): string {
 export function toBusError(action: string, error: unknown): BusError {
   return error instanceof BusError
     ? error
-    : new BusError(`cannot ${action}: ${describeError(error)}`, { cause: error });
+    : new BusError(toErrorCode(error), `cannot ${action}: ${describeError(error)}`, { cause: error });
 }

@@ -17,6 +17,7 @@
  */
 import { writeAllSync } from "../../encoding/bytes.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { openLocked, readLocked, writeLocked } from "../../files/locked_file.ts";
 import { followOwnLink } from "../../files/own_link.ts";
 import { directoryOf, unlessMissing } from "../../files/paths.ts";
@@ -99,9 +100,13 @@ export class CursorFile implements Cursor {
   }
 
   #failure(error: unknown): BusError {
-    return new BusError(`cannot use the cursor ${this.#path}: ${reasonOf(error, directoryOf(this.#path))}`, {
-      cause: error,
-    });
+    return new BusError(
+      toErrorCode(error),
+      `cannot use the cursor ${this.#path}: ${reasonOf(error, directoryOf(this.#path))}`,
+      {
+        cause: error,
+      },
+    );
   }
 
   /** Restores the state from the file's text. */

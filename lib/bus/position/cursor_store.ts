@@ -5,6 +5,7 @@
  */
 import { SingleFlight } from "../../async/single_flight.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { messageOf } from "../../runtime/errors.ts";
 import { type Cursor, type CursorRecord, CursorState } from "./cursor.ts";
 
@@ -42,7 +43,9 @@ export class StoredCursor implements Cursor {
       const text = await store.load();
       if (text !== undefined) cursor.#load(text);
     } catch (error) {
-      throw new BusError(`cannot read the cursor from its store: ${messageOf(error)}`, { cause: error });
+      throw new BusError(toErrorCode(error), `cannot read the cursor from its store: ${messageOf(error)}`, {
+        cause: error,
+      });
     }
     return cursor;
   }
@@ -67,7 +70,9 @@ export class StoredCursor implements Cursor {
     try {
       await this.#store.save(JSON.stringify(this.state.compact()));
     } catch (error) {
-      throw new BusError(`cannot save the cursor in its store: ${messageOf(error)}`, { cause: error });
+      throw new BusError(toErrorCode(error), `cannot save the cursor in its store: ${messageOf(error)}`, {
+        cause: error,
+      });
     }
   }
 }

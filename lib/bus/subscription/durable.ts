@@ -219,7 +219,7 @@ export class DurableSubscription implements Subscription {
   async ack({ id, time }: EventKey): Promise<void> {
     if (this.#cursor === undefined) {
       const reason = "its subscription has ended; acknowledge events before you cancel it";
-      throw new BusError(`cannot acknowledge the event ${JSON.stringify(id)}: ${reason}`);
+      throw new BusError("invalid", `cannot acknowledge the event ${JSON.stringify(id)}: ${reason}`);
     }
     const returned = this.#unhandled.get(id) ?? this.#unreadable.get(id);
     this.#unhandled.delete(id);
@@ -331,6 +331,7 @@ export class DurableSubscription implements Subscription {
     if (position !== undefined) return await this.#save({ position, number: 0 });
     if (signal?.aborted || this.#isCancelled) return;
     throw new BusError(
+      "unsupported",
       "cannot begin a cursor with new events: the bus keeps no events; " +
         "leave the cursor out, or use a directory or a stream",
     );
@@ -346,6 +347,7 @@ function checkStartPosition(from: NonNullable<SubscribeOptions["from"]>): void {
   if (!isPerTopic && !isLast) return;
   const asked = isLast ? `the last ${from.last} events` : `the ${from} event of each topic`;
   throw new BusError(
+    "invalid",
     `cannot begin a cursor with ${asked}: a cursor covers all events up to a position; leave the cursor out, or begin with "start", "now" or a time`,
   );
 }

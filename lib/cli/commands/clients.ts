@@ -11,6 +11,7 @@ import { withoutSecrets } from "../../bus/address.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import type { ConnectionStatus } from "../../server/connection_status.ts";
 import { formatDuration } from "../../time/duration.ts";
 import { UsageError } from "../errors.ts";
@@ -93,7 +94,7 @@ export async function run(args: readonly string[]): Promise<number> {
 /** Asks a hub for its clients. */
 async function clientsOf(hub: HubAddress): Promise<readonly ConnectionStatus[]> {
   const refusal = (reason: string, cause?: unknown) =>
-    new BusError(`cannot list the clients of ${hub.url}: ${reason}`, { cause });
+    new BusError(toErrorCode(cause), `cannot list the clients of ${hub.url}: ${reason}`, { cause });
   let answer: HubResponse;
   try {
     answer = await requestTo(hub, "GET", "connections", undefined);

@@ -6,6 +6,7 @@
 import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
 import { printable, printablePieces } from "../../encoding/printable.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { parseGap, UNREADABLE } from "../../ninep/protocol/bus_error.ts";
 import { NinepError } from "../../ninep/protocol/error.ts";
 import { DMDIR, type Stat } from "../../ninep/protocol/message.ts";
@@ -157,7 +158,7 @@ export async function run(args: readonly string[]): Promise<number> {
     if (error instanceof Deno.errors.BrokenPipe) return 0;
     if (!(error instanceof NinepError)) throw error;
     const remedy = path === "groups" ? "; to manage work groups, use ollie jobs with the directory or a hub" : "";
-    throw new BusError(`${path}: ${error.message}${remedy}`, { cause: error });
+    throw new BusError(toErrorCode(error), `${path}: ${error.message}${remedy}`, { cause: error });
   }
 }
 

@@ -34,7 +34,7 @@ export function requireBus({ path, database }: BusFiles): void {
   } catch (error) {
     reason = reasonOf(error, path);
   }
-  throw new BusError(`cannot read the events in ${path ?? `sqlite:${database}`}: ${reason}`);
+  throw new BusError("not-found", `cannot read the events in ${path ?? `sqlite:${database}`}: ${reason}`);
 }
 
 /** Whether a database may exist. To open it reports other failures. */

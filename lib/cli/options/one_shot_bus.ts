@@ -138,7 +138,7 @@ export class OneShotBus extends AbstractBus {
         if (!isTimeout(error)) throw error;
         if (isAlive?.()) continue;
         this.#isSilent = true;
-        throw new BusError(`cannot ${action} ${this.#address}: ${NO_ANSWER}`, { cause: error });
+        throw new BusError("unavailable", `cannot ${action} ${this.#address}: ${NO_ANSWER}`, { cause: error });
       }
     }
   }

@@ -130,7 +130,7 @@ export class Connection {
    */
   async publish(topic: string, payload: string): Promise<Published> {
     checkTopic(topic);
-    if (this.#isAway) throw new BusError("There is no connection to the hub now.");
+    if (this.#isAway) throw new BusError("unavailable", "There is no connection to the hub now.");
     // An event that is published before the page has subscribed would not appear in it.
     let client;
     do {

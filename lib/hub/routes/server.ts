@@ -145,7 +145,7 @@ export class HubServer {
    */
   async changeTokens(tokens: TokenVerifier): Promise<void> {
     if (this.#options.tokens === undefined) {
-      throw new BusError("cannot change the tokens: this hub was started without any");
+      throw new BusError("unsupported", "cannot change the tokens: this hub was started without any");
     }
     await this.#access.change(tokens);
   }
@@ -353,6 +353,7 @@ function parseProxy(text: string): AddressRange {
   const range = AddressRange.parse(text);
   if (range !== undefined) return range;
   throw new BusError(
+    "invalid",
     `cannot trust the proxy ${JSON.stringify(text)}: pass an IP address, or a range such as 10.0.0.0/8`,
   );
 }

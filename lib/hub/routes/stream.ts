@@ -84,7 +84,9 @@ export async function streamResponse(
   const lastId = request.headers.get("last-event-id") || undefined;
   try {
     // A bus in another process would refuse it too late, when the stream has begun.
-    if (lastId === NO_POSITION) throw new BusError("the last event was a retained one, or the bus keeps no events");
+    if (lastId === NO_POSITION) {
+      throw new BusError("unsupported", "the last event was a retained one, or the bus keeps no events");
+    }
     return await open(lastId === undefined ? asked.from : { after: decodeHeader(lastId) });
   } catch (error) {
     if (!(error instanceof BusError)) throw error;

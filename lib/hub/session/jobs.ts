@@ -112,7 +112,7 @@ export class SessionJobs {
     // Jobs wait for a slow client, as stored events do.
     await this.#session.room();
     const taken = await jobs.take();
-    if (taken === undefined) throw new BusError(`the work group ${jobs.request.group} was closed`);
+    if (taken === undefined) throw new BusError("closed", `the work group ${jobs.request.group} was closed`);
     const { name, job } = taken;
     // Live events and the jobs of other groups may have taken the room meanwhile.
     for (let wait; (wait = this.#session.room() ?? turnToEncode(job.payload.length)) !== undefined;) await wait;

@@ -224,7 +224,7 @@ export class Replay {
 
   #finish(): void {
     const { topic, ref, until } = this.request;
-    if (until === undefined) throw new BusError("the bus has closed");
+    if (until === undefined) throw new BusError("closed", "the bus has closed");
     this.#answer();
     this.end();
     this.#session.tell("__ended", { topic, ref });

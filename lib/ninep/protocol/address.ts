@@ -38,7 +38,7 @@ export function parseNinepAddress(address: string, hostname: string = LOOPBACK):
   const [, named, digits] = /^tcp[:!](?:(\[[^\]]+\]|[^:!]*)[:!])?(\d+)$/.exec(address) ?? [];
   const port = Number(digits);
   if (digits === undefined || port > 65_535) {
-    throw new BusError(`${quoteAddress(address)} is not a 9P address; write unix:PATH or tcp:HOST:PORT`);
+    throw new BusError("invalid", `${quoteAddress(address)} is not a 9P address; write unix:PATH or tcp:HOST:PORT`);
   }
   return { transport: "tcp", hostname: withoutBrackets(named ?? "") || hostname, port };
 }
@@ -69,8 +69,9 @@ export async function connectTo(address: NinepAddress): Promise<Deno.Conn> {
     return connection;
   } catch (error) {
     const isRefused = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotCapable;
-    const failure = isRefused ? BusError : ConnectionLostError;
-    throw new failure(`cannot connect to ${formatNinepAddress(address)}: ${reasonOf(error)}`, { cause: error });
+    const message = `cannot connect to ${formatNinepAddress(address)}: ${reasonOf(error)}`;
+    if (isRefused) throw new BusError("forbidden", message, { cause: error });
+    throw new ConnectionLostError(message, { cause: error });
   }
 }
 
@@ -78,4 +79,9 @@ export async function connectTo(address: NinepAddress): Promise<Deno.Conn> {
  * A connection to a server was lost, or no server answered, as happens while a server restarts. Where the peer does not
  * speak 9P, or this process may not connect, the error is a plain {@linkcode BusError}.
  */
-export class ConnectionLostError extends BusError {}
+export class ConnectionLostError extends BusError {
+  /** Makes an error with the code `unavailable`. */
+  constructor(message: string, options?: ErrorOptions) {
+    super("unavailable", message, options);
+  }
+}

@@ -5,6 +5,7 @@
  */
 import type { Position } from "../../bus/position/position.ts";
 import { BusError, RefusedEventError, SlowConsumerError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { TopicError } from "../../event/topic.ts";
@@ -121,5 +122,5 @@ export function toBusError(error: unknown, address: string): unknown {
   if (error.message.startsWith(UNREADABLE)) {
     return new UnreadableEventError(`${address}: ${error.message.slice(UNREADABLE.length)}`, { cause: error });
   }
-  return new BusError(`${address}: ${error.message}`, { cause: error });
+  return new BusError(toErrorCode(error), `${address}: ${error.message}`, { cause: error });
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { acceptFrom } from "../../network/accept.ts";
 import { reasonOf } from "../../runtime/errors.ts";
 import { formatNinepAddress, type NinepAddress } from "../protocol/address.ts";
@@ -50,7 +51,9 @@ export function listen(address: NinepAddress): Listening {
   try {
     return address.transport === "unix" ? listenAtPath(address.path) : listenAtPort(address);
   } catch (error) {
-    throw new BusError(`cannot listen at ${formatNinepAddress(address)}: ${reasonOf(error)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot listen at ${formatNinepAddress(address)}: ${reasonOf(error)}`, {
+      cause: error,
+    });
   }
 }
 

@@ -6,6 +6,7 @@
  * @module
  */
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { directoryOf, unlessMissing } from "../../files/paths.ts";
 import { isSame } from "../../files/plain_file.ts";
 import { reasonOf } from "../../runtime/errors.ts";
@@ -42,6 +43,7 @@ export class SocketFile implements Disposable {
   static async prepare(path: string, mode: number): Promise<SocketFile> {
     if (new TextEncoder().encode(path).length > MAX_SOCKET_PATH_BYTES) {
       throw new BusError(
+        "invalid",
         `cannot listen at unix:${path}: a socket's path has at most ${MAX_SOCKET_PATH_BYTES} bytes; use a shorter path`,
       );
     }
@@ -112,7 +114,10 @@ async function staleInode(path: string): Promise<number | null | undefined> {
   const there = unlessMissing(() => Deno.lstatSync(path));
   if (there === undefined) return undefined;
   if (!there.isSocket) {
-    throw new BusError(`cannot listen at unix:${path}: another file is there; remove it or choose another path`);
+    throw new BusError(
+      "conflict",
+      `cannot listen at unix:${path}: another file is there; remove it or choose another path`,
+    );
   }
   try {
     (await Deno.connect({ transport: "unix", path })).close();
@@ -134,7 +139,10 @@ function putAway(path: string, away: string, stale: number | null): void {
 }
 
 function taken(path: string): BusError {
-  return new BusError(`cannot listen at unix:${path}: another server listens there; stop it or choose another path`);
+  return new BusError(
+    "conflict",
+    `cannot listen at unix:${path}: another server listens there; stop it or choose another path`,
+  );
 }
 
 function failure(path: string, error: unknown): BusError {
@@ -143,5 +151,5 @@ function failure(path: string, error: unknown): BusError {
   const remedy = error instanceof Deno.errors.PermissionDenied || error instanceof Deno.errors.NotFound
     ? "; choose a path in a directory that you may write to, such as unix:/tmp/ollie.9p"
     : "";
-  return new BusError(`cannot listen at unix:${path}: ${reason}${remedy}`, { cause: error });
+  return new BusError(toErrorCode(error), `cannot listen at unix:${path}: ${reason}${remedy}`, { cause: error });
 }

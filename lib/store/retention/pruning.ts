@@ -5,6 +5,7 @@
  */
 import { TimeSlice } from "../../async/event_loop.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { timeAt } from "../../time/clock.ts";
 import type { EventTable, Row } from "../event_table.ts";
 import { hasLimit, type PrunePolicy, type Rule, RuleEvents, SLICE } from "./rules.ts";
@@ -139,7 +140,7 @@ export abstract class Pruning implements PruneRun {
     if (this.options.signal?.aborted) return;
     const { events } = this.removed;
     const before = events === 0 ? "" : `; ${events} events were removed before that`;
-    throw new BusError(`cannot prune ${bus}: ${reason}${before}`, { cause });
+    throw new BusError(toErrorCode(cause), `cannot prune ${bus}: ${reason}${before}`, { cause });
   }
 
   /**

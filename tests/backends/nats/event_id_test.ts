@@ -24,6 +24,7 @@ Deno.test("text that is not an event id is refused", () => {
     assert.throws(
       () => parseEventId(text),
       new BusError(
+        "invalid",
         `${JSON.stringify(text)} is not the id of an event in a stream: such an id looks like 42-dfxqz1h3k0w0`,
       ),
     );

@@ -145,7 +145,7 @@ Deno.test("the event after a refused one gets its own id", async () => {
   let published = 0;
   const scripted = new ScriptedBus([], () => {
     published++;
-    if (published % 2 === 1) return Promise.reject(new BusError("the disk is full"));
+    if (published % 2 === 1) return Promise.reject(new BusError("failed", "the disk is full"));
     return Promise.resolve({ id: `${published}`, time: "2026-05-08T12:34:56.123456789Z" });
   });
   await using served = serve(scripted);

@@ -104,7 +104,10 @@ Deno.test("a subscription refuses a new cursor that begins with the last events,
     const [from, what] of [["latest", "the latest event of each topic"], [{ last: 3 }, "the last 3 events"]] as const
   ) {
     const message = `cannot begin a cursor with ${what}: ${remedy}`;
-    await assert.rejects(within(bus.subscribe("a", { from, cursor }).next(), "the error"), new BusError(message));
+    await assert.rejects(
+      within(bus.subscribe("a", { from, cursor }).next(), "the error"),
+      new BusError("failed", message),
+    );
   }
   assert(!exists(cursor));
 });
@@ -213,12 +216,12 @@ Deno.test("a cursor can be opened again after a signal or an error has ended a l
   const broken = new DurableSubscription({ cursor: file }, (options) => {
     const subscription = new AwaySubscription(options);
     subscription.begin();
-    subscription.fail(new BusError("broken"));
+    subscription.fail(new BusError("failed", "broken"));
     return subscription;
   });
   await assert.rejects(async () => {
     for await (const _ of broken);
-  }, new BusError("broken"));
+  }, new BusError("failed", "broken"));
   await using last = bus.subscribe("n", { cursor: file });
   assert.deepEqual(await textsOf(last, 1), ["2"]);
 });
@@ -339,7 +342,7 @@ Deno.test("a loop that cannot acknowledge an event ends, and cancels its subscri
   const subscription = bus.subscribe("n", { cursor: { load: store.load, save } });
   await assert.rejects(async () => {
     for await (const _ of subscription) isFull = true;
-  }, new BusError("cannot save the cursor in its store: the disk is full"));
+  }, new BusError("failed", "cannot save the cursor in its store: the disk is full"));
   assert.deepEqual(await within(subscription.next(), "the end"), { done: true, value: undefined });
 });
 

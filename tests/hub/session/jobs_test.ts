@@ -73,7 +73,7 @@ class LosingBus extends MemoryBus {
       if (result.value?.text() !== "lost") return result;
       const { lost } = this;
       const answer = () => {
-        lost.abort(new BusError("another worker has it"));
+        lost.abort(new BusError("conflict", "another worker has it"));
         return Promise.reject(lost.signal.reason);
       };
       return { value: new Job(result.value, { group, attempt: 1, signal: lost.signal, answer, extend: answer }) };
@@ -374,7 +374,7 @@ Deno.test("a client can have any number of large jobs, since the hub does not ke
     group: "g",
     attempt: 2,
     signal: new AbortController().signal,
-    answer: ({ type }) => Promise.reject(new BusError(type)),
+    answer: ({ type }) => Promise.reject(new BusError("failed", type)),
     extend: () => Promise.resolve(),
   });
   const sent = job.withoutPayload();
@@ -413,7 +413,7 @@ Deno.test("a worker at a hub aborts a job as soon as the bus gives it to another
   await jobs.ready;
   for (const payload of ["lost", "next"]) await bus.publish("a", payload);
   const job = await take(jobs);
-  bus.lost.abort(new BusError("another worker has it"));
+  bus.lost.abort(new BusError("conflict", "another worker has it"));
   await until("the loss of the job", () => isLost(job));
   await assert.rejects(job.ack(), /the job "1" is not this worker's any more/);
   assert.equal((await take(jobs)).text(), "next");

@@ -65,7 +65,7 @@ Deno.test("a write gets EFBIG when its payload is too long", async () => {
 Deno.test("a write gets ENOSPC when the disk of the bus is full", { ignore: Deno.build.os !== "linux" }, async () => {
   const cause = await Deno.writeTextFile("/dev/full", "x").catch((error) => error);
   const bus = new MemoryBus();
-  bus.publish = () => Promise.reject(new BusError("cannot publish", { cause }));
+  bus.publish = () => Promise.reject(new BusError("failed", "cannot publish", { cause }));
   await using client = await converse(bus);
   assert.deepEqual(await client.write('{"topic":"a","payload":1}\n'), { type: "Rlerror", tag: 1, ecode: Errno.ENOSPC });
 });

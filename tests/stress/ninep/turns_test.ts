@@ -89,7 +89,7 @@ Deno.test("a long event that cannot be read again for want of file descriptors r
     if (tried.has(id)) return Promise.resolve(event(id, long));
     tried.add(id);
     const cause = Object.assign(new Error("Too many open files (os error 24)"), { code: "EMFILE" });
-    return Promise.reject(new BusError(`cannot read the event ${id}`, { cause }));
+    return Promise.reject(new BusError("failed", `cannot read the event ${id}`, { cause }));
   };
   const file = new EventTree(Object.assign(bus, { catalog })).root.entries.get("event") as File;
   const fids = await Promise.all(Array.from({ length: 50 }, (_, i) => subscribe(file, `n.${i}`)));

@@ -9,6 +9,7 @@ import type { Published, PublishOptions } from "../../../bus/bus.ts";
 import { byDueTime, type DelayedEvent, type DelayedEvents } from "../../../bus/delayed.ts";
 import { isRecurringId } from "../../../bus/publish/recurrence.ts";
 import { BusError } from "../../../errors/bus_error.ts";
+import { toErrorCode } from "../../../errors/error_code.ts";
 import type { EventParts } from "../../../event/event.ts";
 import { unlessMissing } from "../../../files/paths.ts";
 import { openPlain } from "../../../files/plain_file.ts";
@@ -90,9 +91,13 @@ export class DirectoryDelayedEvents implements DelayedEvents {
       }
       return events.sort(byDueTime);
     } catch (error) {
-      throw new BusError(`cannot list the delayed events in ${this.#bus}: ${reasonOf(error, this.#bus)}`, {
-        cause: error,
-      });
+      throw new BusError(
+        toErrorCode(error),
+        `cannot list the delayed events in ${this.#bus}: ${reasonOf(error, this.#bus)}`,
+        {
+          cause: error,
+        },
+      );
     }
   }
 
@@ -124,9 +129,13 @@ export class DirectoryDelayedEvents implements DelayedEvents {
       this.removeBeside(id);
       return true;
     } catch (error) {
-      throw new BusError(`cannot cancel the event ${JSON.stringify(id)}: ${reasonOf(error, this.#bus)}`, {
-        cause: error,
-      });
+      throw new BusError(
+        toErrorCode(error),
+        `cannot cancel the event ${JSON.stringify(id)}: ${reasonOf(error, this.#bus)}`,
+        {
+          cause: error,
+        },
+      );
     }
   }
 

@@ -28,6 +28,7 @@ import type { DelayedEvent } from "../../../bus/delayed.ts";
 import { type EventLine, parseEventLine } from "../../../bus/publish/json_line.ts";
 import { isRecurringId, type Recurrence, recurringIdOf, scheduleOf } from "../../../bus/publish/recurrence.ts";
 import { BusError } from "../../../errors/bus_error.ts";
+import { toErrorCode } from "../../../errors/error_code.ts";
 import { MAX_PAYLOAD_BYTES } from "../../../event/event.ts";
 import { checkTopic } from "../../../event/topic.ts";
 import { unlessMissing } from "../../../files/paths.ts";
@@ -266,6 +267,7 @@ export class RecurringEvents {
     } catch (error) {
       if (this.#check(id)?.ino !== directory.ino) return undefined;
       throw new BusError(
+        toErrorCode(error),
         `cannot read the recurring event ${id} in ${this.#bus}: ${reasonOf(error, this.#bus)}; ` +
           "to remove it, run ollie later cancel",
         { cause: error },

@@ -8,6 +8,7 @@
  * @module
  */
 import { BusError } from "../../../errors/bus_error.ts";
+import { toErrorCode } from "../../../errors/error_code.ts";
 import { openLockFile } from "../../../files/locked_file.ts";
 import { unlessMissing } from "../../../files/paths.ts";
 import { isSame } from "../../../files/plain_file.ts";
@@ -136,7 +137,7 @@ export async function pruneKeys(bus: string, window: Window, signal?: AbortSigna
   try {
     return await removeStaleKeys(bus, window, signal);
   } catch (error) {
-    throw new BusError(`cannot prune ${bus}: ${reasonOf(error, bus)}`, { cause: error });
+    throw new BusError(toErrorCode(error), `cannot prune ${bus}: ${reasonOf(error, bus)}`, { cause: error });
   }
 }
 

@@ -223,7 +223,7 @@ export class EventWriter {
       await earlier;
       const warning = `but it may not survive a power cut: ${reasonOf(error)}`;
       for (const { name, result } of waiting) {
-        result.reject(new BusError(`published as ${name}, ${warning}`, { cause: error }));
+        result.reject(new BusError("unknown-outcome", `published as ${name}, ${warning}`, { cause: error }));
       }
     }
   }

@@ -5,6 +5,7 @@
  */
 import type { Published, Publisher, PublishOptions } from "../../../bus/bus.ts";
 import { BusError } from "../../../errors/bus_error.ts";
+import { toErrorCode } from "../../../errors/error_code.ts";
 import type { EventParts } from "../../../event/event.ts";
 import { payloadBytes } from "../../../event/payload.ts";
 import { checkTopic } from "../../../event/topic.ts";
@@ -109,7 +110,9 @@ export class DirectoryPublisher implements Publisher {
     const remedy = error instanceof Deno.errors.PermissionDenied
       ? "; ollie doctor checks the permissions of a bus"
       : "";
-    return new BusError(`cannot publish to ${this.path}: ${reasonOf(error, this.path)}${remedy}`, { cause: error });
+    return new BusError(toErrorCode(error), `cannot publish to ${this.path}: ${reasonOf(error, this.path)}${remedy}`, {
+      cause: error,
+    });
   }
 
   /** Waits for the events that are being written. */

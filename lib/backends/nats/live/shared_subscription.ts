@@ -10,7 +10,7 @@ import { BusError } from "../../../errors/bus_error.ts";
 import type { BusEvent } from "../../../event/event.ts";
 import { FilterTree } from "../../../filter/filter.ts";
 import { increasing, systemClock } from "../../../time/clock.ts";
-import { natsReason } from "../error_reason.ts";
+import { classifyNatsError, natsReason } from "../error_reason.ts";
 import type { Msg, Subscription } from "../library.ts";
 import { readLiveMessage } from "../message.ts";
 import type { ConnectionListener, ServerConnection } from "../server_connection.ts";
@@ -290,7 +290,10 @@ export class SubjectInterest extends Interest<WantedSubject> {
           const isRepeated = wanted.isMember && this.wanted.get(message.subject)?.isMember === false;
           return isRepeated ? undefined : this.#options.onMessage(message);
         }
-        const refusal = new BusError(`${this.#connection.address} does not send events: ${natsReason(error)}`);
+        const refusal = new BusError(
+          classifyNatsError(error),
+          `${this.#connection.address} does not send events: ${natsReason(error)}`,
+        );
         wanted.refusal = refusal;
         if (wanted.started === undefined) this.#options.onLost(refusal);
       },

@@ -6,7 +6,7 @@
 import { BusError } from "../../../errors/bus_error.ts";
 import { GapError } from "../../../event/errors.ts";
 import { BusEvent } from "../../../event/event.ts";
-import { natsReason } from "../error_reason.ts";
+import { classifyNatsError, natsReason } from "../error_reason.ts";
 import { parseEventId } from "../event_id.ts";
 import type { Msg } from "../library.ts";
 import { readMessage, type StreamMessage } from "../message.ts";
@@ -268,7 +268,9 @@ export class StreamReplay implements Disposable {
       callback: (error, message) => {
         isSilent = false;
         if (error === null) receive(message);
-        else reject(new BusError(`${connection.address} does not send events: ${natsReason(error)}`));
+        else {reject(
+            new BusError(classifyNatsError(error), `${connection.address} does not send events: ${natsReason(error)}`),
+          );}
       },
     });
     this.#abort = () => reject(new Error("it was cancelled"));

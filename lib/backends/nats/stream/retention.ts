@@ -28,7 +28,8 @@ const NO_KEEP_LATEST = "NATS cannot express keep-latest; leave it out, and publi
  */
 export async function limitStream(stream: Stream, { log, ...policy }: RetainOptions): Promise<void> {
   const { name, manager } = stream;
-  const refuse = (reason: string) => new BusError(`cannot limit the stream ${JSON.stringify(name)}: ${reason}`);
+  const refuse = (reason: string) =>
+    new BusError("unsupported", `cannot limit the stream ${JSON.stringify(name)}: ${reason}`);
   // No rule can follow one for all topics.
   const [rule] = listRules(policy);
   if (rule === undefined) return;
@@ -67,7 +68,8 @@ export async function limitStream(stream: Stream, { log, ...policy }: RetainOpti
 export async function purgeStream(stream: Stream, options: PruneOptions): Promise<Pruned> {
   const { name, manager, prefix } = stream;
   const { force, dryRun, signal, onProgress } = options;
-  const refuse = (reason: string) => new BusError(`cannot prune the stream ${JSON.stringify(name)}: ${reason}`);
+  const refuse = (reason: string) =>
+    new BusError("unsupported", `cannot prune the stream ${JSON.stringify(name)}: ${reason}`);
   const nothing = { events: 0, bytes: 0, orphans: 0, ahead: 0, unfinished: 0, retained: 0 };
   const [rule, ...others] = listRules(options);
   if (rule === undefined) return nothing;

@@ -6,7 +6,7 @@
  */
 import { BusError } from "../../../errors/bus_error.ts";
 import { isUnavailable } from "../cluster.ts";
-import { isForbidden, isWithoutJetStream, natsReason } from "../error_reason.ts";
+import { classifyNatsError, isForbidden, isWithoutJetStream, natsReason } from "../error_reason.ts";
 import {
   type ApiError,
   errors,
@@ -79,7 +79,9 @@ export async function searchStream(connection: ServerConnection, prefix: string)
     const explanation = connection.isClustered && isUnavailable(error)
       ? "no leader of JetStream answers; check that the nodes run and reach each other"
       : `${natsReason(error)}; retry when JetStream is available`;
-    throw new BusError(`cannot find out whether a stream stores ${address}: ${explanation}`, { cause: error });
+    throw new BusError(classifyNatsError(error), `cannot find out whether a stream stores ${address}: ${explanation}`, {
+      cause: error,
+    });
   }
 }
 

@@ -7,7 +7,7 @@ import { Semaphore } from "../../../async/semaphore.ts";
 import { sleep } from "../../../async/timers.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import { checkLeader, isUnavailable, TOO_FEW_NODES } from "../cluster.ts";
-import { isForbidden, jetStreamReason } from "../error_reason.ts";
+import { classifyNatsError, isForbidden, jetStreamReason } from "../error_reason.ts";
 import { type EventIdParts, normalTime, streamIdOf } from "../event_id.ts";
 import {
   AckPolicy,
@@ -130,6 +130,7 @@ export class Stream {
       const subjects = info.config.subjects ?? [];
       if (!subjects.some((subject) => covers(subject, `${prefix}.>`))) {
         throw new BusError(
+          "conflict",
           `cannot use ${where}: it stores ${
             subjects.join(" and ") || "no subjects"
           }, not ${prefix}.>; name another one`,
@@ -137,6 +138,7 @@ export class Stream {
       }
       if (replicas !== undefined && info.config.num_replicas < replicas) {
         throw new BusError(
+          "conflict",
           `cannot use ${where} with ${replicas} replicas: it has ${info.config.num_replicas}; ` +
             `run nats stream edit ${name} --replicas ${replicas}`,
         );
@@ -145,16 +147,17 @@ export class Stream {
     } catch (error) {
       if (error instanceof BusError) throw error;
       if (isMissing(error)) {
-        throw new BusError(`${where} does not exist; create it with --create-stream`, { cause: error });
+        throw new BusError("not-found", `${where} does not exist; create it with --create-stream`, { cause: error });
       }
       if (error instanceof JetStreamApiError && [TOO_FEW_NODES, NOT_CLUSTERED].includes(error.code)) {
         throw new BusError(
+          "conflict",
           `cannot create ${where} with ${replicas ?? DEFAULT_REPLICAS} replicas: ${error.message}; ` +
             "start more nodes, or name fewer with --replicas",
           { cause: error },
         );
       }
-      throw new BusError(`cannot use ${where}: ${jetStreamReason(error)}`, { cause: error });
+      throw new BusError(classifyNatsError(error), `cannot use ${where}: ${jetStreamReason(error)}`, { cause: error });
     }
   }
 
@@ -288,9 +291,11 @@ export class Stream {
         // A request may first have to open a side stream.
         if (error instanceof BusError && !(isUnavailable(error.cause) && isWanted())) throw error;
         const where = `the stream ${JSON.stringify(this.name)} at ${this.connection.address}`;
-        if (isMissing(error)) throw new BusError(`${where} has been removed`, { cause: error });
+        if (isMissing(error)) throw new BusError("not-found", `${where} has been removed`, { cause: error });
         if (isFinal(error) || !isWanted()) {
-          throw new BusError(`cannot read ${where}: ${jetStreamReason(error)}`, { cause: error });
+          throw new BusError(classifyNatsError(error), `cannot read ${where}: ${jetStreamReason(error)}`, {
+            cause: error,
+          });
         }
         await sleep(RETRY_MS);
       }
@@ -308,7 +313,11 @@ export class Stream {
       return await ask();
     } catch (error) {
       if (error instanceof BusError) throw error;
-      throw new BusError(`cannot ${action} at ${this.connection.address}: ${jetStreamReason(error)}`, { cause: error });
+      throw new BusError(
+        classifyNatsError(error),
+        `cannot ${action} at ${this.connection.address}: ${jetStreamReason(error)}`,
+        { cause: error },
+      );
     }
   }
 

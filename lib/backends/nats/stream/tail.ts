@@ -10,7 +10,7 @@ import type { TailListener } from "../../../bus/subscription/tail.ts";
 import { BusError } from "../../../errors/bus_error.ts";
 import type { GapError } from "../../../event/errors.ts";
 import type { BusEvent } from "../../../event/event.ts";
-import { natsReason } from "../error_reason.ts";
+import { classifyNatsError, natsReason } from "../error_reason.ts";
 import { formatEventId, type Offset, offsetAt } from "../event_id.ts";
 import { errors, type Msg, type Subscription } from "../library.ts";
 import { readMessage } from "../message.ts";
@@ -91,6 +91,7 @@ async function findStart(stream: Stream, offset: Offset | undefined) {
   const { sequence, streamId, time } = offset;
   if (streamId !== stream.id || state.last < sequence) {
     throw new BusError(
+      "gap",
       `the stream ${JSON.stringify(stream.name)} at ${stream.connection.address} was created again, ` +
         "and events may have been missed",
     );
@@ -141,7 +142,12 @@ class PushConsumer implements ConnectionListener, Disposable {
     this.#inbox = stream.connection.nats.subscribe(`_INBOX.${this.#name}`, {
       callback: (error, message) => {
         if (error !== null) {
-          return this.lost(new BusError(`${stream.connection.address} does not send events: ${natsReason(error)}`));
+          return this.lost(
+            new BusError(
+              classifyNatsError(error),
+              `${stream.connection.address} does not send events: ${natsReason(error)}`,
+            ),
+          );
         }
         this.#wasHeard = true;
         this.#messages.push(message);

@@ -10,7 +10,7 @@ import { BusError } from "../../../errors/bus_error.ts";
 import { compileFilters } from "../../../filter/filter.ts";
 import { checkGroupFilters } from "../../../work/errors.ts";
 import type { WorkOptions } from "../../../work/work.ts";
-import { natsReason } from "../error_reason.ts";
+import { classifyNatsError, natsReason } from "../error_reason.ts";
 import { AckPolicy, type ApiError, type ConsumerInfo, DeliverPolicy, errors, JetStreamApiError } from "../library.ts";
 import type { ConnectionListener } from "../server_connection.ts";
 import { CONSUMER_NOT_FOUND, isFinal, isMissing, type Stream } from "../stream/stream.ts";
@@ -105,6 +105,7 @@ export class GroupConsumer {
     const found = GroupConsumer.from(stream, info);
     if (found === undefined) {
       throw new BusError(
+        "conflict",
         `cannot work on the group ${group}: the stream ${JSON.stringify(stream.name)} has a consumer ` +
           `${info.name} for another program or another prefix; use another name`,
       );
@@ -211,7 +212,9 @@ export class GroupConsumer {
     const reason = error instanceof errors.NoRespondersError
       ? "the group has been deleted, or has no leader"
       : natsReason(error);
-    return new BusError(`cannot answer a job of the group ${this.group}: ${reason}`, { cause: error });
+    return new BusError(classifyNatsError(error), `cannot answer a job of the group ${this.group}: ${reason}`, {
+      cause: error,
+    });
   }
 
   /** Sends a request. Rejects when the connection ends, since the answer would not come. */

@@ -125,6 +125,7 @@ export class NatsGroups implements WorkGroups {
     for (const id of ids) {
       if (jobs.get(id)?.state !== "running" && await findWaitingJob(group, id) === undefined) continue;
       throw new BusError(
+        "unsupported",
         `cannot cancel the job ${JSON.stringify(id)} of the group ${name}: NATS cancels a job only between two ` +
           "attempts; to cancel a waiting or running job, use a directory",
       );
@@ -170,6 +171,7 @@ export class NatsGroups implements WorkGroups {
     const { consumer } = await this.#find(name);
     if (consumer.stream.hasRelease(11)) return consumer;
     throw new BusError(
+      "unsupported",
       `cannot ${action} the group ${name}: this server of NATS cannot pause a consumer; use NATS 2.11 or later`,
     );
   }
@@ -191,7 +193,10 @@ export class NatsGroups implements WorkGroups {
  * @param action a verb and its object
  */
 function noHistory(action: string): BusError {
-  return new BusError(`cannot ${action}: NATS keeps no finished jobs; for a history of jobs, use a directory`);
+  return new BusError(
+    "unsupported",
+    `cannot ${action}: NATS keeps no finished jobs; for a history of jobs, use a directory`,
+  );
 }
 
 /** Whether a job is under a lease that allows an action. After `done`, the holder can only repeat that answer. */

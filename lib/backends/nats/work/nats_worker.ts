@@ -74,6 +74,7 @@ export function workOnNats(connect: () => Promise<GroupSource>, request: WorkReq
 function checkOptions(group: string, options: WorkOptions): void {
   const refusal = (option: string, reason: string) =>
     new BusError(
+      "unsupported",
       `cannot work on the group ${group} with the option ${option}: ${reason}; leave it out, or use a directory`,
     );
   if (options.rate) throw refusal("rate", "NATS does not limit the rate of jobs");
@@ -88,6 +89,7 @@ function checkOptions(group: string, options: WorkOptions): void {
   }
   if (options.order === "topic") {
     throw new BusError(
+      "unsupported",
       `cannot work on the group ${group} in the order of topics: JetStream hands the events of one topic to several ` +
         "workers at a time; leave the order out, or use a directory",
     );
@@ -199,7 +201,7 @@ class NatsWorker implements ConnectionListener, JobHolder {
     try {
       if (await stream.insist(() => consumer.hasLostStream(), isWanted)) await this.#recreateGroup(isWanted);
       else if (await stream.insist(() => consumer.info(), isWanted) === undefined) {
-        throw new BusError(`the work group ${group} was deleted`);
+        throw new BusError("not-found", `the work group ${group} was deleted`);
       }
       // A server that was killed may have forgotten the last deliveries. It then counts them from the beginning.
       if (isWanted()) this.#recorded = await stream.insist(() => records.sequences(group), isWanted);

@@ -263,6 +263,7 @@ class ChannelInterest extends Interest<WantedChannel> {
       if (!isRefusal(error, FORBIDDEN)) throw error;
       const [shown, right] = [name.slice(1), `&${name.slice(1)}`].map((text) => JSON.stringify(text));
       throw new BusError(
+        "forbidden",
         `cannot subscribe to ${shown} at ${this.#address}: the ACL of this user does not allow it; ` +
           `add the rights +@pubsub and ${right}`,
         { cause: error },

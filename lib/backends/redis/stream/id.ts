@@ -41,6 +41,7 @@ const NANOSECONDS = 1_000_000;
 export function checkEventId(id: string): void {
   if (ID.test(id)) return;
   throw new BusError(
+    "invalid",
     `${JSON.stringify(id)} is not the id of an event in a Redis stream: such an id looks like 1778243696123-0`,
   );
 }

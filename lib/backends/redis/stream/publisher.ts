@@ -220,6 +220,7 @@ export class RedisPublisher {
     const channel = channelOf(`${topic}`);
     const [name, right] = [channel, `&${channel}`].map((text) => JSON.stringify(text));
     return new BusError(
+      "unknown-outcome",
       `${shown} has stored the event, but the ACL of this user does not allow the channel ${name}; add the right ${right}`,
     );
   }

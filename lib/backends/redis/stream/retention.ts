@@ -63,6 +63,7 @@ export class Retention {
       this.#arguments = ["", String(Math.floor(duration.milliseconds))];
     } else {
       throw new BusError(
+        "invalid",
         `cannot keep ${JSON.stringify(limit)} events: write a number such as 100000, or an age such as 7d`,
       );
     }

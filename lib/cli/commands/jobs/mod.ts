@@ -120,7 +120,7 @@ export async function run(args: readonly string[]): Promise<number> {
   await using bus = open(found);
   const { groups } = bus;
   if (groups === undefined) {
-    throw new BusError(`cannot list the work groups of ${address}: ${NO_WORK_GROUPS}`);
+    throw new BusError("unsupported", `cannot list the work groups of ${address}: ${NO_WORK_GROUPS}`);
   }
   const states = JOB_STATES.filter((state) => values.state.includes(state));
   if (action === undefined && values.group === undefined && states.length === 0) {

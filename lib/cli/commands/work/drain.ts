@@ -19,7 +19,7 @@ export type CountDeaths = () => Promise<number | undefined>;
  * @throws {BusError} If the bus does not list its groups.
  */
 export async function beginDrain({ groups }: Bus, group: string): Promise<CountDeaths> {
-  if (groups === undefined) throw new BusError(`cannot use --drain: ${NO_WORK_GROUPS}`);
+  if (groups === undefined) throw new BusError("unsupported", `cannot use --drain: ${NO_WORK_GROUPS}`);
   const countJobs = async () => (await groups.list()).find(({ name }) => name === group)?.jobs;
   // The key includes the time, since an operator may retry a job, which then dies again.
   const listDeaths = async () => (await groups.jobs(group, ["dead"])).map(({ id, since }) => `${id} ${since}`);

@@ -142,7 +142,7 @@ Deno.test("prune fails without creating anything if the directory is not a bus",
     ]
   ) {
     Deno.writeTextFileSync(`${path}/file`, "");
-    await assert.rejects(prune(bus, { keep: 1 }), new BusError(`cannot prune ${bus}: ${reason}`));
+    await assert.rejects(prune(bus, { keep: 1 }), new BusError("failed", `cannot prune ${bus}: ${reason}`));
   }
   assert.deepEqual(Array.from(Deno.readDirSync(path), ({ name }) => name), ["file"]);
 });

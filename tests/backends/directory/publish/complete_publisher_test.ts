@@ -236,7 +236,7 @@ Deno.test("a link in the place of a key is refused, and its target is not writte
   Deno.symlinkSync(secret, file);
   await assert.rejects(
     bus.publish("n", "1", { deduplicationId: "a" }),
-    new BusError(`cannot publish to ${path}: it is a symbolic link, not a file`),
+    new BusError("failed", `cannot publish to ${path}: it is a symbolic link, not a file`),
   );
   assert.equal(Deno.readTextFileSync(secret), "secret");
 });
