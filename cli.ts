@@ -11,7 +11,7 @@ import type { Subcommands } from "./lib/cli/options/command.ts";
  * All subcommands, in the order of the help and the manual.
  *
  * Deno loads every module that a program names in an `import()`, before it starts. That is right for `ollie pub`, which
- * starts most often. The other subcommands would delay it by a millisecond, so `resolveModule` hides their specifiers from static analysis.
+ * starts most often. The other subcommands would delay it by a millisecond, so `beside` hides their specifiers from static analysis.
  */
 const SUBCOMMANDS: Subcommands = {
   pub: {

@@ -1,6 +1,6 @@
 /**
  * Runs the cluster of docs/guides/cluster.md under kills, pauses, partitions and losses of quorum, while clients publish,
- * subscribe and work. Prints the longest stalls of each fault, and fails if a promise was broken. It needs root, and the
+ * subscribe and work. Prints the longest stalls of each fault, and fails if a guarantee was violated. It needs root, and the
  * programs of `.ci/install`.
  *
  * ```
@@ -20,7 +20,7 @@ import { UNSHARE } from "./chaos/network.ts";
 import { findViolations } from "./chaos/verdict.ts";
 import { Random } from "./soak/random.ts";
 
-/** Maximum number of violations of one promise that the report names. */
+/** Maximum number of violations of one guarantee that the report names. */
 const MAX_NAMED = 5;
 
 const { values: options } = parseArgs({

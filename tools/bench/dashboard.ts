@@ -32,7 +32,7 @@ interface Entry {
   readonly tdur?: number;
 }
 
-/** What the page did for one frame: all since the frame before. */
+/** The main-thread tasks between one frame and the next. */
 interface Work {
   /** When it began and ended, in milliseconds. */
   readonly began: number;

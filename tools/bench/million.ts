@@ -1,4 +1,4 @@
-/** A directory of a million events: questions and live events, against the same in a directory of a thousand. */
+/** A directory of a million events: queries and live events, against the same in a directory of a thousand. */
 import { SETTLED_MS } from "../../lib/backends/directory/layout.ts";
 import { OLLIE } from "../../tests/support/ollie.ts";
 import { sleep } from "./interrupt.ts";
@@ -18,7 +18,7 @@ const BURSTS: Bursts = { count: 50, size: 300, intervalMs: 200 };
 /** Time for which a subscriber is observed without events, in milliseconds. */
 const IDLE_MS = 10_000;
 
-/** The questions by name, and their command lines without the bus. */
+/** The queries by name, and their command lines without the bus. */
 const QUESTIONS = {
   "`events --last 10`": ["events", "--last", "10"],
   "`topics`": ["topics"],
@@ -34,7 +34,7 @@ export async function million(scratch: string): Promise<Row[]> {
   return [...await listings(large, scratch), ...await questions(large, small), ...await bursts(large, small)];
 }
 
-/** Measures the cases in which a question has to list the directory. */
+/** Measures the cases in which a query has to list the directory. */
 async function listings(bus: string, scratch: string): Promise<Row[]> {
   const [listing, memory] = [`${scratch}/listing.js`, `${scratch}/memory`];
   Deno.writeTextFileSync(listing, "for await (const _ of Deno.readDir(Deno.args[0]));");
@@ -54,7 +54,7 @@ async function listings(bus: string, scratch: string): Promise<Row[]> {
   ];
 }
 
-/** Measures the questions that an index answers, each as a whole process. */
+/** Measures the queries that an index answers, each as a whole process. */
 async function questions(large: string, small: string): Promise<Row[]> {
   // An index is not trusted while the last change of its directory is recent.
   await sleep(SETTLED_MS);

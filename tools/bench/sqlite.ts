@@ -188,7 +188,7 @@ async function readStored(path: string, filter: string, options: SubscribeOption
   for await (const _ of bus.subscribe(filter, { until: "now", ...options }));
 }
 
-/** Compares each question among ten million events with the same among a thousand. It includes opening the file. */
+/** Compares each query among ten million events with the same among a thousand. It includes opening the file. */
 export async function sqliteQuestions(): Promise<Row[]> {
   using disk = temporaryDirectory(DISK);
   const stores = [

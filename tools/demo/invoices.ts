@@ -39,7 +39,7 @@ export async function startInvoices(bus: Bus, stepMs: number): Promise<{ readonl
 /**
  * Handles one attempt. The first jobs are done, retried and dead, so that a visitor sees each at once.
  *
- * @param number the place of the job among all, from 1 on; 0 after its first attempt
+ * @param number the number of the job, from 1 on; 0 after its first attempt
  */
 async function send(job: Job, number: number, stepMs: number): Promise<void> {
   // A visitor can publish any payload.

@@ -1,12 +1,12 @@
 /**
- * The directory and the servers of the demo. If the demo is killed, a separate process, the keeper, removes them.
+ * The directory and the servers of the demo. If the demo is killed, a separate process, the watchdog, removes them.
  *
  * @module
  */
 import { printError } from "../../lib/cli/output/failure.ts";
 
 /**
- * The keeper's script. It reads the process ids of the servers, and an empty line when all of them have exited. Its
+ * The watchdog's script. It reads the process ids of the servers, and an empty line when all of them have exited. Its
  * input ends when the demo does. It ignores the signals that a terminal sends to all of its programs.
  */
 const KEEPER = `
@@ -85,11 +85,11 @@ export class Stage implements AsyncDisposable {
     this.#over = true;
     for (const server of this.#servers) end(server, "SIGTERM");
     await Promise.all(this.#servers.map((server) => server.status));
-    // The keeper forgets the process ids, which other programs may use by now. This fails if it was killed.
+    // The watchdog forgets the process ids, which other programs may use by now. This fails if it was killed.
     await this.#pids.write(new TextEncoder().encode("\n")).catch(() => {});
     // Synchronously, since a publisher in this process would create the directory again.
     Deno.removeSync(this.directory, { recursive: true });
-    // The keeper is last: another signal may kill the demo at any moment before.
+    // The watchdog is last: another signal may kill the demo at any moment before.
     end(this.#keeper, "SIGKILL");
   }
 }

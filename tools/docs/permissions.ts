@@ -5,9 +5,9 @@
  * @module
  */
 
-/** One use of ollie. */
+/** A command line and the permissions that it needs. */
 export interface Use {
-  /** What is typed after `ollie`. */
+  /** The arguments after `ollie`. */
   readonly args: string;
   /** Permissions of the command once it has begun, however it was started, and of its worker, if it has one. */
   readonly may: string;
@@ -15,7 +15,7 @@ export interface Use {
   readonly flags: Readonly<Record<string, string>>;
 }
 
-/** All of them. In the checkout, `lib` holds the modules that are loaded when they are asked for. */
+/** The rows of the table. In the checkout, `lib` holds the modules that are loaded when they are asked for. */
 export const USES: readonly Use[] = [
   {
     args: "pub /tmp/a color",
@@ -147,7 +147,7 @@ export const USES: readonly Use[] = [
 ];
 
 /**
- * Flags as they are typed.
+ * Formats permissions as `--allow-*` flags.
  *
  * @param flags values by the names of the flags; an empty one stands for all
  */
@@ -155,7 +155,7 @@ export function flagsOf(flags: Use["flags"]): string[] {
   return Object.entries(flags).map(([name, value]) => `--allow-${name}${value === "" ? "" : `=${value}`}`);
 }
 
-/** The table. */
+/** Formats the table in Markdown. */
 export function permissionTable(): string {
   const rows = USES.map(({ args, may, flags }) => `| \`ollie ${args}\` | ${may} | \`${flagsOf(flags).join(" ")}\` |`);
   return ["| command | once it has begun, it may | from source, it needs |", "| --- | --- | --- |", ...rows].join("\n");

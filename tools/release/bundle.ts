@@ -2,7 +2,7 @@
  * Bundles the command line with its packages. `deno task bundle` writes `dist/bundle`, which the tests run and the
  * executable embeds.
  *
- * The source names each worker, each file to read and each module that loads late as `new URL("PATH", import.meta.url)`. Each
+ * The source names each worker, each file to read and each module that loads lazily as `new URL("PATH", import.meta.url)`. Each
  * of these becomes a file of the bundle, and the code that they share goes into chunks. So a package costs only the
  * subcommands that load it. Names are not minified, and source maps lead a stack trace back to `lib/`.
  *
@@ -20,7 +20,7 @@ const root = fileURLToPath(ROOT);
 /** The path of another file in a module. `cli.ts` has a function for it. */
 const REFERENCE = /(?<=beside\(")[^"]+|(?<=new URL\(")[^"]+(?=", import\.meta\.url)/g;
 
-/** The path of a module that another one loads late by a literal name. */
+/** The path of a module that another one loads lazily by a literal name. */
 const LATE_IMPORT = /(?<=(?<!typeof )import\(")\.[^"]+/g;
 
 /**

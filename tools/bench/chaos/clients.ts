@@ -23,7 +23,7 @@ export class History {
   readonly events: RecordedEvent[] = [];
   readonly positions: string[] = [];
   readonly gaps: string[] = [];
-  /** Number of its publishes that have failed for good. */
+  /** Number of its publishes that have failed permanently. */
   rejected = 0;
   /** The times at which it has made progress. */
   readonly times: number[] = [];

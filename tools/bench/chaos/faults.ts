@@ -6,7 +6,7 @@ import { partition } from "./network.ts";
 /** Longer than any fault lasts, in milliseconds. */
 const HOUR_MS = 3_600_000;
 
-/** The things that a fault works with. */
+/** Arguments of a fault injector. */
 export interface FaultContext {
   readonly cluster: Cluster;
   readonly random: Random;

@@ -4,7 +4,7 @@
 const UNUSED_MAC = "02:00:00:00:00:00";
 
 /**
- * The words before a command that may call {@linkcode createSwitch}. When the command or its parent exits, the kernel
+ * Prefix for a command that may call {@linkcode createSwitch}. When the command or its parent exits, the kernel
  * removes its processes, its network and its mounts.
  */
 export const UNSHARE = "setpriv --pdeathsig KILL unshare --net --pid --mount-proc --kill-child".split(" ");
@@ -20,7 +20,7 @@ export function createSwitch(address: string): void {
   for (const device of ["lo", "switch"]) run(`ip link set ${device} up`);
 }
 
-/** Adds a machine with an IP address, and returns the words before a command that runs on it. */
+/** Adds a machine with an IP address, and returns the prefix for a command that runs on it. */
 export function addMachine(address: string): string[] {
   run(`ip netns add ${address}`);
   run(`ip link add name to${address} type veth peer name eth0 netns ${address}`);

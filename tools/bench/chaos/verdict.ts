@@ -11,7 +11,7 @@ export interface Observations {
   readonly subscribers: readonly History[];
 }
 
-/** Returns the violations of each promise. */
+/** Returns the violations of each guarantee. */
 export function findViolations({ stored, publishers, keyed, subscribers }: Observations): Record<string, string[]> {
   const payloads = new Map(stored.map(({ id, payload }) => [id, payload]));
   const copies = Map.groupBy(stored, ({ payload }) => payload);

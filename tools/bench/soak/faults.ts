@@ -36,7 +36,7 @@ const MOST_AGE = 180;
 /** Maximum duration of prune in milliseconds. */
 const MAX_PRUNE_MS = 60_000;
 
-/** Causes faults in one scene. */
+/** Injects faults into a testbed. */
 export class Faults {
   readonly #scene: Scene;
   readonly #random: Random;

@@ -12,7 +12,7 @@ export interface KnownEvent {
   /** The name of its file. */
   readonly name: string;
   readonly topic: string;
-  /** Its place in the order of arrival; `undefined` until the ledger has read it from the index. */
+  /** Its sequence number; `undefined` until the ledger has read it from the index. */
   seq: number | undefined;
   /** A time at which it was in the directory, in milliseconds on the clock of `performance.now()`. */
   readonly appeared: number;
@@ -76,7 +76,7 @@ export class Ledger implements Disposable {
     }
     for (const event of this.#present) {
       if (listed.has(event) || event.appeared >= began) continue;
-      // An event that is noted late may have been removed before the last listing.
+      // An event that is recorded late may have been removed before the last listing.
       event.removedAfter = event.appeared < this.#lastListing ? this.#lastListing : this.#listingBefore;
       this.#present.delete(event);
     }

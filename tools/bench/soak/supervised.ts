@@ -80,7 +80,7 @@ export class Supervised {
     this.upSince = undefined;
   }
 
-  /** Continues it. */
+  /** Sends SIGCONT. */
   resume(): void {
     this.#signal("SIGCONT");
     if (this.#child !== undefined) this.upSince ??= performance.now();

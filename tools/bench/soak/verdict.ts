@@ -20,7 +20,7 @@ export interface Verdict {
 }
 
 /**
- * Judges one subscriber.
+ * Checks one subscriber's deliveries and gaps against the ledger.
  *
  * @param subscriber the subscriber
  * @param ledger all events, listed once more after the last one was published
