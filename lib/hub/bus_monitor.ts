@@ -49,7 +49,7 @@ export class BusMonitor {
     this.#publishTimeoutMs = publishTimeoutMs;
   }
 
-  /** Why the hub is not ready, in words for any client; `undefined` if it is ready. */
+  /** Why the hub is not ready, without internal details; `undefined` if it is ready. */
   get outage(): string | undefined {
     const [error] = this.#failures.values();
     if (this.#failures.size === 0) return undefined;

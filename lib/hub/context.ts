@@ -16,9 +16,9 @@ import type { UnreadFrames } from "./delivery/send_queue.ts";
 import type { HubLimits, HubOptions } from "./options.ts";
 import type { HubCounters } from "./stats.ts";
 
-/** Parts of one hub. */
+/** The shared state of one hub. */
 export interface HubContext {
-  /** Where events come from and go to. */
+  /** The bus that the hub serves. */
   readonly bus: Bus;
   /** Pings the bus, and publishes to it with a timeout. */
   readonly monitor: BusMonitor;
@@ -30,11 +30,11 @@ export interface HubContext {
   readonly limits: HubLimits;
   /** The counters of the hub. */
   readonly counters: HubCounters;
-  /** How late events are sent. */
+  /** Latency from publication to delivery. */
   readonly lateness: LatencyHistogram;
   /** Flushes the queues. */
   readonly scheduler: Scheduler;
-  /** The long work that clients ask for. */
+  /** Runs the long tasks of clients in time slices. */
   readonly work: LongWork;
   /** Limits the filters of all clients. */
   readonly filters: FilterQuota;

@@ -2,7 +2,7 @@
  * The hub: delivers the events of a bus to the clients that subscribed to their topics, and publishes what clients
  * send.
  *
- * It knows no server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are sockets: in
+ * It is independent of any server. {@linkcode Hub.addConnection} takes any socket, so the hub runs wherever there are sockets: in
  * Deno, Node, Bun and browsers.
  *
  * An event takes this path:
@@ -16,7 +16,7 @@
  * 5. `replay.ts` reads the stored events that a client asks for. It joins the fan-out once it has reached one of the
  *    hub's recent positions.
  *
- * What a client sends is handled by `requests.ts`. `publisher.ts` publishes its events. `subscriptions.ts` adds and
+ * `requests.ts` handles the messages of a client. `publisher.ts` publishes its events. `subscriptions.ts` adds and
  * cancels its filters, and `replays.ts` queues its replays. `jobs.ts` gives it the jobs of the work groups that it
  * joins.
  *
@@ -103,7 +103,7 @@ export class Hub {
   /**
    * Makes a hub, which subscribes to the bus at once.
    *
-   * @param bus where events come from and go to; the caller closes it
+   * @param bus the bus to serve; the caller closes it
    * @param options limits, and callbacks
    */
   constructor(bus: Bus, options: HubOptions = {}) {
@@ -210,11 +210,11 @@ export class Hub {
   }
 
   /**
-   * Changes what a client may do. If it has a subscription or works in a group that is not allowed any more, the hub
+   * Replaces the permissions of a client. If it has a subscription or works in a group that is not allowed any more, the hub
    * closes the connection with code 4401. Otherwise the client notices nothing.
    *
    * @param socket one that has been added; others are ignored
-   * @param access what the client may do from now on; `undefined` if it may do nothing, so that its connection is
+   * @param access the new permissions; `undefined` if it may do nothing, so that its connection is
    * closed
    * @param reason for closing it, if it may do nothing
    * @returns a promise that resolves once the connection is closed, if it has to be. Until then, the client's

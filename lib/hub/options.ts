@@ -16,7 +16,7 @@ export const SHORT_CONNECTIONS = 64;
 /** The name of a server of HTTP and WebSocket. */
 export type HubTransport = "deno" | "ws";
 
-/** Returns the transport of a hub whose operator names none: `ws` if strangers can reach it. */
+/** Returns the transport of a hub whose operator names none: `ws` if untrusted clients can reach it. */
 export function defaultTransport(hostname: string, trustedProxies: readonly string[]): HubTransport {
   return isLoopback(hostname) && trustedProxies.length === 0 ? "deno" : "ws";
 }
@@ -72,13 +72,13 @@ export interface HubOptions {
    * @default {30_000}
    */
   readonly publishTimeoutMs?: number;
-  /** Is called when a connection has been added. */
+  /** Called when a connection has been added. */
   readonly onConnect?: (connection: HubConnection) => void;
-  /** Is called when a connection has closed, whichever side closed it. */
+  /** Called when a connection has closed, whichever side closed it. */
   readonly onDisconnect?: (connection: HubConnection) => void;
-  /** Is called when a client has subscribed to a filter. */
+  /** Called when a client has subscribed to a filter. */
   readonly onSubscribe?: (connection: HubConnection, filter: string) => void;
-  /** Is called when the hub has closed a connection that reads too slowly, with the bytes that were queued for it. */
+  /** Called when the hub has closed a connection that reads too slowly, with the bytes that were queued for it. */
   readonly onBackpressure?: (connection: HubConnection, queuedBytes: number) => void;
   /** Receives messages for the operator, as sentences. Without it they are dropped. */
   readonly log?: (message: string) => void;
@@ -128,7 +128,7 @@ export interface HubHandlerOptions extends HubOptions {
 
 /** Options of a connection. */
 export interface AddConnectionOptions {
-  /** What the client may do. Without it, the client may do everything. */
+  /** The permissions of the client. Without them, the client may do everything. */
   readonly access?: Access;
   /** The IP address of the client, for the list of connections. */
   readonly address?: string;
@@ -136,7 +136,7 @@ export interface AddConnectionOptions {
    * Whether the client may report the buses that an event has been on, as a link does. No link copies the event to
    * these buses again.
    *
-   * @default what its access says; true without one
+   * @default `access.mayLink`; true without `access`
    */
   readonly link?: boolean;
   /**

@@ -28,7 +28,7 @@ export interface HubStats {
   readonly queuedBytes: number;
   /** Bytes queued now for the connection that has most. */
   readonly maxQueuedBytes: number;
-  /** How late events were sent. */
+  /** Latency from publication to delivery. */
   readonly lateness: LatencyStats;
 }
 

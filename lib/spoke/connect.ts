@@ -1,5 +1,5 @@
 /**
- * Connects a client that retries while its hub is away, but not when the hub refuses its token.
+ * Connects a client that retries while its hub is unreachable, but not when the hub refuses its token.
  *
  * @module
  */

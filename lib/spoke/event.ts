@@ -77,7 +77,7 @@ export function eventOf(type: string, topic: string, received: Received): SpokeE
 /** Returns the value that was published. Only `payload_base64` has JSON that a strict parser would refuse. */
 function readDetail({ payload, payload_base64 }: Received): unknown {
   if (payload_base64 === undefined) return payload;
-  // A bare server passes on whatever its clients write there.
+  // A server without extensions passes on whatever its clients write there.
   return unlessThrown(() => readPayload(fromBase64(payload_base64)))?.json?.value ?? payload;
 }
 

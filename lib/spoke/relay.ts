@@ -29,7 +29,7 @@ import type { SpokeOptions } from "./spoke.ts";
  * import { Spoke, SpokeRelay } from "@ollie/ollie/spoke";
  * import assert from "node:assert/strict";
  *
- * // A server as `ollie hub`, in short.
+ * // A minimal hub server.
  * await using bus = new MemoryBus();
  * const hub = new Hub(bus);
  * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {

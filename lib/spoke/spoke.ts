@@ -38,7 +38,7 @@ import { SpokeState } from "./state.ts";
 import { QueuedEvents, type SpokeSubscribeOptions, type SpokeSubscription } from "./subscription.ts";
 
 /**
- * What connects a {@linkcode Spoke} to its hub.
+ * The channel between a {@linkcode Spoke} and its hub.
  *
  * | transport | what has to be at its other end | when it closes |
  * | --- | --- | --- |
@@ -92,7 +92,7 @@ type AnyListener = SpokeListener<CustomEvent>;
 interface Registered {
   readonly listener: AnyListener;
   readonly capture: boolean;
-  /** The listener that the `EventTarget` was given in its place. */
+  /** The listener on the underlying `EventTarget`: a wrapper, if it was added with `once`. */
   readonly inPlace: AnyListener;
   /** The signal that removes it, and how. */
   readonly signal: AbortSignal | undefined;
@@ -144,7 +144,7 @@ interface Registered {
  * import { Spoke } from "@ollie/ollie/spoke";
  * import assert from "node:assert/strict";
  *
- * // A server as `ollie hub`, in short.
+ * // A minimal hub server.
  * await using bus = new MemoryBus();
  * const hub = new Hub(bus);
  * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
@@ -345,7 +345,7 @@ export class Spoke<Events extends EventMap<Events> = AnyEvents> extends EventTar
   }
 
   /**
-   * Publishes an event, and waits until the hub has acknowledged it, however long the hub is away.
+   * Publishes an event, and waits until the hub has acknowledged it, however long the hub is unreachable.
    *
    * @param name `type`, or `type:id`
    * @param args the payload, which is a JSON value, and options, in the order of `Bus.publish`

@@ -1,5 +1,5 @@
 /**
- * The last event of each topic, for a page that shows how things are now.
+ * The last event of each topic, for a page that shows current state.
  *
  * @module
  */

@@ -27,7 +27,7 @@ export interface SpokeSubscribeOptions {
   /** Cancels the subscription when it is aborted. */
   readonly signal?: AbortSignal;
   /**
-   * Receives a gap: events were removed, could not be read, or may have been missed while the hub was away. It is
+   * Receives a gap: events were removed, could not be read, or may have been missed while the hub was unreachable. It is
    * called in their place among the other events, then the subscription continues.
    *
    * @default `next()` rejects with the error
@@ -47,7 +47,7 @@ export interface SpokeSubscription<Detail = unknown> extends AsyncIterableIterat
   /**
    * Returns the next event; `done` once the subscription is cancelled or the `Spoke` is closed.
    *
-   * @throws {BusError} If the hub refuses the subscription or the token, the connection is lost for good, or there is a
+   * @throws {BusError} If the hub refuses the subscription or the token, the connection is lost permanently, or there is a
    * gap. The subscription then has no more events.
    * @throws {SlowConsumerError} If more than 16 MiB of live events were waiting to be read.
    */

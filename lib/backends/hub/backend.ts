@@ -38,14 +38,14 @@ machine and the hosts in $NO_PROXY are reached directly.`,
     const parsed = (await import("./address.ts")).parseHubAddress(address, undefined, ca);
     const proxy = tunnelProxyOf(parsed.url);
     if (proxy === undefined) return new HubBus(address, { ca });
-    // `tunnel.ts` brings a package. If its name stood in the import, Deno and bundlers would always load it.
+    // `tunnel.ts` imports an npm package. With a literal specifier, Deno and bundlers would always load it.
     const url = new URL("./tunnel.ts", import.meta.url).href;
     const { transportThrough }: typeof import("./tunnel.ts") = await import(url);
     return new HubBus(transportThrough(parsed, proxy));
   },
 };
 
-/** Returns the URL of the proxy through which only `client/tunnel.ts` can reach an address, if there is one. */
+/** Returns the URL of the proxy through which only `tunnel.ts` can reach an address, if there is one. */
 export function tunnelProxyOf(address: string): URL | undefined {
   const url = /^ws:/i.test(address) && URL.canParse(address) ? proxyFor(new URL(address))?.url : undefined;
   return url?.protocol.startsWith("http") ? url : undefined;

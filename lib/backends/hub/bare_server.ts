@@ -1,5 +1,5 @@
 /**
- * The events and filters that a client can exchange with a bare server, which knows only the founding protocol. The
+ * The events and filters that a client can exchange with a server without extensions, which knows only the founding protocol. The
  * client refuses all others itself, since such a server would ignore them without an answer.
  *
  * @module
@@ -38,7 +38,7 @@ export function filterRefusal(filter: string, isFromNow: boolean): string | unde
 }
 
 /**
- * Rewrites the envelope of an event for a bare server.
+ * Rewrites the envelope of an event for a server without extensions.
  *
  * @param server name of the server in errors
  * @param topic topic of the event

@@ -41,12 +41,12 @@ export class RevokedError extends BusError {
 interface Unreachable {
   /** Its name in errors. */
   readonly name: string;
-  /** Finds out the reason, as {@linkcode connectFailureReason} does. */
+  /** Determines the reason, as {@linkcode connectFailureReason} does. */
   readonly explain?: (reason: string, status: number | undefined) => Promise<string>;
 }
 
 /**
- * Finds out why a client could not connect. The client makes no further attempt meanwhile.
+ * Determines why a client could not connect. The client makes no further attempt meanwhile.
  *
  * @param hub the client's transport
  * @param client the client
@@ -68,12 +68,12 @@ export async function connectError(
 }
 
 /**
- * Finds out why a connection could not be made.
+ * Determines why a connection could not be made.
  *
  * @param address address of the hub
  * @param reason as the platform reports it
  * @param status the HTTP status with which the hub refused the connection, where the platform reports it
- * @returns the reason, in words that can follow a colon
+ * @returns the reason, as a clause for an error message
  */
 export async function connectFailureReason(
   address: HubAddress,
@@ -86,14 +86,14 @@ export async function connectFailureReason(
   const proxy = denoNetwork?.proxyName(address.url);
   let answered: number;
   try {
-    // Through a proxy, the status of a WebSocket does not show who has sent it.
+    // Through a proxy, the status of a WebSocket may be that of the proxy or of the hub.
     answered = status === undefined || proxy !== undefined ? await statusOf(address) : status;
   } catch (error) {
     // Deno's `WebSocket` tries a second time by HTTP/2, and `reason` is only about that attempt. A server without
     // HTTP/2 refuses it before it shows its certificate. So look for a wrong certificate in the error of this request.
     return await requestFailureReason(address, error, reason);
   }
-  // Web servers answer so to a plain request at their port for TLS.
+  // Web servers respond with 400 to plain HTTP on a TLS port.
   const wrongScheme = answered === 400 ? await reasonOfScheme(address) : undefined;
   if (wrongScheme !== undefined) return wrongScheme;
   const refused = answered === 200 ? status : answered;
@@ -103,12 +103,12 @@ export async function connectFailureReason(
 }
 
 /**
- * Finds out why an HTTP request to a hub has got no answer.
+ * Determines why an HTTP request to a hub got no response.
  *
  * @param address address of the hub
  * @param error the value that the request has thrown
- * @param reason the words of the platform, to show if nothing more is known
- * @returns the reason, in words that can follow a colon
+ * @param reason the platform's message, as a fallback
+ * @returns the reason, as a clause for an error message
  */
 export async function requestFailureReason(
   address: HubAddress,
@@ -131,7 +131,7 @@ function formatSilence({ url }: HubAddress): string {
  *
  * @param status the status
  * @param token the token that the client has sent, if any
- * @returns the reason, in words that can follow a colon
+ * @returns the reason, as a clause for an error message
  */
 export function refusalReason(status: number, token: string | undefined): string {
   if (status === 401) {
@@ -150,7 +150,7 @@ export function refusalReason(status: number, token: string | undefined): string
   return `the server there accepts no WebSocket (status ${status}): it is not a hub, or the path is wrong`;
 }
 
-/** Finds out whether the address has the scheme `ws:` for a server with TLS. Sends no token. */
+/** Determines whether the address has the scheme `ws:` for a server with TLS. Sends no token. */
 async function reasonOfScheme({ url, ca }: HubAddress): Promise<string | undefined> {
   if (!url.startsWith("ws:")) return undefined;
   const { href } = new URL(url.replace("ws:", "wss:"));

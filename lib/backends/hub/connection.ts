@@ -8,7 +8,7 @@
  * | --- | --- |
  * | has selected `ollie.batch.v1`, or is behind a port or a worker | a hub |
  * | answers the offer that the client sends to any other | a hub |
- * | does not answer it in time | a bare server, until it answers |
+ * | does not answer it in time | a server without extensions, until it answers |
  *
  * @module
  */
@@ -27,7 +27,7 @@ export interface ConnectionTiming {
   readonly agreeMs: number;
   /** Time without a frame from the hub before the client sends a `__ping`. */
   readonly idleMs: number;
-  /** Maximum time from then until another frame. */
+  /** Maximum time from that `__ping` until any frame arrives. */
   readonly answerMs: number;
 }
 
@@ -35,7 +35,7 @@ export interface ConnectionTiming {
 export interface ConnectionHandlers {
   /** The connection has opened. */
   opened(): void;
-  /** The server was taken for a bare one, but has agreed to the extensions after all. */
+  /** The server has agreed to the extensions after the negotiation timed out. */
   agreedLate(): void;
   /** An envelope has been received. */
   received(text: string): void;
@@ -46,11 +46,11 @@ export interface ConnectionHandlers {
   ended(ending: Ending): void;
 }
 
-/** The end of a connection. */
+/** How and why a connection closed. */
 export interface Ending {
   /** Whether it had opened. */
   readonly opened: boolean;
-  /** The reason, in words that can follow a colon. */
+  /** The reason, as a clause for an error message. */
   readonly reason: string;
   /** The close code that the hub sent, if any. */
   readonly code?: number;
@@ -60,7 +60,7 @@ export interface Ending {
 
 /** Maximum time for the hub to close its end, too, in milliseconds. */
 const CLOSE_MS = 2000;
-/** Time between two looks at the bytes that a socket has yet to send, in milliseconds. */
+/** Polling interval of the socket's `bufferedAmount`, in milliseconds. */
 const POLL_MS = 1;
 const NORMAL_CLOSURE = 1000;
 const CONNECTING = 0;
@@ -95,7 +95,7 @@ export class ClientConnection {
    * @param transport where the socket comes from
    * @param handlers the callbacks, never called before the constructor has returned
    * @param timing the timeouts
-   * @param mustBeHub whether the server has been a hub before, so that its silence does not make it a bare server
+   * @param mustBeHub whether the server has been a hub before, so that the client must not fall back to the founding protocol
    */
   constructor(transport: Transport, handlers: ConnectionHandlers, timing: ConnectionTiming, mustBeHub: boolean) {
     this.#handlers = handlers;
@@ -172,7 +172,7 @@ export class ClientConnection {
     queueMicrotask(() => state === OPEN ? this.#greet(socket) : this.fail("it is closed"));
   }
 
-  /** The socket has failed or closed. */
+  /** Retries a failed handshake once without subprotocols; otherwise fails the connection. */
   #lose(socket: ClientSocket, reason: string, more: Pick<Ending, "code" | "status">): void {
     if (socket !== this.#socket) return;
     const fallback = this.#fallback;
@@ -183,7 +183,7 @@ export class ClientConnection {
     this.fail(reason, more);
   }
 
-  /** The socket has opened. */
+  /** Offers the extensions, unless the subprotocol or the kind of socket implies them. */
   #greet(socket: ClientSocket): void {
     if (this.#ended) return;
     this.#fallback = undefined;
@@ -196,7 +196,7 @@ export class ClientConnection {
     this.#timer = setTimeout(() => this.#timer = setTimeout(() => this.#openBare(), halfMs), halfMs);
   }
 
-  /** A bare server answers no `__ping`, so its silence is not watched. */
+  /** A server without extensions answers no `__ping`, so it gets no heartbeat. */
   #openBare(): void {
     this.#opened = this.#isBare = true;
     this.#handlers.opened();
@@ -230,7 +230,7 @@ export class ClientConnection {
     }
   }
 
-  /** Checks after a while whether a frame has come. */
+  /** Pings an idle connection, and fails it after two unanswered pings. */
   #watch(ms: number): void {
     this.#timer = setTimeout(() => {
       const { idleMs, answerMs } = this.#timing;

@@ -27,7 +27,7 @@ function proxyName(url: string): string | undefined {
   return proxyFor(new URL(url))?.name;
 }
 
-/** Opens a WebSocket by the rule for proxies. It also trusts the certificates in `ca`. */
+/** Opens a WebSocket through the proxy that the environment configures. It also trusts the certificates in `ca`. */
 function openWebSocket(url: string, protocols: string[], ca: string | undefined): WebSocket {
   const client = clientFor(new URL(url), ca);
   try {

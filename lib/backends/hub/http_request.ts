@@ -7,7 +7,7 @@ import { awaitAnswer, readAnswer } from "../../network/answer_timeout.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
 
-/** The answer of a hub to a request. */
+/** An HTTP response of a hub. */
 export interface HubResponse {
   /** The HTTP status. */
   readonly status: number;
@@ -33,7 +33,7 @@ export function refusalOf({ status, text }: HubResponse): string {
  * @param path relative to the address: a proxy may serve the hub under a path of its own
  * @param body text
  * @throws {Error} If the hub cannot be reached.
- * @throws {DOMException} If the hub is silent for too long, before its answer or within it.
+ * @throws {DOMException} If the hub times out, before or during its response.
  */
 export async function requestTo(
   { url, token, ca }: HubAddress,

@@ -1,5 +1,5 @@
 /**
- * Asks a hub over its HTTP, for what a WebSocket does not carry: its work groups and its delayed events.
+ * A client of a hub's HTTP API, which manages work groups and delayed events.
  *
  * @module
  */

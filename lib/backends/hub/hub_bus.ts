@@ -61,7 +61,7 @@ export interface HubBusOptions {
 /**
  * A bus at a hub, such as `ollie hub` serves.
  *
- * Published events are queued while the hub is away. An event that the hub had not acknowledged is sent again. It may
+ * Published events are queued while the hub is unreachable. An event that the hub had not acknowledged is sent again. It may
  * be on the bus twice, but is never lost.
  *
  * A subscription reconnects and resumes without an error. On a hub whose bus stores no events (`mem:`) it cannot
@@ -76,7 +76,7 @@ export interface HubBusOptions {
  * import { Hub, HubBus } from "@ollie/ollie/hub";
  * import assert from "node:assert/strict";
  *
- * // A server as `ollie hub`, in short.
+ * // A minimal hub server.
  * await using memory = new MemoryBus();
  * const hub = new Hub(memory);
  * const server = Deno.serve({ port: 0, onListen() {} }, (request) => {
@@ -130,11 +130,11 @@ export class HubBus extends AbstractBus {
   }
 
   /**
-   * Publishes one event. Resolves when the hub has acknowledged it, however long the hub is away.
+   * Publishes one event. Resolves when the hub has acknowledged it, however long the hub is unreachable.
    *
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
-   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or the hub refuses the event for good.
+   * @throws {RefusedEventError} If the payload is longer than 10 MiB, or the hub refuses the event permanently.
    * @throws {BusError} If the hub's bus fails, the first connection cannot be made, or the queue is full.
    */
   override async publish(
@@ -181,7 +181,7 @@ export class HubBus extends AbstractBus {
     return jobs;
   }
 
-  /** Asks whether the hub is ready, on the connection that publishes. Waits for a hub that is away. */
+  /** Asks whether the hub is ready, on the connection that publishes. Waits for a hub that is unreachable. */
   override async ping(): Promise<void> {
     await this.#connectedPublisher().ping();
   }
@@ -290,7 +290,7 @@ class HubSubscription extends RemoteSubscription {
   protected override put(arrival: Arrival, position?: Position): void {
     super.put(arrival, position);
     if (this.aheadBytes <= MAX_AHEAD_BYTES) return;
-    // There is no other way to make a WebSocket wait.
+    // A WebSocket has no backpressure, so the client disconnects.
     this.#isPaused = true;
     this.#client.pause();
   }
@@ -340,7 +340,7 @@ class HubSubscription extends RemoteSubscription {
   }
 }
 
-/** Adds an id and a time to an event from a bare server, as other buses without storage do. */
+/** Adds an id and a time to an event from a server without extensions, as other buses without storage do. */
 function dated(received: Received): Received {
   const time = formatTime(clock());
   return { ...received, at: `${time}-unmarked`, time };

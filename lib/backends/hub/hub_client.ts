@@ -39,7 +39,7 @@ const IDENTIFY_REF = "identify";
  * missed, and none is received twice. Where the hub's bus stores no events the client cannot resume, and calls
  * {@linkcode HubClientHandlers.missed}.
  *
- * At a bare server, the client uses only the founding protocol, and refuses all that needs an extension.
+ * At a server without extensions, the client uses only the founding protocol, and refuses all that needs an extension.
  */
 export class HubClient {
   readonly #transport: Transport;
@@ -93,7 +93,7 @@ export class HubClient {
     return this.#connection?.isOpen ?? false;
   }
 
-  /** Whether it is connected to a bare server: one that has not agreed to the extensions. */
+  /** Whether it is connected to a server that has not agreed to the extensions. */
   get isBare(): boolean {
     return this.#connection?.isBare ?? false;
   }
@@ -109,7 +109,7 @@ export class HubClient {
   }
 
   /**
-   * Waits until the client is connected and filters are in force.
+   * Waits until the client is connected and filters are active.
    *
    * @param members by default, all that have no start position of their own
    * @throws {BusError} If the hub refuses one of them, or the client is closed.
@@ -119,7 +119,7 @@ export class HubClient {
     await this.#subscriptions.settled(members);
   }
 
-  /** Whether all filters of the client are in force, so that each event is received when it is published. */
+  /** Whether all filters of the client are active, so that each event is received when it is published. */
   get isLive(): boolean {
     return this.#subscriptions.areInForce;
   }
@@ -133,7 +133,7 @@ export class HubClient {
    * Publishes an event. The client sends events in the order of these calls. It sends an event again if the connection
    * closed before the hub acknowledged it. Such an event may be on the bus twice, but none is lost.
    *
-   * A bare server acknowledges nothing. There the client sends each event once, and returns an empty id and time when
+   * A server without extensions acknowledges nothing. There the client sends each event once, and returns an empty id and time when
    * the event has left the socket.
    *
    * @param topic topic of the event
@@ -160,7 +160,7 @@ export class HubClient {
   }
 
   /**
-   * Asks for the identity of the hub's bus, once for each connection. Waits as long as the hub is away.
+   * Asks for the identity of the hub's bus, once for each connection. Waits as long as the hub is unreachable.
    *
    * @throws {BusError} If the hub cannot report it, or the client is closed.
    */
@@ -177,7 +177,7 @@ export class HubClient {
   }
 
   /**
-   * Asks for the identity again, which a hub reports only while it is ready. Waits as long as the hub is away.
+   * Asks for the identity again, which a hub reports only while it is ready. Waits as long as the hub is unreachable.
    *
    * @throws {BusError} If the hub is not ready, or the client is closed.
    */
@@ -185,7 +185,7 @@ export class HubClient {
     try {
       await this.#requestIdentity();
     } catch (error) {
-      // An open connection is the only sign of life of a bare server.
+      // An open connection is the only sign of life of a server without extensions.
       if (!this.isBare) throw error;
     }
   }
@@ -196,7 +196,7 @@ export class HubClient {
     this.#identifying = undefined;
   }
 
-  // Closing the connection, to reconnect or for ever.
+  // Closing the connection, temporarily or permanently.
 
   /** Closes the connection. The client reconnects when {@linkcode resume} is called. */
   pause(): void {
@@ -233,7 +233,7 @@ export class HubClient {
 
   async #drainAndLeave(): Promise<void> {
     this.#subscriptions.fail(this.#closedError());
-    // A relay does not learn that a port has closed, so unsubscribe first.
+    // A relay is not notified when a port has closed, so unsubscribe first.
     this.#subscriptions.sync();
     if (this.#queue.size > 0 && !this.#paused) await waitAtMost(this.#timing.drainMs, this.#queue.drained);
     await this.#end(this.#closedError());
@@ -277,7 +277,7 @@ export class HubClient {
 
   #opened(): void {
     if (this.isBare) {
-      // No answer will show that the server works.
+      // Reset the backoff now, since this server acknowledges nothing.
       this.#attempts = 0;
       this.#settleIdentity(this.#noIdentityError());
     } else {

@@ -28,8 +28,7 @@ import type { Transport } from "./transport.ts";
 const JOIN = "join";
 
 /**
- * Shares of the time after which the hub gives up a silent client. The worker sends a ping after each `ping`, whatever
- * it hears. So after a cut in the network, the hub waits for 0.9 of that time or more. The worker aborts its jobs after
+ * Fractions of the hub's idle timeout. The worker pings at the interval `ping`, even while it receives frames. So after a network partition, the hub waits for 0.9 of that time or more. The worker aborts its jobs after
  * `idle` and `answer`, which is sooner.
  */
 const SILENCE = { ping: 0.1, idle: 0.5, answer: 0.3 };
@@ -87,7 +86,7 @@ class HubWorker {
   #maxText = Infinity;
   /** The jobs that this worker has not answered, by their names. */
   readonly #held = new Map<unknown, HubJob>();
-  /** Maximum number of jobs at once, as the hub was last told. */
+  /** Maximum number of jobs at once, as last sent to the hub. */
   #capacity = 0;
   /** The requests that the hub has yet to answer, by their `ref`. */
   readonly #requests = new Map<unknown, PendingRequest>();
@@ -147,7 +146,7 @@ class HubWorker {
 
   async #leave(): Promise<void> {
     clearInterval(this.#pings);
-    // The time to stop them begins when the hub receives the request.
+    // The grace period of the jobs begins when the hub receives the request.
     this.#loseJobs([...this.#held.values()]);
     // Requests are answered in order, so the answers to jobs are recorded first.
     if (this.#hasJoined && this.#client.isOpen) {
@@ -158,7 +157,7 @@ class HubWorker {
     this.#joined.resolve();
   }
 
-  /** Also loses the jobs whose answers the hub has yet to record. */
+  /** Includes the jobs whose answers the hub has yet to record. */
   #loseAllJobs(): void {
     this.#loseJobs([...this.#held.values(), ...[...this.#requests.values()].flatMap(({ job }) => job ?? [])]);
   }
@@ -186,7 +185,7 @@ class HubWorker {
     return this.jobs.wanted + this.#held.size;
   }
 
-  /** Tells the hub how many jobs the worker wants to have at once, after all calls of this turn. */
+  /** Sends the worker's capacity to the hub. A microtask coalesces synchronous calls. */
   #updateCapacity(): void {
     queueMicrotask(() => {
       // After a `__leave`, this request would join the group again.
@@ -246,7 +245,7 @@ class HubWorker {
       );}
   }
 
-  /** Sends all pieces at once, so that an answer cannot come between them. */
+  /** Sends all chunks at once, so that an answer cannot come between them. */
   async #log(job: HubJob, output: JobOutput): Promise<void> {
     await Promise.all(splitOutput(output, this.#maxText).map((piece) => this.#send("__log", job, piece)));
   }
@@ -290,7 +289,7 @@ class HubWorker {
   }
 }
 
-/** Splits output into pieces that each fit in a message. No cut splits a surrogate pair. */
+/** Splits output into chunks that each fit in a message. No cut splits a surrogate pair. */
 function splitOutput({ text, skipped }: JobOutput, length: number): JobOutput[] {
   const pieces: JobOutput[] = [];
   for (let start = 0, end; start < text.length; start = end) {

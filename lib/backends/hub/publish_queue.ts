@@ -103,7 +103,7 @@ export class PublishQueue {
   }
 
   /**
-   * The hub has answered a request.
+   * Settles the promise of an event with the hub's acknowledgement or error.
    *
    * @param ref `ref` of the request
    * @param answer id and time of the event, or the reason for which the hub refused it
@@ -121,7 +121,7 @@ export class PublishQueue {
   }
 
   /**
-   * The connection has closed. All events are to be sent again.
+   * Marks all events for retransmission after a disconnect.
    *
    * @param wasTooLarge whether the hub closed it for a frame that is too large. To find the event, the queue then sends
    * one at a time

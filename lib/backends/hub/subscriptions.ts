@@ -1,14 +1,14 @@
 /**
  * The subscriptions of a client, which outlive its connections.
  *
- * Each subscriber is on a track. The subscribers of a track share one request, and then one position. The hub marks the
- * events of a replay with the `ref` of its request, so any number of tracks share one connection. When the hub makes
- * their filters live, the subscribers change to the live track.
+ * Each subscriber is on a stream. The subscribers of a stream share one request, and then one position. The hub marks the
+ * events of a replay with the `ref` of its request, so any number of streams share one connection. When the hub makes
+ * their filters live, the subscribers change to the live stream.
  *
- * After a reconnect, each track resumes after its position: no event is missed, and none is received twice. If the hub
- * cannot resume, the track begins again from now, and the client reports that events may have been missed.
+ * After a reconnect, each stream resumes after its position: no event is missed, and none is received twice. If the hub
+ * cannot resume, the stream begins again from now, and the client reports that events may have been missed.
  *
- * A bare server takes one topic in a request, and does not answer. There a filter is live once it is sent.
+ * A server without extensions takes one topic in a request, and does not answer. There a filter is live once it is sent.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export interface SubscriptionsClient {
   readonly name: string;
   /** Whether the client is connected. */
   readonly isOpen: boolean;
-  /** Whether it is connected to a bare server. */
+  /** Whether it is connected to a server without extensions. */
   readonly isBare: boolean;
   /** Sends a control envelope. */
   tell(type: string, payload: unknown, ref?: string): void;
@@ -40,7 +40,7 @@ export type Member = Subscriber | string;
 
 /** Subscribers whose events come in one order. */
 interface Track {
-  /** Progress of its `__subscribe`: `__subscribed` makes it answered, and `__error` refused. One track is live. */
+  /** Progress of its `__subscribe`: `__subscribed` makes it answered, and `__error` refused. One stream is live. */
   state: "unsent" | "sent" | "answered" | "live" | "refused";
   /** Where it begins while it has no position. */
   readonly from: StartPosition;
@@ -75,7 +75,7 @@ export const SUBSCRIBE_REF = "subscribe ";
 
 const NO_POSITIONS = "the hub reports no positions, since its bus keeps no events";
 
-/** Number of events that a client recognises at least, if they come again. At most, there are twice as many. */
+/** Size of each of the two generations of event keys that detect duplicates. */
 const REMEMBERED = 5000;
 
 /** The subscriptions of one client. */
@@ -91,9 +91,9 @@ export class ClientSubscriptions {
   /** The filters that have been requested on this connection, each with whether it is live. */
   readonly #requested = new Map<string, boolean>();
   #live: Track = { state: "live", from: "now" };
-  /** The track of the members that have been added since the last request. */
+  /** The stream of the members that have been added since the last request. */
   #added: Track | undefined;
-  /** Keys of the last events and of those before them, while an event can come for several tracks. */
+  /** Keys of the last events and of those before them, while an event can come for several streams. */
   #seen: [Set<string>, Set<string>] | undefined;
   #lastRef = 0;
   #isSyncDue = false;
@@ -116,7 +116,7 @@ export class ClientSubscriptions {
     return !this.#isSyncDue && !this.#hasUnsent;
   }
 
-  /** Whether every filter is in force. */
+  /** Whether every filter is active. */
   get areInForce(): boolean {
     return [...this.#tracks.values()].every(isInForce);
   }
@@ -128,7 +128,7 @@ export class ClientSubscriptions {
 
   // The members.
 
-  /** Subscribes, unless the member is there already. Members that are added in one turn share a request. */
+  /** Subscribes, unless the member is there already. Members that are added synchronously share a request. */
   add(member: Member): void {
     if (this.#tracks.has(member)) return;
     if (typeof member !== "string") this.#subscribers.add(member.filter, member);
@@ -143,7 +143,7 @@ export class ClientSubscriptions {
   }
 
   /**
-   * Waits until the client is connected and members are in force.
+   * Waits until the client is connected and members are active.
    *
    * @param members by default, all that have no start position of their own
    * @throws {BusError} If the hub refuses one of them, or {@linkcode fail} is called.
@@ -163,7 +163,7 @@ export class ClientSubscriptions {
     }
   }
 
-  /** Puts a member on a track that begins at its start position. */
+  /** Puts a member on a stream that begins at its start position. */
   #restart(member: Member): void {
     if (hasStart(member)) return void this.#tracks.set(member, { state: "unsent", from: member.from });
     if (this.#added?.state !== "unsent") this.#added = { state: "unsent", from: this.#options.from ?? "now" };
@@ -178,18 +178,18 @@ export class ClientSubscriptions {
     for (const member of members) this.#tracks.set(member, track);
   }
 
-  /** Whether a track receives the live events, or will without a replay. */
+  /** Whether a stream receives the live events, or will without a replay. */
   #isFromNow({ state, from, position }: Track): boolean {
     if (state === "live" || state === "refused") return state === "live";
     return from === "now" && position === undefined && this.#options.until === undefined;
   }
 
-  /** Whether a track can ask for its retained events again, and miss no live event. */
+  /** Whether a stream can ask for its retained events again, and miss no live event. */
   #resumesRetained({ from, end }: Track): boolean {
     return from === "retained" && (end !== undefined || this.#options.until === "now");
   }
 
-  /** Whether the replay of a track has begun, and would miss events if it were requested again. */
+  /** Whether the replay of a stream has begun, and would miss events if it were requested again. */
   #isLost(track: Track): boolean {
     if (track.state !== "answered" && !track.hasBegun) return false;
     if (track.from === "retained") return !this.#resumesRetained(track);
@@ -198,7 +198,7 @@ export class ClientSubscriptions {
 
   // The connection.
 
-  /** Prepares the tracks to resume, once the connection has closed. */
+  /** Prepares the streams to resume, once the connection has closed. */
   disconnected(): void {
     this.#suspendLive();
     for (const { track } of this.#requests.values()) this.#suspendRequested(track);
@@ -210,7 +210,7 @@ export class ClientSubscriptions {
     this.#requested.clear();
   }
 
-  /** Moves the members that receive live events to one track, which resumes after the last of those. */
+  /** Moves the members that receive live events to one stream, which resumes after the last of those. */
   #suspendLive(): void {
     const { position } = this.#live;
     const reason = position === undefined ? NO_POSITIONS : undefined;
@@ -221,7 +221,7 @@ export class ClientSubscriptions {
     this.#live.position = undefined;
   }
 
-  /** Prepares a track to be requested again. If it cannot resume, its members begin again from now. */
+  /** Prepares a stream to be requested again. If it cannot resume, its members begin again from now. */
   #suspendRequested(track: Track): void {
     const lost = this.#isLost(track) ? this.#listMembers(track) : [];
     this.#move(lost, { state: "unsent", from: "now", reason: NO_POSITIONS });
@@ -230,7 +230,7 @@ export class ClientSubscriptions {
     track.state = "unsent";
   }
 
-  /** Requests all filters again, now with positions: the server that was taken for a bare one is a hub. */
+  /** Requests all filters again, now with positions: the server has agreed to the extensions after the timeout. */
   agreedLate(): void {
     for (const filter of this.#requested.keys()) {
       // The hub may have taken an id such as * for a wildcard.
@@ -267,7 +267,7 @@ export class ClientSubscriptions {
     this.#client.flush();
   }
 
-  /** Returns the filters of each track. A new member whose filter is live needs no request, and is live at once. */
+  /** Returns the filters of each stream. A new member whose filter is live needs no request, and is live at once. */
   #groupFilters(): Map<Track, Set<string>> {
     const filtersByTrack = new Map<Track, Set<string>>();
     for (let [member, track] of this.#tracks) {
@@ -367,7 +367,7 @@ export class ClientSubscriptions {
     this.#live.position = position;
   }
 
-  /** Records the position in a message: that of a replay, or without a `ref`, that of the live track. */
+  /** Records the position in a message: that of a replay, or without a `ref`, that of the live stream. */
   moved({ ref, position, end }: Partial<Pick<Answer, "ref" | "position" | "end">>): void {
     const track = ref === undefined ? this.#live : this.#requests.get(ref)?.track;
     if (track === undefined) return;

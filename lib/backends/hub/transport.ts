@@ -52,11 +52,11 @@ export interface Transport {
    */
   connectWithoutSubprotocol?(): ClientSocket;
   /**
-   * Finds out why a connection could not be made.
+   * Determines why a connection could not be made.
    *
    * @param reason as its socket has reported it
    * @param status the HTTP status with which the hub refused it, if that is known
-   * @returns the reason, in words that can follow a colon
+   * @returns the reason, as a clause for an error message
    */
   explain?(reason: string, status: number | undefined): Promise<string>;
   /**
@@ -69,15 +69,15 @@ export interface Transport {
    */
   request?(method: string, path: string, body?: string): Promise<HubResponse>;
   /**
-   * Finds out why a request has got no answer.
+   * Determines why a request got no response.
    *
    * @param error the value that `request` has thrown
-   * @returns the reason, in words that can follow a colon
+   * @returns the reason, as a clause for an error message
    */
   explainRequest?(error: unknown): Promise<string>;
   /**
-   * Time without a frame from the hub before the client asks whether it is there, in milliseconds. The hub
-   * gives up a silent client after twice this time.
+   * Time without a frame from the hub before the client sends a ping, in milliseconds. The hub
+   * disconnects an idle client after twice this time.
    *
    * @default {15_000}
    */

@@ -21,7 +21,7 @@ import { type ReadStored, readStored } from "./events/stored.ts";
 
 /** Number of stored events that a new page begins with. */
 const REPLAY = 50;
-/** Number of ids that are remembered at least. At most, there are twice as many. */
+/** Minimum number of ids kept to detect duplicates. The list is trimmed at twice this length. */
 const IDS = 10_000;
 
 const EVERY: readonly string[] = [">"];

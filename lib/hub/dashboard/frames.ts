@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * Gives each busy part of the page a frame of its own, since several would take longer than a frame lasts.
+ * Renders each expensive component in its own animation frame, since several would exceed the frame budget.
  *
  * @module
  */

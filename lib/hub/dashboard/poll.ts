@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * Asks the hub for its groups, jobs or clients again and again, while the page is connected and in sight.
+ * Asks the hub for its groups, jobs or clients periodically, while the page is connected and in view.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { isConnected } from "./state.ts";
 /** Minimum time between two requests, as a multiple of the time that the hub took to count its jobs or clients. */
 const REST = 20;
 
-/** Time until the next attempt after an error, or while the page is not in sight, in milliseconds. */
+/** Time until the next attempt after an error, or while the page is not in view, in milliseconds. */
 const RETRY_MS = 2000;
 
 /** The last response, and the error of the last request. Both are absent at first. */

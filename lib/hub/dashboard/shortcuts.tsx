@@ -12,7 +12,7 @@ import { Button, Dialog, Facts } from "./widgets/controls.tsx";
 /** Name of the setting in the browser's storage. */
 const SETTING = "letter-keys";
 
-/** Elements that take letters themselves. */
+/** Elements that consume key presses. */
 const TYPING = "input:not([type=radio], [type=checkbox]), textarea, select, dialog, dialog *";
 
 const isOpen = signal(false);

@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * The page's knowledge of its hub, which the components draw. Thousands of events may come in a second, so an event
+ * The state of the dashboard, which the components render. Thousands of events may come in a second, so an event
  * changes no signal at once. The clock does, and so does the tail a few times a second.
  *
  * @module
@@ -34,7 +34,7 @@ export const isConnected = computed(() => status.value.is === "connected");
 export const keepsEvents = signal(true);
 /** Number of subscriptions so far: each token has one. */
 const logins = signal(0);
-/** Number of times that the page has read the stored events. Until then, it is several clients of the hub. */
+/** Number of times that the page has read the stored events. Each read opens connections that inflate the client count. */
 export const loads = signal(0);
 /** Whether stored events can be read. */
 export const hasPast = computed(() => keepsEvents.value && logins.value > 0);
@@ -67,7 +67,7 @@ export const connection: Connection = new Connection({
   state(state) {
     if (isConnected.value && state.is !== "connected") activity.awaySince = lostAt = Date.now();
     if (state.is === "connected") activity.awaySince = Infinity;
-    // One of many attempts to reconnect is not worth a change.
+    // The status must not flicker with each attempt to reconnect.
     status.value = state.is === "connecting" && status.value.is === "waiting" ? { is: "waiting", until: 0 } : state;
   },
   began: () => logins.value++,

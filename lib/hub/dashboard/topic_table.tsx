@@ -21,7 +21,7 @@ const LABEL = "Topics. Arrow keys walk through them, Enter shows the events of o
 const RATE_TITLE = "events a second, over the last ten seconds; the bars are the last minute";
 
 /**
- * The table. It has the rows in sight, and margins in place of the others. A row's key is its position: busy topics
+ * The table. It has the rows in view, and margins in place of the others. A row's key is its position: busy topics
  * change places each second, and a browser takes less time for new texts than for new rows.
  */
 export function TopicTable() {

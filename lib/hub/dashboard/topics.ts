@@ -77,14 +77,14 @@ export class Topics {
     else this.#topics.delete(name);
     this.#topics.set(name, topic);
     if (time >= topic.time || isInFuture(topic.time)) {
-      // The line can be a part of a text with all events that came in one frame.
+      // The line may be a slice that would keep its whole frame in memory.
       topic.line = line.length > MAX_CHARACTERS ? shortened(line) : ownText(line);
       topic.time = time;
     }
     if (isLive) this.#running.set(topic, (this.#running.get(topic) ?? 0) + 1);
     if (this.#topics.size <= this.#max) return;
     this.overflowed = true;
-    // Drops a tenth at once: to find the oldest topic, a browser passes by all that were dropped before.
+    // Drops a tenth at once: to find the oldest topic, a `Map` iterator skips over all deleted entries.
     for (const oldest of this.#topics.keys()) {
       if (this.#topics.size <= this.#max * 0.9) break;
       this.#topics.delete(oldest);

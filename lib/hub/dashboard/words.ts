@@ -1,5 +1,5 @@
 /**
- * Numbers, times and names as people read them.
+ * Formats numbers, times and names for display.
  *
  * @module
  */
@@ -7,13 +7,13 @@ import { millisecondsOf } from "../../time/clock.ts";
 
 const grouped = new Intl.NumberFormat("en");
 
-/** Writes a number, such as `1,000`. */
+/** Formats a number, such as `1,000`. */
 export function countText(count: number): string {
   return grouped.format(count);
 }
 
 /**
- * Writes a number of things, such as `1,000 events`.
+ * Formats a count with its noun, such as `1,000 events`.
  *
  * @param count the number
  * @param thing the noun, in the singular
@@ -22,12 +22,12 @@ export function things(count: number, thing: string): string {
   return `${grouped.format(count)} ${thing}${count === 1 ? "" : "s"}`;
 }
 
-/** Writes a number of events a second, with a decimal below 100. */
+/** Formats a number of events a second, with a decimal below 100. */
 export function rateText(rate: number): string {
   return rate === 0 || rate >= 100 ? grouped.format(Math.round(rate)) : rate.toFixed(1);
 }
 
-/** Writes how long ago something was, such as `5 min`. */
+/** Formats how long ago something was, such as `5 min`. */
 export function agoText(milliseconds: number): string {
   const seconds = milliseconds / 1000;
   if (seconds < 1.5) return "now";
@@ -37,26 +37,26 @@ export function agoText(milliseconds: number): string {
   return `${grouped.format(Math.round(seconds / 86400))} d`;
 }
 
-/** Writes how long ago an ISO 8601 time was. */
+/** Formats how long ago an ISO 8601 time was. */
 export function ageText(time: string): string {
   return agoText(Date.now() - millisecondsOf(time));
 }
 
-/** Writes a whole number of seconds, minutes, hours or days exactly, such as `30 min`. */
+/** Formats a whole number of seconds, minutes, hours or days exactly, such as `30 min`. */
 export function lengthText(milliseconds: number): string {
   const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"]] as const;
   const [size, unit] = units.find(([size]) => milliseconds % size === 0) ?? [1000, "s"];
   return `${milliseconds / size} ${unit}`;
 }
 
-/** Writes a size, such as `1.5 KiB`. */
+/** Formats a size, such as `1.5 KiB`. */
 export function sizeText(bytes: number): string {
   if (bytes < 1024) return things(bytes, "byte");
   if (bytes < 1024 * 1024) return `${(bytes / 1024).toFixed(1)} KiB`;
   return `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
 
-/** Writes a time in milliseconds since 1970 as a local time, to the second. It has the date unless that is today. */
+/** Formats a time in milliseconds since 1970 as a local time, to the second. It has the date unless that is today. */
 export function secondText(milliseconds: number): string {
   const [date, today] = [new Date(milliseconds), new Date()];
   const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(":");
@@ -64,7 +64,7 @@ export function secondText(milliseconds: number): string {
   return `${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())} ${time}`;
 }
 
-/** Writes an ISO 8601 time as {@linkcode secondText} does, but to the millisecond if it is today. */
+/** Formats an ISO 8601 time as {@linkcode secondText} does, but to the millisecond if it is today. */
 export function timeText(time: string): string {
   const milliseconds = millisecondsOf(time);
   if (Number.isNaN(milliseconds)) return "?";

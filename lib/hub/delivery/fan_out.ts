@@ -1,7 +1,7 @@
 /**
  * Reads the events that clients want from the bus, each once, and gives them to the sessions that subscribed to them.
  *
- * Events in a row that have the same receivers are gathered and delivered together: when the {@linkcode Scheduler}
+ * Consecutive events that have the same receivers are buffered and delivered together: when the {@linkcode Scheduler}
  * flushes, or when a control message must come after them.
  *
  * @module
@@ -27,7 +27,7 @@ import { SubscriptionIndex } from "./subscription_index.ts";
 const MAX_AHEAD_BYTES = 4 * 1024 * 1024;
 
 /**
- * Maximum bytes of events that the bus has yet to take, counted likewise. A short queue keeps one client from delaying
+ * Maximum bytes of events that the bus has yet to accept, counted likewise. A short queue keeps one client from delaying
  * the events of the others for long.
  */
 const MAX_UNTAKEN_BYTES = 1024 * 1024;
@@ -59,14 +59,14 @@ export class FanOut {
   #aheadBytes = 0;
   /** Whether the hub is about to close, so that it need not catch up. */
   #isClosing = false;
-  /** Bytes published through the hub that the bus has yet to take. */
+  /** Bytes published through the hub that the bus has yet to accept. */
   #untakenBytes = 0;
-  /** Resolves when publishers should look for {@linkcode room} again. Made when one waits. */
+  /** Resolves when publishers should check {@linkcode room} again. Made when one waits. */
   #room: PromiseWithResolvers<void> | undefined;
   /** Exists while a call of {@linkcode catchUp} waits. */
   #catchingUp: (PromiseWithResolvers<void> & { readonly pollTimer: Timer }) | undefined;
 
-  /** @param shared parts of the hub */
+  /** @param shared state that all sessions use */
   constructor(shared: HubContext) {
     this.#shared = shared;
     this.recent = new RecentEvents(Math.min(MAX_RECENT_BYTES, shared.limits.maxQueueBytes / 4));
@@ -156,7 +156,7 @@ export class FanOut {
       const { value, done } = await next;
       this.#pendingRead = undefined;
       if (done) throw new Error("the bus has closed");
-      // The hub may have parsed the same large event in this turn.
+      // The hub may have parsed the same large event in this time slice.
       if (value.payload.length > LONG_BYTES && isTurnOver()) await this.#shared.scheduler.turn();
       this.recent.add(value, subscription.position);
       const bytes = this.#gather(value);
@@ -165,12 +165,12 @@ export class FanOut {
     }
   }
 
-  /** Takes over a position that the subscription has reached without an event. Resolves in the next turn. */
+  /** Adopts a position that the subscription has reached without an event. Resolves in the next time slice. */
   async updatePosition(): Promise<void> {
     const read = this.#pendingRead;
     const position = this.#subscription?.position;
     await new Promise<void>(queueMacrotask);
-    // The position may be that of an event in flight, unless the same read still waits a turn later.
+    // The position may be that of an event in flight, unless the same read still waits a time slice later.
     const isIdle = read !== undefined && read === this.#pendingRead;
     if (isIdle && position === this.#subscription?.position && position !== this.recent.head) {
       this.recent.reset(position);
@@ -193,7 +193,7 @@ export class FanOut {
     return encoded.plain.bytes;
   }
 
-  /** Delivers the gathered events. */
+  /** Delivers the buffered events. */
   distribute(): void {
     const group = this.#group;
     if (group === undefined) return;
@@ -207,7 +207,7 @@ export class FanOut {
   }
 
   /**
-   * Passes by events that the subscription is reporting as removed or unreadable.
+   * Skips events that the subscription is reporting as removed or unreadable.
    *
    * @param topics of these events
    * @returns the sessions that would have received some, each with the topics that its filters match
@@ -246,7 +246,7 @@ export class FanOut {
   // To the bus.
 
   /**
-   * Resolves when there may be room for one more event; `undefined` if there is. The last event may exceed the limits.
+   * A promise that publishers must await before they check again; `undefined` if they may publish. The last event may exceed the limits.
    */
   get room(): Promise<void> | undefined {
     // A bus in another process cannot report that the hub is behind. It has a limit of its own.
@@ -257,7 +257,7 @@ export class FanOut {
   }
 
   /**
-   * Publishes an event, as {@linkcode Hub.publish} does. If there is {@linkcode room}, the bus has the event when the
+   * Publishes an event, as {@linkcode Hub.publish} does. Without {@linkcode room}, the bus has the event when the
    * call returns its promise.
    */
   async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
@@ -275,7 +275,7 @@ export class FanOut {
       throw error;
     } finally {
       this.#untakenBytes -= bytes;
-      // Wake the publishers only once there is room for many events.
+      // Wake the publishers only once there is capacity for many events.
       if (this.#untakenBytes <= MAX_UNTAKEN_BYTES / 2) this.#wakePublishers();
       // All other publishers may wait for the hub, which can catch up without a further event.
       if (this.#untakenBytes === 0 && this.#aheadBytes >= MAX_AHEAD_BYTES) {

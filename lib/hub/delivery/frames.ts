@@ -87,7 +87,7 @@ class EncodedEvent {
   readonly event: BusEvent;
   /** Its frame without details. */
   readonly plain: Frame;
-  /** When it was published, to measure how late it is sent. `undefined` for a copy, since its link has delayed it. */
+  /** When it was published, to measure the delivery latency. `undefined` for a copy, since its link has delayed it. */
   readonly #time: string | undefined;
   /** The last frame with details. Clients that resume together ask for the same one. */
   #detailed: { readonly members: string; readonly frame: Frame } | undefined;
@@ -120,7 +120,7 @@ class EncodedEvent {
   }
 }
 
-/** Frames of one hub. */
+/** Caches the last encoded event of a hub. */
 export class FrameCache {
   #event: EncodedEvent | undefined;
 
@@ -163,7 +163,7 @@ export class BatchCache {
 }
 
 /**
- * Events in a row that have the same receivers. Each receiver is given all of them at once, and the receivers share one
+ * Consecutive events that have the same receivers. Each receiver is given all of them at once, and the receivers share one
  * list of frames.
  */
 export class DeliveryGroup {

@@ -2,11 +2,11 @@
  * Decides when queued frames go to the sockets, and when the hub pauses so that clients can read.
  *
  * The system call for a write costs many times what the hub's own work does. The transport `ws` writes several frames
- * in a row together, so these cost little more than one. So the scheduler gathers events. After a flush of several
+ * in a row together, so these cost little more than one. So the scheduler buffers events. After a flush of several
  * events, it waits for as many new ones, as long as they keep coming. After a flush of one event, it does not wait. It
- * flushes in slices, since a socket sends only when the event loop has its turn.
+ * flushes in slices, since a socket sends only after a yield to the event loop.
  *
- * A `WebSocket` does not report that it has room again, so the scheduler looks at full sockets until they have sent
+ * A `WebSocket` has no drain event, so the scheduler polls full sockets until they have sent
  * something.
  *
  * @module
@@ -16,17 +16,17 @@ import { MAX_SOCKET_BYTES } from "../../runtime/memory_budget.ts";
 import type { Timer } from "../../time/clock.ts";
 import type { SendQueue, UnreadFrames } from "./send_queue.ts";
 
-/** How long to wait for the next event, as a part of the duration of the last flush. */
+/** How long to wait for the next event, as a fraction of the duration of the last flush. */
 const PATIENCE = 1 / 4;
 
-/** About how many writes to sockets there are in one turn of the event loop. */
+/** Approximate number of socket writes in one time slice. */
 const SLICE_WRITES = 256;
 
 /**
- * Number of live events for which each turn has room, unless they take more than so many milliseconds. A replay
- * or a listing can use up every turn. The hub would then deliver one live event in each.
+ * Live events that the hub delivers even in an expired time slice, and the time budget for them. A replay
+ * or a listing can use up every time slice. The hub would then deliver one live event in each.
  *
- * A replay sends four times as many in a turn. It must be faster than the live events, or it never catches up.
+ * A replay sends four times as many in a time slice. It must be faster than the live events, or it never catches up.
  */
 const LIVE_EVENTS = 8;
 const LIVE_MS = 2;
@@ -34,11 +34,11 @@ const LIVE_MS = 2;
 /** The hub does not pause for a client that has read nothing for so long, in milliseconds. */
 const PROGRESS_MS = 500;
 
-/** Time between two looks at full sockets, in milliseconds. It grows while they send nothing. */
+/** Polling interval of full sockets, in milliseconds. It grows while they send nothing. */
 const MIN_LOOK_MS = 1;
 const MAX_LOOK_MS = 50;
 
-/** Bytes of events after which the sockets have a turn: as many as each of them may hold. */
+/** Bytes of events after which the hub yields so that sockets can send: the size of one socket's buffer. */
 const TURN_BYTES = MAX_SOCKET_BYTES;
 
 /**
@@ -50,7 +50,7 @@ const MAX_PAUSE_MS = 100;
 
 /** Options of a {@linkcode Scheduler}. */
 export interface SchedulerOptions {
-  /** Adds the gathered events to the queues. Is called before each flush. */
+  /** Adds the buffered events to the queues. Called before each flush. */
   readonly distribute: () => void;
   /** How long a socket may send nothing while frames are queued for it, in milliseconds. */
   readonly stallMs: number;
@@ -68,10 +68,10 @@ export class Scheduler {
   #flushing: readonly SendQueue[] = [];
   #flushed = 0;
   #awaitsTurn = false;
-  /** Events gathered now, and in the last turn. */
+  /** Events buffered now, and at the last tick. */
   #events = 0;
   #eventsBefore = 0;
-  /** When the newest gathered event came, and the first. */
+  /** When the newest buffered event came, and the first. */
   #newestAt = 0;
   #firstAt = 0;
   /** When the current flush began; 0 if there is none. */
@@ -79,7 +79,7 @@ export class Scheduler {
   /** How many events the last flush had, and how long it took, in milliseconds. */
   #lastEvents = 0;
   #lastFlushMs = 0;
-  /** Bytes of events since the sockets had their last turn. */
+  /** Bytes of events since the last complete flush. */
   #turnBytes = 0;
   /** When the hub last resumed after a pause, and how many events it has read since. */
   #resumedAt = 0;
@@ -90,7 +90,7 @@ export class Scheduler {
   #lookMs = MIN_LOOK_MS;
   #closed = false;
 
-  /** @param options what it calls, and how patient it is */
+  /** @param options the callback and the thresholds for slow clients */
   constructor(options: SchedulerOptions) {
     this.#options = options;
   }
@@ -101,7 +101,7 @@ export class Scheduler {
     this.#awaitTurn();
   }
 
-  /** Adds the gathered events to the queues now, so that what is queued next comes after them. */
+  /** Adds the buffered events to the queues now, so that what is queued next comes after them. */
   distribute(): void {
     this.#options.distribute();
   }
@@ -114,7 +114,7 @@ export class Scheduler {
     this.#awaitTurn();
   }
 
-  /** Forgets a queue that is closed. */
+  /** Stops polling a queue that is closed. */
   delete(queue: SendQueue): void {
     this.#full.delete(queue);
   }
@@ -125,7 +125,7 @@ export class Scheduler {
     this.#flushBegan = 0;
   }
 
-  /** Resolves in the next turn of the event loop. */
+  /** Resolves in the next time slice. */
   async turn(): Promise<void> {
     await new Promise<void>((resolve) => queueMacrotask(resolve));
     this.#resumedAt = performance.now();
@@ -133,11 +133,11 @@ export class Scheduler {
   }
 
   /**
-   * Pauses the hub when the turn of the event loop is over. Also pauses it after each {@linkcode TURN_BYTES} of events,
-   * unless a flush has come in between. The turn can be over without a flush, since it takes time to find the receivers
+   * Pauses the hub when the time slice expires. Also pauses it after each {@linkcode TURN_BYTES} of events,
+   * unless a flush has come in between. The slice can expire without a flush, since it takes time to find the receivers
    * of an event, even if there are none.
    *
-   * @param bytes of the event that was gathered last
+   * @param bytes of the event that was buffered last
    * @returns `undefined` if the hub need not pause
    */
   pause(bytes: number): Promise<void> | undefined {
@@ -151,7 +151,7 @@ export class Scheduler {
 
   /** Lets the sockets send. Then waits for clients that are far behind, but only while they read. */
   async #letClientsRead(bytes: number): Promise<void> {
-    // Enough is gathered: flush from the next turn on.
+    // Enough is buffered: flush from the next time slice on.
     this.#lastEvents = 0;
     const began = performance.now();
     for (;;) {
@@ -173,7 +173,7 @@ export class Scheduler {
     return count;
   }
 
-  /** Stops. */
+  /** Cancels polling and all scheduled flushes. */
   close(): void {
     this.#closed = true;
     clearTimeout(this.#lookTimer);
@@ -191,7 +191,7 @@ export class Scheduler {
     queueMacrotask(this.#turn);
   }
 
-  /** Bound once, since it is called in nearly every turn. */
+  /** Bound once, since it is called in nearly every time slice. */
   readonly #turn = () => {
     if (this.#closed) return;
     const now = performance.now();
@@ -251,7 +251,7 @@ export class Scheduler {
     }, this.#lookMs);
   }
 
-  /** Flushes the queues of full sockets, as far as these have room again. */
+  /** Flushes the queues of full sockets, as far as these have capacity again. */
   #look(): void {
     const now = performance.now();
     this.#lookMs = Math.min(MAX_LOOK_MS, this.#lookMs * 2);

@@ -1,6 +1,5 @@
 /**
- * Frames queued for one client. The queue hands only a little to the socket at a time: the hub can drop what is queued
- * here, but what a socket holds stays in memory for as long as its peer likes.
+ * Frames queued for one client. The queue keeps the socket's buffer small: the hub can drop queued frames, but a socket's buffer stays in memory until its peer reads.
  *
  * @module
  */
@@ -17,12 +16,12 @@ export interface SendQueueOptions {
   /** Joins frames, for a client that accepts batches. */
   readonly batches?: BatchCache;
   /**
-   * Is called for a sample of the events, when the queue passes them to the socket. Receives the time when the oldest
+   * Called for a sample of the events, when the queue passes them to the socket. Receives the time when the oldest
    * was published.
    */
   readonly onSent?: (time: string) => void;
   /**
-   * Is called when the client reads too slowly, by the {@linkcode Scheduler} that flushes the queue. It disconnects the
+   * Called when the client reads too slowly, by the {@linkcode Scheduler} that flushes the queue. It disconnects the
    * client.
    */
   readonly onStall: (reason: string) => void;
@@ -51,13 +50,13 @@ export class SendQueue implements BudgetedQueue {
   #bytes = 0;
   /** Upper bound of the bytes in the socket: the last number that it reported, plus the frames since then. */
   #heldBytes = 0;
-  /** Bytes that the socket has been handed since the queue was made. */
+  /** Total bytes written to the socket. */
   #totalBytes = 0;
   #room: PromiseWithResolvers<void> | undefined;
 
   /**
-   * @param socket where to send
-   * @param options how
+   * @param socket destination of the frames
+   * @param options budgets and callbacks
    */
   constructor(socket: SocketAdapter, { writeBudget, unread, batches, onSent, onStall }: SendQueueOptions) {
     this.#socket = socket;
@@ -68,7 +67,7 @@ export class SendQueue implements BudgetedQueue {
     this.onStall = onStall;
   }
 
-  /** The work that the queued frames take, as a number of short frames that take about as long. */
+  /** Estimated cost of a flush, in writes of short frames. */
   get writes(): number {
     const frames = this.#batches === undefined && !this.#socket.sendsTogether ? this.#frames.length - this.#handed : 1;
     return Math.max(frames, Math.floor(this.#bytes / MAX_SOCKET_BYTES));
@@ -126,11 +125,11 @@ export class SendQueue implements BudgetedQueue {
   }
 
   /**
-   * Waits until there is room for stored events. There is none while the socket holds an event longer than its
+   * Waits until there is capacity for stored events. There is none while the socket holds an event longer than its
    * budget. Meanwhile, the replay pauses, and new events stay on the bus. If they were queued here, they would
    * exceed the limit. The hub would close the connection, and the same would happen each time that the client resumes.
    *
-   * @returns `undefined` if there is room
+   * @returns `undefined` if there is capacity
    */
   room(): Promise<void> | undefined {
     if (this.#hasRoom) return undefined;
@@ -143,9 +142,9 @@ export class SendQueue implements BudgetedQueue {
   }
 
   /**
-   * Hands frames to the socket, as many as it may hold.
+   * Writes frames to the socket, up to the write budget.
    *
-   * @returns whether the queue is empty and nothing waits for {@linkcode room}
+   * @returns whether the queue is empty and no caller awaits {@linkcode room}
    */
   flush(): boolean {
     const isEmpty = this.#handOver();
@@ -233,7 +232,7 @@ export class SendQueue implements BudgetedQueue {
     return isAll ? this.#frames : this.#frames.slice(begin, this.#handed);
   }
 
-  /** Forgets the frames that the socket has been handed, once they are most of the list. */
+  /** Removes the written frames, once they are most of the list. */
   #compact(): void {
     if (this.#handed <= this.#frames.length / 2) return;
     this.#frames = this.#frames.slice(this.#handed);

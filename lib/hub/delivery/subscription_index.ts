@@ -5,7 +5,7 @@
  */
 import { FilterTree, isLiteral } from "../../filter/filter.ts";
 
-/** Maximum number of subscribers in all remembered results together. */
+/** Maximum number of subscribers in all cached results together. */
 const MAX_REMEMBERED = 100_000;
 
 /**

@@ -53,7 +53,7 @@ export interface Envelope {
   readonly headers?: EventHeaders;
   /** When the event was published first, if this is a copy. */
   readonly time?: string;
-  /** The name by which the bus publishes an event once. */
+  /** Idempotency key: the bus drops further events with the same one. */
   readonly deduplication_id?: string;
   /** When the bus is to publish the event. */
   readonly due?: string;
@@ -198,7 +198,7 @@ export function payloadOf({ payload, payload_base64 }: Envelope): Uint8Array | s
 }
 
 /**
- * Writes the envelope of an event. Its payload is the JSON value of the bytes, else a string. Where
+ * Formats the envelope of an event. Its payload is the JSON value of the bytes, else a string. Where
  * {@linkcode payloadOf} would not return the same bytes, `payload_base64` has them as well. That is so for bytes that
  * are not UTF-8, and for JSON that the hub would write in another way, such as with other white space.
  *

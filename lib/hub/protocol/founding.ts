@@ -2,7 +2,7 @@
  * The founding protocol: the part of the protocol that every server and client knows. It has envelopes with `type`,
  * `id` and `payload` alone, and `__subscribe` and `__unsubscribe` for one `type:id`. It has no answers.
  *
- * All else is an extension. A server that knows no extension is a *bare server*.
+ * All else is an extension. A server need not support any.
  *
  * @module
  */
@@ -13,16 +13,16 @@ import { wordOfTopic } from "../../event/topic.ts";
 import { partsOf } from "../../event/type_and_id.ts";
 
 /**
- * The frame by which a client asks for the extensions, if the handshake has not settled that. To a bare server it is a
+ * The frame by which a client asks for the extensions, if the handshake has not settled that. To a server without extensions it is a
  * subscription to a topic without events.
  */
 export const OFFER = '{"type":"__subscribe","id":"","payload":{"topic":"__ollie:v1"}}';
 
-/** A hub's answer to {@linkcode OFFER}. A bare server cannot forward it: the client has not subscribed to it. */
+/** A hub's answer to {@linkcode OFFER}. A server without extensions cannot forward it: the client has not subscribed to it. */
 export const AGREEMENT = '{"type":"__agreed","id":"","payload":null}';
 
 /**
- * Returns the `type:id` by which a bare server knows a topic.
+ * Returns the `type:id` by which a server without extensions knows a topic.
  *
  * @param topic a filter without a wildcard
  */
@@ -32,7 +32,7 @@ export function joinedOf(topic: string): string {
 }
 
 /**
- * Writes an envelope that has only `type`, `id` and `payload`.
+ * Formats an envelope that has only `type`, `id` and `payload`.
  *
  * @param event any
  * @returns `undefined` if no JSON value stands for the payload

@@ -1,5 +1,5 @@
 /**
- * A lease as a word in a URL. The token needs no signature: the group compares each part with its own record.
+ * Encodes a lease as a URL path segment. The token needs no signature: the group compares each part with its own record.
  *
  * @module
  */

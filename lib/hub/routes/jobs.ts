@@ -39,7 +39,7 @@ const WAIT = { ...count(1, MAX_WAIT_SECONDS), expected: `a number of seconds fro
 /** Default time for which a client has a job, in milliseconds. */
 const LEASE_MS = 60_000;
 
-/** Maximum number of leases whose tokens the hub follows. */
+/** Maximum number of leases that the hub watches for revoked tokens. */
 const MAX_WATCHED_LEASES = 65_536;
 
 /** The parameters of each action. The body is the text of `log`, and the reason of an answer. */
@@ -60,9 +60,9 @@ export interface GroupRequest extends RequestContext {
   readonly token: string;
 }
 
-/** The time for which the hub follows the permissions of a lease's client. */
+/** Watches the permissions of a lease's client until the lease expires. */
 interface LeaseWatch {
-  /** Begins the time again, with a new length if one is given. */
+  /** Restarts the timer, optionally with a new duration. */
   extend(leaseMs?: number): void;
   end(): void;
 }
@@ -145,7 +145,7 @@ export class HttpJobs {
     const action = parseJobAction(type, toFields({ ...parameters, text: body, reason: body.trimEnd() || undefined }));
     const lease = parseLeaseToken(token);
     const access = await accessNow();
-    // A client that may not read the job's event does not learn that the job exists.
+    // A client that may not read the job's event must not discover that the job exists.
     if (lease === undefined || (access !== undefined && !mayUseLease(access, group, lease))) throw noSuchJob();
     const standing = await bus.groups?.settle(group, lease, action) ?? "lost";
     if (standing === "lost") throw noSuchJob();
@@ -196,7 +196,7 @@ function noSuchJob(): HttpError {
   return new HttpError(404, "there is no such job: it has been answered, or its time was up and another worker has it");
 }
 
-/** Adds to a response what the client needs to know of a job besides its event. */
+/** Adds the lease token, attempt and topic of a job to a response. */
 function addJobHeaders(response: Response, { topic, attempt }: Job, token: string): Response {
   response.headers.set("ollie-job", token);
   response.headers.set("ollie-attempt", String(attempt));

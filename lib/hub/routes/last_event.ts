@@ -1,7 +1,7 @@
 /**
  * `GET /last/TOPIC`: the last event of a topic. A client that has it already can wait for the next one.
  *
- * A payload may be a web page that a stranger has published. So no browser runs its scripts, and no page of another
+ * A payload may be a web page that an untrusted client has published. So no browser runs its scripts, and no page of another
  * site can load it.
  *
  * @module
@@ -126,7 +126,7 @@ export function eventResponse(event: BusEvent, source?: string): Response {
   });
 }
 
-/** Returns the headers by which a client finds out whether it has the event. */
+/** Returns the cache validators for conditional requests. */
 function validatorsOf({ id, time }: EventKey, asCloudEvent: boolean): Record<string, string> {
   return {
     // A strong tag would say that the bytes are those of the payload.
@@ -138,7 +138,7 @@ function validatorsOf({ id, time }: EventKey, asCloudEvent: boolean): Record<str
   };
 }
 
-/** Writes an id as a tag: what a tag cannot have is percent-encoded. */
+/** Percent-encodes the characters that an ETag cannot contain. */
 function tagOf(id: string): string {
   return id.toWellFormed().replace(/[^\x21\x23-\x7e]/gu, encodeURIComponent);
 }

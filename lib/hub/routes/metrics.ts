@@ -32,7 +32,7 @@ interface Sample {
   readonly labels: string;
   /** The number. */
   readonly value: number;
-  /** What follows the name of the metric: a histogram has values of several names. */
+  /** Suffix of the metric's name: a histogram has values of several names. */
   readonly suffix?: "_bucket" | "_sum" | "_count";
 }
 
@@ -49,7 +49,7 @@ export interface Metric {
 }
 
 /**
- * Writes the counters.
+ * Formats the counters.
  *
  * @param hub counters of the hub
  * @param server counters of its server
@@ -94,7 +94,7 @@ export function metricsText(hub: HubStats, server: ServerStats, others: readonly
   }).join("");
 }
 
-/** Writes a histogram. Each of its buckets counts those before it, too. */
+/** Formats a histogram. Each of its buckets counts those before it, too. */
 function samplesOf(kind: ConnectionKind, { bounds, counts, sum }: LatencyStats): Sample[] {
   let count = 0;
   const buckets = counts.map((more, i) => {
@@ -109,7 +109,7 @@ function samplesOf(kind: ConnectionKind, { bounds, counts, sum }: LatencyStats):
 const WAIT_MS = 1000;
 
 /**
- * After each count, the hub rests this many times as long as the count took. So counting takes 5 % of a processor at
+ * After each count, the hub waits this many times as long as the count took. So counting takes 5 % of a processor at
  * most.
  */
 const REST = 20;
@@ -127,7 +127,7 @@ export class GroupMetrics {
   #groups: readonly GroupStatus[] = [];
   #counting: Promise<void> | undefined;
   #restsUntil = 0;
-  /** Whether the last attempt failed. The operator is told once. */
+  /** Whether the last attempt failed. Only the first failure is logged. */
   #hasFailed = false;
 
   /**

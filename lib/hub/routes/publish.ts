@@ -1,6 +1,5 @@
 /**
- * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and the name by which the bus finds
- * repetitions. It checks the client's permissions, and the signature of a webhook.
+ * Reads the event that a `POST /pub/TOPIC` publishes: its body, its headers, and its deduplication id. It checks the client's permissions, and the signature of a webhook.
  *
  * @module
  */

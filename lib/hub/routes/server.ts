@@ -1,6 +1,5 @@
 /**
- * The routes of a hub: WebSockets, and the paths for `curl`, `EventSource`, Prometheus and browsers. They know no
- * transport.
+ * The routes of a hub: WebSockets, and the paths for `curl`, `EventSource`, Prometheus and browsers. They are independent of the transport.
  *
  * @module
  */

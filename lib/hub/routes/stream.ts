@@ -1,5 +1,5 @@
 /**
- * `GET /sub/FILTER`: opens an event stream. It begins where the client asks, or where the client was before.
+ * `GET /sub/FILTER`: opens an event stream. It begins at the requested position, or resumes after `Last-Event-ID`.
  *
  * @module
  */
@@ -27,7 +27,7 @@ import { formatTime, systemClock } from "../../time/clock.ts";
 import { CLOUD_EVENT_TYPE, cloudEventSource } from "./cloud_event.ts";
 import { cloudEventLines, JSON_LINES, SERVER_SENT_EVENTS } from "./stream_format.ts";
 
-/** Maximum time for which a response waits for its subscription, in milliseconds. The server of the bus may be away. */
+/** Maximum time for which a response waits for its subscription, in milliseconds. The server of the bus may be unreachable. */
 const READY_MS = 1000;
 
 /** The hub and the client, for one response. */
@@ -36,15 +36,15 @@ export interface RequestContext {
   readonly address: string | undefined;
   /** The bus that has the events. */
   readonly bus: Bus;
-  /** What the client may do; everything if it is `undefined`. */
+  /** The permissions of the client; `undefined` allows everything. */
   readonly access: Access | undefined;
   /**
-   * Returns what the client may do by now, for a request whose body or whose response has taken long.
+   * Returns the current permissions of the client, for a request whose body or whose response has taken long.
    *
    * @throws {HttpError} If its token is not valid any more.
    */
   readonly accessNow: () => Promise<Access | undefined>;
-  /** Follows the permissions of the client, as `ClientAccess.keep` does. */
+  /** Watches the permissions of the client, as `ClientAccess.keep` does. */
   readonly keep: (listener: AccessListener) => () => void;
   /** The responses that stay open. */
   readonly responses: ActiveResponses;
@@ -100,7 +100,7 @@ export async function streamResponse(
   }
 }
 
-/** Checks each filter, as {@linkcode checkMaySubscribe} does, while other clients have their turn. */
+/** Checks each filter, as {@linkcode checkMaySubscribe} does, and yields between time slices. */
 async function checkMaySubscribeAll(access: Access | undefined, filters: readonly string[]): Promise<void> {
   for (const filter of filters) {
     if (isTurnOver()) await yieldToEventLoop();

@@ -15,7 +15,7 @@ import { envelopeOf, withMembers } from "../protocol/envelope.ts";
 import { cloudEventOf } from "./cloud_event.ts";
 
 /**
- * Returns a function that remembers its last result. Thousands of streams can send the same event one after another,
+ * Memoizes the last result of a function. Thousands of streams can send the same event one after another,
  * and to format one of a megabyte takes 20 ms.
  */
 function once<Text, Options extends readonly unknown[]>(

@@ -144,7 +144,7 @@ export class WorkPaths {
     });
   }
 
-  /** Looks a job up. A client that may not read its event does not learn that it exists. */
+  /** Looks a job up. A client that may not read its event must not discover that it exists. */
   async #findJob(context: GroupRequest): Promise<JobDetails> {
     const { request, group } = context;
     const id = parametersOf(request, ["id"]).get("id");
@@ -154,7 +154,7 @@ export class WorkPaths {
     throw new HttpError(404, `the group ${group} has no job ${JSON.stringify(id)}, or does not remember it any more`);
   }
 
-  /** Returns the payload of a job as a download, since it may be a web page that a stranger has published. */
+  /** Returns the payload of a job as a download, since it may be a web page that an untrusted client has published. */
   async #readPayload(context: GroupRequest): Promise<Response> {
     const { group } = context;
     const { id } = await this.#findJob(context);

@@ -38,7 +38,7 @@ export class SessionJobs {
 
   /**
    * @param session of the client
-   * @param shared parts of the hub
+   * @param shared state that all sessions use
    */
   constructor(session: ClientSession, shared: HubContext) {
     this.#session = session;
@@ -50,7 +50,7 @@ export class SessionJobs {
     return [...this.#workers.keys()];
   }
 
-  /** Finds out why new permissions do not allow one of the client's groups. */
+  /** Determines why new permissions do not allow one of the client's groups. */
   *refusal(access: Access): Work<string | undefined> {
     for (const { jobs } of this.#workers.values()) {
       const refusal = findRefusal(access, jobs.request);
@@ -114,7 +114,7 @@ export class SessionJobs {
     const taken = await jobs.take();
     if (taken === undefined) throw new BusError("closed", `the work group ${jobs.request.group} was closed`);
     const { name, job } = taken;
-    // Live events and the jobs of other groups may have taken the room meanwhile.
+    // Live events and the jobs of other groups may have filled the queue meanwhile.
     for (let wait; (wait = this.#session.room() ?? turnToEncode(job.payload.length)) !== undefined;) await wait;
     // The client may also have left, or lowered its capacity.
     if (!jobs.has(name)) return;
@@ -123,7 +123,7 @@ export class SessionJobs {
     this.#reportAbort(worker, name, job.signal);
   }
 
-  /** Tells the client when to stop a job. A listener in the caller would keep the payload in memory. */
+  /** Notifies the client when to stop a job. A listener in the caller would keep the payload in memory. */
   #reportAbort(worker: Worker, name: string, signal: AbortSignal): void {
     const report = () => {
       if (this.#isActive(worker)) this.#session.tell(isLost({ signal }) ? "__lost" : "__cancelled", { job: name });

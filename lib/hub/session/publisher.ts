@@ -45,7 +45,7 @@ export class ClientPublisher {
   /**
    * @param session the session of the client, which receives the answers
    * @param fanOut publishes the events
-   * @param shared parts of the hub
+   * @param shared state that all sessions use
    */
   constructor(session: ClientSession, fanOut: FanOut, shared: HubContext) {
     this.#session = session;
@@ -69,12 +69,12 @@ export class ClientPublisher {
     if (this.#unanswered > 0) await this.#allAnswered();
   }
 
-  /** Drops the events that the bus has yet to take. */
+  /** Drops the events that the bus has yet to accept. */
   drop(): void {
     for (let event; (event = this.#waiting.shift()) !== undefined;) this.#bytes -= event.bytes;
   }
 
-  /** Publishes an event as soon as the bus has room. */
+  /** Publishes an event as soon as the bus has capacity. */
   publish(event: ClientEvent): void {
     this.#bytes += event.bytes;
     this.#shared.messages.add(event.bytes);
@@ -92,7 +92,7 @@ export class ClientPublisher {
       const next = this.#waiting.shift();
       if (next === undefined) break;
       this.#give(next);
-      // Let the other clients have their turn. All of them may have waited for the same room on the bus.
+      // Yield for fairness: other clients may have waited on the same backpressure.
       await (isTurnOver() ? yieldToEventLoop() : undefined);
     }
     this.#giving = undefined;

@@ -65,8 +65,8 @@ export class Replay {
   /**
    * @param request of the client
    * @param session of the client
-   * @param fanOut where live events come from
-   * @param shared parts of the hub
+   * @param fanOut source of live events
+   * @param shared state that all sessions use
    */
   constructor(request: SubscribeRequest, session: ClientSession, fanOut: FanOut, shared: HubContext) {
     this.request = request;
@@ -81,7 +81,7 @@ export class Replay {
     return this.#answered.promise;
   }
 
-  /** Whether live filters begin anew with it. Without a `ref`, the client could not tell their events apart. */
+  /** Whether live filters begin anew with it. Without a `ref`, the client could not distinguish their events. */
   get replacesLive(): boolean {
     return this.request.until === undefined && this.request.ref === undefined;
   }
@@ -169,7 +169,7 @@ export class Replay {
     if (event === undefined) return this.#finish();
     if (this.filters.size < this.request.filters.length && !this.#matches(event)) return;
     if (search !== undefined && !(this.#session.mayReceive(event) && await search.finds(event))) return;
-    // A client can have a hundred replays, and all of them may have found room for their next event.
+    // A client can have a hundred replays, and all of them may have found capacity for their next event.
     for (let wait; (wait = this.#session.room() ?? turnToEncode(event.payload.length)) !== undefined;) await wait;
     if (!this.#hasEnded) this.#send(event, subscription.position);
   }
@@ -183,7 +183,7 @@ export class Replay {
       const { position } = subscription;
       await this.#fanOut.updatePosition();
       if (isTurnOver()) await yieldToEventLoop();
-      // The position may be that of an event in flight, unless the same read still waits a turn later.
+      // The position may be that of an event in flight, unless the same read still waits a time slice later.
       const isIdle = read !== undefined && read === this.#pendingRead && !this.#hasEnded;
       if (isIdle && subscription.caughtUp) this.#onCaughtUp(position);
       else if (isIdle) this.#tryToJoin(position);
@@ -212,7 +212,7 @@ export class Replay {
   }
 
   #join(rest: readonly RecentEvent[]): void {
-    // The replay may have sent the events that the hub has gathered. They must go out before its filters are live.
+    // The replay may have sent the events that the hub has buffered. They must go out before its filters are live.
     this.#shared.scheduler.distribute();
     for (const { event, position } of rest) if (this.#matches(event)) this.#send(event, position);
     this.#answer();
@@ -238,7 +238,7 @@ export class Replay {
   }
 
   #send(event: BusEvent, position: Position | undefined): void {
-    // Live events that the hub has gathered come first, so that the client has them if it resumes after this one.
+    // Live events that the hub has buffered come first, so that the client has them if it resumes after this one.
     this.#shared.scheduler.distribute();
     const isForClient = this.#session.mayReceive(event) && this.#isNew(event.id);
     if (isForClient) this.#session.deliverStored(event, position, this.request.ref);

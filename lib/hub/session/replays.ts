@@ -1,5 +1,5 @@
 /**
- * The replays of one client. They take turns: the next one begins when the client has the stored events of the last.
+ * The replays of one client. They run in sequence: the next one begins when the client has the stored events of the last.
  *
  * @module
  */
@@ -26,7 +26,7 @@ export class SessionReplays {
 
   /**
    * @param session of the client
-   * @param fanOut where live events come from
+   * @param fanOut source of live events
    */
   constructor(session: ClientSession, fanOut: FanOut) {
     this.#session = session;
@@ -43,7 +43,7 @@ export class SessionReplays {
     return [...this.#byFilter.get(filter) ?? []].some((replay) => replay.replacesLive);
   }
 
-  /** Adds a replay, which begins in its turn. */
+  /** Adds a replay, which begins after those queued before it. */
   *add(replay: Replay): Work {
     for (const filter of replay.filters) {
       this.#byFilter.set(filter, (this.#byFilter.get(filter) ?? new Set<Replay>()).add(replay));

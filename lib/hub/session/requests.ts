@@ -1,6 +1,6 @@
 /**
- * What one client sends to the hub: events to publish, and control messages. Messages are handled one after another.
- * One that asks for much is done in slices, and those behind it wait, so that other clients have their turn.
+ * Handles the messages of one client: events to publish, and control messages. Messages are handled one after another.
+ * An expensive one runs in time slices, so that it delays only this client's later messages.
  *
  * @module
  */
@@ -77,8 +77,8 @@ export class ClientRequests implements FilterOwner {
   /**
    * @param session of the client
    * @param fanOut where events are published and live events come from
-   * @param shared parts of the hub
-   * @param options what the client may do, and from when on
+   * @param shared state that all sessions use
+   * @param options whether the client is a link, and when to start
    */
   constructor(session: ClientSession, fanOut: FanOut, shared: HubContext, { link, begun }: ClientRequestsOptions) {
     this.session = session;
@@ -105,7 +105,7 @@ export class ClientRequests implements FilterOwner {
     await this.#publisher.settled();
   }
 
-  /** Changes what the client may do. Closes the session if it has a subscription or group that is now forbidden. */
+  /** Replaces the permissions of the client. Closes the session if it has a subscription or group that is now forbidden. */
   async changeAccess(access: Access): Promise<void> {
     this.session.access = access;
     this.session.isChecked = false;
@@ -126,7 +126,7 @@ export class ClientRequests implements FilterOwner {
     else this.session.close(UNAUTHORIZED, `the permissions have changed: ${this.#name} ${refusal}`);
   }
 
-  /** Winds down. Resolves when the bus has taken or refused every event that the client has sent before. */
+  /** Stops accepting requests. Resolves when the bus has taken or refused every event that the client has sent before. */
   async leave(): Promise<void> {
     this.#isLeaving = true;
     await this.published();
@@ -219,7 +219,7 @@ export class ClientRequests implements FilterOwner {
     this.#shared.messages.add(bytes + EVENT_BYTES);
   }
 
-  /** Does the rest of some work, then handles the messages that have come meanwhile. */
+  /** Finishes a sliced task, then handles the messages that have come meanwhile. */
   async #finish(work?: Work): Promise<void> {
     const isOpen = () => this.session.isOpen;
     if (work !== undefined) await finishWork(work, isOpen);
@@ -238,7 +238,7 @@ export class ClientRequests implements FilterOwner {
     this.#working = undefined;
   }
 
-  /** Handles a message. Returns the work that it asks for, if that can take long. */
+  /** Handles a message. Returns a sliced task for a control message. */
   #handle(data: unknown, bytes: number): Work | undefined {
     let envelope: Envelope | undefined;
     try {
@@ -345,7 +345,7 @@ export class ClientRequests implements FilterOwner {
       throw new EnvelopeError(`${this.#name} may not publish ${JSON.stringify(topic)}`);
     }
     if (via !== undefined && !this.#mayLink) {
-      // Not refused for good: the link retries until the operator trusts it, and does not skip the event.
+      // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
       return this.session.tellError(
         `cannot publish ${JSON.stringify(topic)} with "via": ${this.#name} is not a link; ` +
           "the operator of this hub can add the word link to its token",
@@ -388,7 +388,7 @@ function subjectOf(envelope: Envelope): unknown {
 
 /**
  * The `ref` of a message that cannot be read, if it is a number and comes last. The client waits for an answer with it.
- * A message that is too large is not worth more than a look at its end.
+ * Only the end is scanned, since the message may be oversized.
  */
 function refAtEnd(data: unknown): number | undefined {
   const [, ref] = /"ref":\s*(\d{1,15})\s*\}\s*$/.exec(typeof data === "string" ? data.slice(-100) : "") ?? [];

@@ -8,7 +8,7 @@ import type { BusEvent } from "../../event/event.ts";
 import type { FrameCache } from "../delivery/frames.ts";
 import { MAX_TEXT_CHARACTERS, searchedText } from "../protocol/envelope.ts";
 
-/** Time between two reports of how far the search is, in milliseconds. */
+/** Interval of progress reports, in milliseconds. */
 const REPORT_MS = 1000;
 
 /** Number of characters that are searched in one step. For some texts, that takes 10 ms. */
@@ -34,8 +34,7 @@ export class ReplaySearch {
   }
 
   /**
-   * Whether an event has each text in its topic, its payload or its headers, in upper or lower case. Other clients have
-   * their turn meanwhile.
+   * Whether an event has each text in its topic, its payload or its headers, in upper or lower case. Yields between time slices.
    *
    * @param event the next event of the replay, which the client may receive
    */
@@ -58,7 +57,7 @@ export class ReplaySearch {
 async function contains(text: string, pattern: RegExp): Promise<boolean> {
   for (let at = 0; at < text.length; at += PIECE) {
     if (isTurnOver()) await yieldToEventLoop();
-    // A match may begin in this piece and end in the next one.
+    // A match may begin in this chunk and end in the next one.
     if (pattern.test(text.slice(at, at + PIECE + MAX_TEXT_CHARACTERS))) return true;
   }
   return false;

@@ -1,5 +1,5 @@
 /**
- * The events that a client has received while it has replays without a `ref`. Such a client cannot tell a replayed
+ * The events that a client has received while it has replays without a `ref`. Such a client cannot distinguish a replayed
  * event from a live one. So the hub sends an event that matches both only once.
  *
  * @module

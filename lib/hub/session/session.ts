@@ -1,5 +1,5 @@
 /**
- * One client, as the hub sends to it: which events it receives, what is queued for it, and what it is told.
+ * The outbound side of one client: its event filtering, send queue and control messages.
  *
  * @module
  */
@@ -36,7 +36,7 @@ export interface ClientSessionOptions {
   readonly socket: HubSocket;
   /** The same socket, to send to. */
   readonly adapter: SocketAdapter;
-  /** What the client may do. Without it, the client may do everything. */
+  /** The permissions of the client. Without them, the client may do everything. */
   readonly access: Access | undefined;
   /** The IP address of the client, if it is known. */
   readonly address: string | undefined;
@@ -44,7 +44,7 @@ export interface ClientSessionOptions {
   readonly batches: BatchCache | undefined;
   /** Whether the handshake has selected one of Ollie's subprotocols. */
   readonly hasSubprotocol: boolean;
-  /** Is called when the session has closed. */
+  /** Called when the session has closed. */
   readonly onClose: () => void;
 }
 
@@ -66,7 +66,7 @@ export class ClientSession implements HubConnection {
   readonly address: string | undefined;
   /** When the client connected: ISO 8601, UTC. */
   readonly since: string = timeAt(Date.now());
-  /** What the client may do now. Without it, the client may do everything. */
+  /** The current permissions of the client. Without them, the client may do everything. */
   access: Access | undefined;
   /**
    * Whether `access` allows every filter of the client. After a change of the permissions, it takes a while to check
@@ -79,7 +79,7 @@ export class ClientSession implements HubConnection {
   listReplayedFilters: () => Iterable<string> = () => [];
   /** Exists while an event can come both live and from a replay without a `ref`. */
   sent: SentEvents | undefined;
-  /** What the client receives besides the events themselves. */
+  /** The metadata that the client receives with each event. */
   details: Details = "none";
   /** Whether the handshake has selected one of Ollie's subprotocols. */
   readonly hasSubprotocol: boolean;
@@ -94,7 +94,7 @@ export class ClientSession implements HubConnection {
   hasLeft = false;
 
   /**
-   * @param shared parts of the hub
+   * @param shared state that all sessions use
    * @param options of this client
    */
   constructor(shared: HubContext, options: ClientSessionOptions) {
@@ -161,7 +161,7 @@ export class ClientSession implements HubConnection {
     }
   }
 
-  /** Sends an event of a replay. The replay waits for {@linkcode room}, so its events need no other limit. */
+  /** Sends an event of a replay. The replay awaits {@linkcode room}, so its events need no other limit. */
   deliverStored(event: BusEvent, position: Position | undefined, ref: unknown): void {
     if (this.#isOpen) this.#push(this.#counted(this.#shared.frames.event(event).frame(this.details, position, ref)));
   }
@@ -192,7 +192,7 @@ export class ClientSession implements HubConnection {
   }
 
   /**
-   * Sends a job. The caller waits for {@linkcode room} first.
+   * Sends a job. The caller awaits {@linkcode room} first.
    *
    * @param name with which the client answers it
    * @param job the job
@@ -251,7 +251,7 @@ export class ClientSession implements HubConnection {
     this.#shared.scheduler.add(this.#queue);
   }
 
-  /** Resolves when there is room for stored events; `undefined` if there is. */
+  /** Resolves when there is capacity for stored events; `undefined` if there is. */
   room(): Promise<void> | undefined {
     if (!this.#isOpen) return undefined;
     const room = this.#queue.room();

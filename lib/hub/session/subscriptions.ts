@@ -1,5 +1,5 @@
 /**
- * What one client has subscribed to. Filters that it asks for without stored events are live: the {@linkcode FanOut}
+ * The subscriptions of one client. Filters that it asks for without stored events are live: the {@linkcode FanOut}
  * delivers their events. Others begin with a {@linkcode Replay}. Once that has reached the hub's position, its
  * filters become live, too.
  *
@@ -30,8 +30,8 @@ export class SessionSubscriptions {
 
   /**
    * @param session of the client
-   * @param fanOut where live events come from
-   * @param shared parts of the hub
+   * @param fanOut source of live events
+   * @param shared state that all sessions use
    */
   constructor(session: ClientSession, fanOut: FanOut, shared: HubContext) {
     this.#session = session;

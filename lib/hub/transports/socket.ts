@@ -42,7 +42,7 @@ export interface MessagePortSocket {
   addEventListener: TellsEvents;
 }
 
-/** Any of them. */
+/** Any socket that a hub accepts. */
 export type HubSocket = TextSocket | MessagePortSocket;
 
 /** The type of `addEventListener` on all platforms. */

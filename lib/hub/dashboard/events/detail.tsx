@@ -1,6 +1,6 @@
 /// <reference lib="dom" />
 /**
- * An event in full: its facts, and its payload, as a tree if it is JSON.
+ * An event in full: its metadata, and its payload, as a tree if it is JSON.
  *
  * @module
  */
@@ -134,7 +134,7 @@ function Branch({ name, branch, room }: BranchProps & { name: string }) {
   );
 }
 
-/** Writes a value without members as JSON. */
+/** Formats a value without members as JSON. */
 function textOf(value: unknown): string {
   const text = JSON.stringify(value);
   return text.length <= MAX_CHARACTERS

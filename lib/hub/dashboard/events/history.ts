@@ -14,7 +14,7 @@ import type { ReadStored } from "./stored.ts";
 const PAGE_EVENTS = 200;
 /** Length of the envelopes at which a page is full: a payload may have 10 MiB. */
 const PAGE_CHARACTERS = 8_000_000;
-/** Number of events in the first request on the way back. */
+/** Number of events in the first request when paging backwards. */
 const CHUNK = 2000;
 
 /** Which events to show. */

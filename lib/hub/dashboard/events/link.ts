@@ -37,7 +37,7 @@ export function viewOf(hash: string): View {
   };
 }
 
-/** Writes the end of a URL: the inverse of {@linkcode viewOf}. */
+/** Formats the end of a URL: the inverse of {@linkcode viewOf}. */
 export function hashOf({ search, topic, since, until }: View): string {
   const members = new URLSearchParams();
   for (const [name, value] of Object.entries({ search, topic, since, until })) if (value) members.set(name, value);

@@ -55,7 +55,7 @@ function TailTools() {
   );
 }
 
-/** New events come in at the top. They would move the rows that the user looks at, so each look pauses the tail. */
+/** New events come in at the top. They would move the rows that the user reads, so scrolling or opening a row pauses the tail. */
 function TailList() {
   const viewport = useViewport();
   const events = tail.events.value;

@@ -41,7 +41,7 @@ export interface FullPayload {
 }
 
 /**
- * Writes a payload on one line, as far as it fits.
+ * Formats a payload on one line, as far as it fits.
  *
  * @param line the event's envelope
  * @param characters maximum length
@@ -54,7 +54,7 @@ export function payloadLine(line: string, characters = LINE_CHARACTERS): string 
 }
 
 /**
- * Writes a payload in full: bytes as a dump, anything else as it is.
+ * Formats a payload in full: bytes as a dump, anything else as it is.
  *
  * @param line the event's envelope
  */
@@ -101,7 +101,7 @@ function cut(text: string): string {
   return `${text.slice(0, FULL_CHARACTERS)}\n… cut here: ${text.length - FULL_CHARACTERS} more characters`;
 }
 
-/** Writes bytes as `hexdump -C` does. */
+/** Formats bytes as `hexdump -C` does. */
 function hexDump(bytes: Uint8Array): string {
   const lines: string[] = [];
   for (let at = 0; at < bytes.length && at < FULL_CHARACTERS / 4; at += 16) {

@@ -63,7 +63,7 @@ export async function readStored(
   const client = new HubClient({ ...transportTo(address), name: "the hub" }, {
     event: (topic, { at, time = "" }, line) => {
       if (onEvent({ id: at, topic, time, line })) return;
-      // Closes the client at once, since more events may be on their way.
+      // Closes the client at once, since more events may be in flight.
       client.close();
       resolve(false);
     },

@@ -21,9 +21,9 @@ const STORED = 100;
 const SEARCHED = 5000;
 /** Time between two frames that change the list, in milliseconds. */
 const FRAMES_APART_MS = 200;
-/** The same in a flood, which replaces all rows in sight each time. A busy browser would drop frames. */
+/** The same in a burst, which replaces all rows in view each time. A busy browser would drop frames. */
 const FLOOD_APART_MS = 500;
-/** Number of new events in one frame that make a flood. */
+/** Number of new events in one frame that count as a burst. */
 const FLOOD = 25;
 
 /** The events of the list. */
@@ -35,7 +35,7 @@ export class Tail {
   /** Number of events that wait for the end of the pause, and of those that were dropped before them. */
   readonly waiting = signal(0);
   readonly dropped = signal(0);
-  /** Whether stored events are on their way. */
+  /** Whether stored events are in flight. */
   readonly isReading = signal(false);
   /** The time of the first event whose payload has been searched; `undefined` if the bus has no earlier one. */
   readonly reached = signal<string>();

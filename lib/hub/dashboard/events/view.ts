@@ -20,9 +20,9 @@ addEventListener("popstate", () => view.value = viewOf(location.hash));
 
 /** The only topic whose events are listed, if there is one. */
 export const chosenTopic = computed(() => view.value.topic);
-/** The text of the search in force. A link may have an invalid one. */
+/** The text of the search active. A link may have an invalid one. */
 export const searchText = computed(() => searchError(view.value.search) === undefined ? view.value.search : "");
-/** The search in force. */
+/** The search active. */
 export const search = computed(() => parseSearch(searchText.value));
 /** Whether a search or a topic is chosen. */
 export const isNarrowed = computed(() => searchText.value !== "" || chosenTopic.value !== undefined);

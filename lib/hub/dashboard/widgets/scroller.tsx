@@ -12,7 +12,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 const ROW = 'button[tabindex="-1"]';
 /** Height of a row until there is one, in pixels. */
 const ROW_HEIGHT = 24;
-/** Number of rows above and below those in sight, for the arrow keys. */
+/** Number of rows above and below those in view, for the arrow keys. */
 const BEYOND = 3;
 
 /** The rows that a long list has to draw, since a frame has no time for thousands. */
@@ -24,7 +24,7 @@ export interface Viewport {
   readonly end: number;
   /** Height of a row, in pixels. */
   readonly rowHeight: number;
-  /** Finds the rows anew. */
+  /** Recomputes the visible range. */
   measure(): void;
 }
 
@@ -63,7 +63,7 @@ interface ScrollerProps {
 export function Scroller({ id, label, viewport, onMove, children }: ScrollerProps) {
   const own = useRef<HTMLDivElement>(null);
   const ref = viewport?.ref ?? own;
-  // If a row took the focus with it, the Tab key would start at the top of the page.
+  // If the focused row was removed, the Tab key would start at the top of the page.
   const hadFocus = ref.current?.contains(document.activeElement);
   useLayoutEffect(() => {
     if (hadFocus && document.activeElement === document.body) ref.current?.focus({ preventScroll: true });
