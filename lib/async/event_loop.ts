@@ -1,12 +1,10 @@
 /**
- * Divides the time of the event loop among all work in the process.
+ * A cooperative scheduler: divides the event loop into time slices that all tasks of the process share.
  *
  * Ten thousand clients can each ask for some milliseconds of work at once, and one client for seconds. A server must
- * answer the other clients meanwhile. So work looks between its steps whether the turn of the event loop is over, and
- * then waits for the next one. Each turn has some milliseconds of work, however many clients ask for it.
+ * answer the other clients meanwhile. So a task checks between its steps whether the time slice is over, and then yields. Each slice has a few milliseconds of work, however many clients ask for it.
  *
- * Work that waits is resumed in its order. The more functions wait, the less time each of them has in a row, so short
- * work is soon done. New work begins at once while its turn has time left. A step that takes milliseconds and cannot be
+ * Waiting tasks resume in FIFO order. They divide each slice, so short tasks finish soon. A new task starts at once while the slice has time left. A step that takes milliseconds and cannot be
  * divided, such as the parsing of a megabyte, waits for {@linkcode yieldForLongStep}.
  *
  * @example
@@ -31,7 +29,7 @@ import { Queue } from "./queue.ts";
 const platform: { setImmediate?(callback: () => void): unknown } = globalThis as object;
 
 /**
- * Calls back in the next turn. `setTimeout` would wait a millisecond longer, in which a hub can serve a thousand
+ * Schedules a macrotask. `setTimeout` would wait a millisecond longer, in which a hub can serve a thousand
  * sockets.
  */
 function immediately(callback: () => void): void {
@@ -48,18 +46,17 @@ let channel: MessageChannel | undefined;
 const posted = new Queue<() => void>();
 
 /**
- * Callbacks for the next turn, in order. While one turn follows another, Deno looks for input only in every 61st.
- * Before a timer, it looks at once. So a timer ends each long row of turns.
+ * A FIFO queue of macrotasks. In a burst of consecutive macrotasks, Deno polls for I/O only after every 61st. It always polls before a timer, so a timer interrupts each long burst.
  */
 class MacrotaskQueue {
   readonly #rowMs: number;
   /** Callbacks that wait for the timer. */
   readonly #delayed: (() => void)[] = [];
   #rowBegan = 0;
-  /** Number of callbacks whose turn has yet to end. When none is left, the row is over. */
+  /** Number of unfinished callbacks. The burst ends when it reaches 0. */
   #pending = 0;
 
-  /** @param rowMs how long turns may follow one another without a timer, in milliseconds */
+  /** @param rowMs maximum duration of a burst, in milliseconds */
   constructor(rowMs: number) {
     // A hidden tab of a browser would wait a second for each timer.
     // To read the property would load Node's timers, which costs `ollie pub` 15 ms.
@@ -87,21 +84,21 @@ class MacrotaskQueue {
   readonly #done = () => void this.#pending--;
 }
 
-/** Deliveries have long rows, since all clients wait for each of their timers. */
+/** Deliveries get long bursts, since each timer delays all clients. */
 const deliveries = new MacrotaskQueue(20);
 
-/** Calls a function in the next turn, even if other work waits. Use it for short steps that deliver live events. */
+/** Calls a function in a macrotask, ahead of the waiting tasks. Use it for short steps that deliver live events. */
 export function queueMacrotask(callback: () => void): void {
   deliveries.next(callback);
 }
 
-/** Time in one turn for work that has waited, in milliseconds. New work has as much, or up to twice that. */
+/** Length of a time slice for resumed tasks, in milliseconds. New tasks get as much, or up to twice that. */
 const TURN_MS = 2;
 
-/** Time until {@linkcode isTurnOver} returns `true` for work that has waited for a long turn, in milliseconds. */
+/** Time until {@linkcode isTurnOver} returns `true` after {@linkcode yieldForLongStep}, in milliseconds. */
 const LONG_MS = 10;
 
-/** Maximum time in which turns follow one another before the process looks for input, in milliseconds. */
+/** Maximum time between two polls for I/O, in milliseconds. */
 const ROW_MS = 6;
 
 const macrotasks = new MacrotaskQueue(ROW_MS);
@@ -115,29 +112,27 @@ const waitingLong = new Queue<() => void>();
 /** When the next long step may begin while other work waits, on the clock of `performance.now()`. */
 let longAt = 0;
 
-/** When the present work has to wait, on the clock of `performance.now()`. */
+/** When the running task must yield, on the clock of `performance.now()`. */
 let end = 0;
 
-/** Whether the next turn is about to begin. */
+/** Whether the next time slice is scheduled. */
 let isScheduled = false;
 
 /**
- * Whether the time of this turn is over. If so, wait for {@linkcode yieldToEventLoop}, then do one step without asking
- * again: while much work waits, there is only time for one step. The question takes 0.1 µs, so very short steps are
+ * Whether the current time slice has expired. If so, wait for {@linkcode yieldToEventLoop}, then do one step without checking again: while much work waits, there is only time for one step. The check takes 0.1 µs, so very short steps are
  * done several at a time.
  */
 export function isTurnOver(): boolean {
   const now = performance.now();
   if (now < end) return false;
   if (isScheduled) return true;
-  // This may be a new turn, so grant more time. If it is still the old turn, `isScheduled` will be set when the work
-  // asks again.
+  // This may be a new macrotask, so start a slice. If it is the same one, `isScheduled` will be set when the task checks again.
   end = now + TURN_MS;
   schedule();
   return false;
 }
 
-/** Waits for the next turn, after all work that waits already. */
+/** Yields until a later time slice, behind all waiting tasks. */
 export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => {
     waiting.push(resolve);
@@ -146,7 +141,7 @@ export function yieldToEventLoop(): Promise<void> {
 }
 
 /**
- * Waits for a turn with time for a step of several milliseconds. Such steps wait in a queue of their own, and take half
+ * Waits for a time slice long enough for a step of several milliseconds. Such steps wait in a queue of their own, and take half
  * of the time at most while other work waits. So a short request does not wait for the long steps of all other clients.
  */
 export function yieldForLongStep(): Promise<void> {
@@ -171,12 +166,12 @@ async function resumeSome(): Promise<void> {
   for (let now; waiting.size > 0 && (now = performance.now()) < turnEnd;) {
     end = Math.min(turnEnd, now + TURN_MS / waiting.size);
     waiting.shift()?.();
-    // The work goes on before this function does.
+    // Lets the resumed task's microtask run first.
     await undefined;
   }
   if (waitingLong.size > 0 && (waiting.size === 0 || performance.now() >= longAt)) {
     const began = performance.now();
-    // The step may ask whether the turn is over.
+    // The step may check the deadline.
     end = began + LONG_MS;
     waitingLong.shift()?.();
     // The work may pass through some async functions before it does the step. But all of that is done before the next
@@ -192,14 +187,14 @@ async function resumeSome(): Promise<void> {
   end = performance.now() + TURN_MS;
 }
 
-/** Work that yields after each step of some microseconds. */
+/** A task that yields after each step of a few microseconds, so that it can be suspended. */
 export type Work<Result = void> = Generator<undefined, Result>;
 
 /** Minimum bytes of a message or payload that takes a millisecond or more to read or write. */
 export const LONG_BYTES = 32 * 1024;
 
 /**
- * Waits for a turn with time to encode an event, if it is long. Thousands of clients may get room for their next event
+ * Waits for a time slice long enough to encode a large event. Thousands of clients may get room for their next event
  * at the same moment. So after each wait, call this again until it returns `undefined`. Then encode the event at once.
  *
  * @param bytes length of its payload
@@ -209,21 +204,21 @@ export function turnToEncode(bytes: number): Promise<void> | undefined {
   return bytes > LONG_BYTES && isTurnOver() ? yieldForLongStep() : undefined;
 }
 
-/** Number of steps between two looks at the clock. */
+/** Number of steps between two deadline checks. */
 const STEPS = 32;
 
-/** Ends the slice if the turn of the event loop is over. Use it before a step that takes a millisecond. */
+/** Suspends the task if its time slice has expired. Use it before a step that takes a millisecond. */
 export function* longStep(): Work {
   if (!isTurnOver()) return;
-  // A slice looks at the clock after so many steps.
+  // Empty steps force the runner's next deadline check.
   for (let steps = 0; steps < STEPS; steps++) yield;
 }
 
 /**
- * Does some work until the turn of the event loop is over.
+ * Runs a task until the time slice expires.
  *
- * @param work begun or not
- * @returns whether the work is done
+ * @param work a new or suspended task
+ * @returns whether the task has finished
  */
 export function workSlice(work: Work): boolean {
   do {
@@ -233,10 +228,10 @@ export function workSlice(work: Work): boolean {
 }
 
 /**
- * Does a few steps of some work, which suffice for most clients.
+ * Runs a few steps of a task without reading the clock. These suffice for most clients.
  *
- * @param work begun or not
- * @returns whether the work is done
+ * @param work a new or suspended task
+ * @returns whether the task has finished
  */
 export function someSteps(work: Work): boolean {
   for (let steps = 0; steps < STEPS; steps++) {
@@ -246,9 +241,9 @@ export function someSteps(work: Work): boolean {
 }
 
 /**
- * Does the rest of some work in slices, from the next turn on.
+ * Yields, then runs a task to completion in time slices.
  *
- * @param work begun or not
+ * @param work a new or suspended task
  * @param isWanted whether to continue
  */
 export async function finishWork(work: Work, isWanted: () => boolean): Promise<void> {
@@ -256,16 +251,16 @@ export async function finishWork(work: Work, isWanted: () => boolean): Promise<v
 }
 
 /**
- * The long work that a server does for its clients. It ends when the server closes.
+ * Runs the sliced tasks of a server, and cancels them when the server closes.
  */
 export class LongWork {
   readonly #unfinished = new Set<Promise<void>>();
   #closed = false;
 
   /**
-   * Does the rest of some work in slices, from the next turn on, unless the server closes.
+   * Yields, then runs a task to completion in time slices, unless the server closes.
    *
-   * @param work begun or not
+   * @param work a new or suspended task
    * @param isWanted whether to continue
    */
   async finish(work: Work, isWanted = () => true): Promise<void> {
@@ -275,24 +270,24 @@ export class LongWork {
     this.#unfinished.delete(finished);
   }
 
-  /** Stops. Resolves when no work is under way. */
+  /** Cancels the tasks. Resolves when all have stopped. */
   async close(): Promise<void> {
     this.#closed = true;
     await Promise.all(this.#unfinished);
   }
 }
 
-/** Number of subscriptions that return an event in the same turn. For a 9P server, this takes 10 ms. */
+/** Number of subscriptions that return an event in the same time slice. For a 9P server, this takes 10 ms. */
 const TOGETHER = 500;
 
 /**
- * Notifies each subscription at once, and assigns it a turn in which to return the event.
+ * Notifies each subscription at once, and assigns it a time slice in which to return the event.
  *
- * Clients of a 9P server can have a hundred thousand subscriptions. If all of them returned an event in one turn, no
+ * Clients of a 9P server can have a hundred thousand subscriptions. If all of them returned an event in one time slice, no
  * other client would be served for a second.
  *
  * @param subscriptions those that match the event
- * @param notify records that there is an event. `turn` resolves when the subscription may return it; `undefined` means
+ * @param notify records that there is an event. `timeSlice` resolves when the subscription may return it; `undefined` means
  * at once
  */
 export function notifyInTurns<Subscription>(
@@ -311,22 +306,21 @@ export function notifyInTurns<Subscription>(
 const WORK_MS = 4;
 
 /**
- * Divides the work of prune into short slices, so that the rest of the process and other processes have their turns. It
- * measures the work, so that a task can rest in proportion.
+ * Divides the work of prune into short slices, so that the rest of the process and other processes can run. It measures the busy time, so that the caller can pause in proportion.
  */
 export class TimeSlice {
   #began = performance.now();
   #worked = 0;
 
-  /** Time that this process has worked, in milliseconds, without rests and waiting. */
+  /** Time that this process has worked, in milliseconds, excluding pauses and waits. */
   get worked(): number {
     return this.#worked + performance.now() - this.#began;
   }
 
   /**
-   * Rests if the slice is over.
+   * Yields if the time slice has expired.
    *
-   * @param restMs how long, in milliseconds; other work has its turn in any case
+   * @param restMs length of the pause in milliseconds; 0 only yields to the event loop
    */
   turn(restMs = 0): Promise<void> | undefined {
     if (performance.now() - this.#began < WORK_MS) return undefined;

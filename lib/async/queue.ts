@@ -4,7 +4,7 @@
  * @module
  */
 
-/** A first-in, first-out queue. Each step takes the same short time, however many items there are. */
+/** A first-in, first-out queue. `push` and `shift` take amortized constant time. */
 export class Queue<Item> {
   #items: (Item | undefined)[] = [];
   #head = 0;

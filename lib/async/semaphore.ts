@@ -5,7 +5,7 @@
  */
 import { Queue } from "./queue.ts";
 
-/** Runs a limited number of tasks at once. The others wait for their turn, in order. */
+/** Runs a limited number of tasks at once. The others wait in FIFO order. */
 export class Semaphore {
   readonly #max: number;
   readonly #waiting = new Queue<() => void>();

@@ -5,7 +5,7 @@
  * @module
  */
 
-/** The slow tasks of one server. */
+/** Serializes tasks, and coalesces pending ones with the same key. */
 export class SingleFlight {
   /** Resolves when all tasks so far have ended. */
   #ended: Promise<unknown> = Promise.resolve();

@@ -1,5 +1,5 @@
 /**
- * Waits: with a timeout, and before a retry.
+ * Timeouts, abortable sleep, wakeups and exponential backoff.
  *
  * @module
  */
@@ -36,11 +36,11 @@ export function sleep(milliseconds: number, signal?: AbortSignal): Promise<void>
   });
 }
 
-/** Lets one loop wait for news. A notification while the loop is busy ends its next wait at once. */
+/** Lets one loop wait for a notification. A notification while the loop is busy ends its next wait at once. */
 export class Wakeup {
   #notified = Promise.withResolvers<void>();
 
-  /** Ends the present wait, or the next one. */
+  /** Ends the current wait, or the next one. */
   notify(): void {
     this.#notified.resolve();
   }
@@ -58,7 +58,7 @@ export const RETRY_MS = 100;
 export const MAX_RETRY_MS = 5000;
 
 /**
- * Returns the wait before the next attempt. It doubles with each failure. A random part keeps the clients of one server
+ * Returns the wait before the next attempt. It doubles with each failure. Jitter keeps the clients of one server
  * from reconnecting at the same moment.
  *
  * @param failures number of failures since the last success, before this one

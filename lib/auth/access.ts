@@ -196,12 +196,12 @@ export class Access {
     return [...this.common, ...this.direct];
   }
 
-  /** Those of them that are not for this client alone. They may also match the `direct:NAME` of others. */
+  /** The readable filters that are not for this client alone. They may also match the `direct:NAME` of others. */
   get common(): readonly string[] {
     return this.#subscribe;
   }
 
-  /** Those that match the events for this client alone. */
+  /** The readable filters that match the events for this client alone. */
   get direct(): readonly string[] {
     return this.recipient === undefined ? [] : [`direct:${this.recipient}`, `direct:${this.recipient}.>`];
   }
@@ -214,9 +214,9 @@ export class Access {
 
 /**
  * Returns a deduplication id that no other client has. Otherwise, a client could send the deduplication id of another
- * one. It would so suppress an event, or learn the id that this event has on the bus.
+ * one. It could then suppress an event, or discover the id that this event has on the bus.
  *
- * @param access the permissions of the client; `undefined` if the hub tells no clients apart
+ * @param access the permissions of the client; `undefined` if the hub does not authenticate clients
  * @param id as the client sent it, if it did
  */
 export function ownDeduplicationId(access: Access | undefined, id: string | undefined): string | undefined {
@@ -241,7 +241,7 @@ export interface TokenVerifier {
 }
 
 /**
- * Combines several verifiers. Each is asked until one knows the token.
+ * Combines several verifiers. The first one that accepts a token decides.
  *
  * @param verifiers the verifiers, in order
  * @returns a verifier with the tokens of all

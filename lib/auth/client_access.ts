@@ -11,7 +11,7 @@ import { Access, type TokenVerifier } from "./access.ts";
 import { cookieOf, tokenOf, urlTokenOf } from "./credentials.ts";
 
 /**
- * Receives the new permissions of a client, and ends what the client may not keep open.
+ * Receives the new permissions of a client, and closes the subscriptions and connections that they no longer allow.
  *
  * @param access the permissions; `undefined` if there are none any more
  * @param reason why there are none
@@ -26,7 +26,7 @@ interface Login {
   readonly verifier: TokenVerifier;
 }
 
-/** Something that a client keeps open, such as a WebSocket. */
+/** A long-lived connection of a client, such as a WebSocket. */
 interface Kept {
   readonly token: string;
   /** The name of the client. */
@@ -39,7 +39,7 @@ const AS_BEARER = "as Authorization: Bearer TOKEN";
 const ONLY_SIGNED =
   "the token is only for signed webhooks; send them to POST /pub/TOPIC of a hub, or use another token";
 
-/** Finds the permissions of clients, and follows those of clients that keep something open. */
+/** Authenticates requests, and revalidates long-lived sessions when tokens change or expire. */
 export class ClientAccess {
   #verifier: TokenVerifier | undefined;
   readonly #anonymous: Access | undefined;
@@ -48,7 +48,7 @@ export class ClientAccess {
 
   /**
    * @param verifier knows the tokens of the clients; without it, every client may do everything
-   * @param anonymous whether clients without a token are let in although there are tokens
+   * @param anonymous whether clients without a token are accepted although there are tokens
    */
   constructor(verifier: TokenVerifier | undefined, anonymous: boolean) {
     this.#verifier = verifier;
@@ -71,7 +71,7 @@ export class ClientAccess {
   }
 
   /**
-   * Does the same for a request that may be a webhook. Its token may be in the URL, and may need a signature.
+   * Authenticates a request that may be a webhook. Its token may be in the URL, and may need a signature.
    *
    * @throws {HttpError} If the client has no valid token, or a token in the URL can do more than publish.
    * @throws {BusError} If the token cannot be checked now.
@@ -109,11 +109,11 @@ export class ClientAccess {
   }
 
   /**
-   * Follows the permissions of a client for as long as it keeps something open.
+   * Watches the permissions of a client for the duration of a session.
    *
    * @param request one that {@linkcode of} has accepted
    * @param listener is called when the permissions change or end
-   * @returns a function to call when the client has closed what it kept open
+   * @returns a function to call when the session has ended
    */
   keep(request: Request, listener: AccessListener): () => void {
     const login = this.#logins.get(request);
@@ -127,7 +127,7 @@ export class ClientAccess {
     return () => this.#forget(kept);
   }
 
-  /** Replaces the tokens. Resolves once the new tokens have been checked for everything that clients keep open. */
+  /** Replaces the tokens. Resolves once all open sessions have been revalidated. */
   async change(verifier: TokenVerifier): Promise<void> {
     this.#verifier = verifier;
     const checks: Promise<void>[] = [];

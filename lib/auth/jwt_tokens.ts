@@ -45,7 +45,7 @@ export interface JwtOptions {
   readonly onKeysFailed?: (reason: string) => void;
 }
 
-/** Maximum number of remembered tokens. Checking a token takes much longer than finding it. */
+/** Maximum number of cached tokens. Checking a token takes much longer than finding it. */
 const MAX_KNOWN = 10_000;
 
 /** Maximum bytes of the keys at a URL. */
@@ -53,7 +53,7 @@ const MAX_KEYS_BYTES = 1024 * 1024;
 
 /**
  * How long the hub waits after it could not read the keys, in milliseconds. Otherwise it would ask again for each
- * invented token.
+ * forged token.
  */
 const RETRY_MS = 1000;
 
@@ -73,7 +73,7 @@ export class JwtTokens implements TokenVerifier {
   /** Why the hub could not read the keys, until it has checked a token again. */
   #failure: string | undefined;
   /**
-   * Returns the remembered tokens, the oldest first. Every removal uses this one iterator. A `Map` keeps the places of
+   * Returns the cached tokens, the oldest first. Every removal uses this one iterator. A `Map` keeps the slots of
    * removed tokens for a while, and a new iterator would have to skip thousands of them for each new token.
    */
   readonly #oldest = this.#known.keys();

@@ -21,7 +21,7 @@ export interface OriginPolicyOptions {
   readonly addressesOnly?: boolean;
   /** The origins that the operator allows, such as `https://example.com`. */
   readonly allowed: readonly string[];
-  /** The name and port that the operator has told the hub to listen at. */
+  /** The configured host name and port of the hub. */
   readonly ownHost?: string;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Names the publisher of an event in a header that no client can set. Subscribers so know who wrote an event.
+ * Names the publisher of an event in a header that no client can set. So subscribers can trust it.
  *
  * @module
  */

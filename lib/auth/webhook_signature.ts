@@ -62,7 +62,7 @@ export function deliveryIdOf(headers: Headers, verified: WebhookScheme | undefin
  * @param headers of the request
  * @param body as it was sent
  * @param secrets as the sender shows them
- * @param now the present time, in milliseconds since 1970
+ * @param now the current time, in milliseconds since 1970
  * @returns the scheme of the signature
  * @throws {HttpError} If the signature is missing, wrong or out of date.
  */

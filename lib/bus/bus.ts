@@ -118,7 +118,7 @@ export interface Bus extends Publisher {
    * Publishes a request and waits for its answer, which `reply` publishes.
    *
    * @param topic topic of the request
-   * @param payload the question
+   * @param payload the payload of the request
    * @param options of the request
    * @returns the first answer
    * @throws {RequestError} If no answer comes in time, or the answer is an error.
@@ -141,7 +141,7 @@ export interface Bus extends Publisher {
 
   /**
    * Checks that the bus can be used now, without publishing. A hub or a 9P server answers for its own bus, too. The
-   * call may wait for as long as a server is away, so the caller needs a timeout.
+   * call may wait for as long as a server is unreachable, so the caller needs a timeout.
    *
    * @throws {BusError} If the server, the stream or the files of the bus are unavailable.
    */
@@ -164,7 +164,7 @@ export interface PublishOptions {
   readonly sync?: boolean;
   /** Identities of the buses that the event has been on before, at most 64: {@linkcode BusEvent.via}. */
   readonly via?: readonly string[];
-  /** Facts about the payload, such as its `content-type`: {@linkcode BusEvent.headers}. */
+  /** Metadata of the payload, such as its `content-type`: {@linkcode BusEvent.headers}. */
   readonly headers?: EventHeaders;
   /**
    * When the event was published first, if it is a copy from another bus: ISO 8601, UTC. A directory or a database

@@ -8,7 +8,7 @@
 /** Maximum number of buses that an event may have been on. More can only be a mistake. */
 export const MAX_HOPS = 64;
 
-/** Length of an identity in bytes. No two are the same by chance. */
+/** Length of an identity in bytes. Random collisions are negligible. */
 const BYTES = 16;
 
 const IDENTITY = /^[0-9a-f]{32}$/;

@@ -1,5 +1,5 @@
 /**
- * Requests: an event that asks, and one that answers. The request names the topic of its answer in a header. So it
+ * Request-reply over events. The request names the topic of its answer in a header. So it
  * works on every backend, and each subscriber can answer.
  *
  * @module
@@ -50,7 +50,7 @@ export class RequestError extends BusError {
  *
  * @param bus where to publish it
  * @param topic topic of the request
- * @param payload the question
+ * @param payload the payload of the request
  * @param options of the request
  * @returns the answer
  * @throws {RequestError} If no answer comes in time, or the answer is an error.
@@ -78,7 +78,7 @@ export async function request(
     }
   };
   try {
-    // A server that is away delays the publication, too.
+    // The timeout also covers publishing, which blocks while the server is unreachable.
     await waitAtMost(Math.min(timeoutMs, MAX_TIMER_MS), Promise.race([ask(), aborted]));
     signal?.throwIfAborted();
   } finally {

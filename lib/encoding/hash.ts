@@ -1,11 +1,11 @@
 /**
- * A fast hash of a text, for names of files and numbers of qids. It resists no attack.
+ * A fast hash of a text, for names of files and numbers of qids. It is not cryptographic.
  *
  * @module
  */
 
 /**
- * Returns two 32-bit hashes of a text. Multiplications spread each character, and `mixed` makes each bit depend on all
+ * Returns two 32-bit hashes of a text. Multiplications spread each character, and `mixBits` makes each bit depend on all
  * others, as in MurmurHash3.
  *
  * @param id the text

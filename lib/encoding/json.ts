@@ -5,7 +5,7 @@
  */
 
 /**
- * Maximum levels of nesting of a JSON value that is stored, or sent to other programs. A JSON parser calls itself for
+ * Maximum levels of nesting of a JSON value that is stored, or sent to other programs. A JSON parser recurses for
  * each level, so its stack overflows at some thousands of them.
  */
 export const MAX_VALUE_DEPTH = 500;
@@ -39,8 +39,7 @@ declare global {
 }
 
 /**
- * Parses JSON so that `JSON.stringify` writes its numbers as they were: 12345678901234567890 is not a number of
- * JavaScript. Where the platform lacks `JSON.rawJSON`, numbers are those of JavaScript.
+ * Parses JSON so that `JSON.stringify` writes its numbers as they were: 12345678901234567890 does not fit a double. Where the platform lacks `JSON.rawJSON`, numbers are doubles.
  *
  * This makes an object for each number that JavaScript would change, which takes 0.3 s for 1 MB of them. To write a
  * value again, {@linkcode ExactJson} is faster.
@@ -140,7 +139,7 @@ export function isPortableJson(json: string): boolean {
 
 /** A parsed JSON text, whose parts can be written again with their numbers as they were. */
 export class ExactJson {
-  /** The value, with numbers of JavaScript. */
+  /** The value, with its numbers rounded to doubles. */
   readonly value: unknown;
   readonly #text: string;
   /** The texts of its members; `null` if JavaScript writes all numbers as they are. */
@@ -235,7 +234,7 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 function textsOfMembers(text: string): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   let key = "";
-  /** Where the value of the present member begins; `undefined` before its colon. */
+  /** Where the value of the current member begins; `undefined` before its colon. */
   let begin: number | undefined;
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
@@ -300,7 +299,7 @@ const MINUS = 45;
 const ZERO = 48;
 const NINE = 57;
 
-/** Number of digits that each number of JavaScript keeps. */
+/** Number of digits that a double always preserves. */
 const SAFE_DIGITS = 15;
 
 /**

@@ -1,11 +1,10 @@
 /**
- * Copies texts that are kept for long. An engine can store a part of a text as a reference to the whole text, which
- * then stays in memory as long as the part.
+ * Copies long-lived strings. V8 stores a substring as a slice of its parent string, which keeps the parent alive.
  *
  * @module
  */
 
-/** Copies a text, so that the longer text that it was a part of can leave the memory. */
+/** Copies a string, so that the string it was sliced from can be garbage-collected. */
 export function ownText(text: string): string {
   return ` ${text}`.slice(1);
 }

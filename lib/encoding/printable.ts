@@ -50,9 +50,9 @@ export function printableBytes(bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns a function that does the same for bytes in pieces, between which a character may be split.
+ * Returns a streaming form of {@linkcode printableBytes}. A character may be split between chunks.
  *
- * @returns a function that makes a piece printable. A split character comes with the piece in which it ends
+ * @returns a function that makes a chunk printable. A split character comes with the chunk in which it ends
  */
 export function printablePieces(): (piece: Uint8Array) => Uint8Array {
   const decoder = new TextDecoder("utf-8", { ignoreBOM: true });

@@ -33,7 +33,7 @@ export interface EventParts {
    * If a link has copied the event here: the identities of the buses that it has been on before, the first one first.
    */
   readonly via?: readonly string[];
-  /** Facts about the payload, by names in lower case, such as `content-type`. */
+  /** Metadata of the payload, by names in lower case, such as `content-type`. */
   readonly headers?: EventHeaders;
 }
 
@@ -118,7 +118,7 @@ export type EventHead = Pick<EventParts, "id" | "time" | "topic">;
 export type EventKey = Pick<EventParts, "id" | "time">;
 
 /**
- * Whether an event takes the place of the last one of its topic: it is dated later, or has the same time and a higher
+ * Whether an event supersedes the last one of its topic: it is dated later, or has the same time and a higher
  * id. Any other event replaces one that is dated in the future.
  */
 export function isNewer(event: EventKey, last: EventKey): boolean {

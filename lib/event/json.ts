@@ -99,8 +99,7 @@ function isKeptByLine(text: string, value: unknown): boolean {
 }
 
 /**
- * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 is not a
- * number of JavaScript.
+ * Removes the newlines of a JSON text. Parsing and writing it again could change it: 12345678901234567890 does not fit a double.
  *
  * @param json any JSON text
  */

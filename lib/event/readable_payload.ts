@@ -11,7 +11,7 @@ import { unlessThrown } from "../runtime/errors.ts";
 export interface ReadablePayload {
   /** The payload as text. */
   readonly text: string;
-  /** The JSON value of the text, with numbers of JavaScript; `undefined` if the text is not JSON. */
+  /** The JSON value of the text, with its numbers rounded to doubles; `undefined` if the text is not JSON. */
   readonly json: { readonly value: unknown } | undefined;
 }
 

@@ -35,7 +35,7 @@ export function formatEventText({ topic, payload }: BusEvent, terminator: Termin
 
 /**
  * Writes line breaks as `\n` and `\r`, or NUL characters as `\0`. Otherwise, a payload could pass for a further event,
- * of a topic that its publisher may not use. Backslashes stay, so only JSON tells an escape from the same two bytes.
+ * of a topic that its publisher may not use. Backslashes stay, so only JSON distinguishes an escape from the same two bytes.
  *
  * @param bytes any bytes
  * @param terminator what ends each event

@@ -127,7 +127,7 @@ export function wordOfTopic(topic: string): string {
  * Decodes the result of {@linkcode encodeTopic}.
  *
  * @param name the part of a file name with the topic
- * @returns the topic; `name` itself if it does not decode, since a script may have written a bare `%`
+ * @returns the topic; `name` itself if it does not decode, since a script may have written an unescaped `%`
  */
 export function decodeTopic(name: string): string {
   if (!name.includes("%")) return name;

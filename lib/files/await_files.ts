@@ -8,16 +8,16 @@ import { isOutOfFiles } from "../runtime/errors.ts";
 /** Time until another attempt, in milliseconds. */
 const RETRY_MS = 100;
 
-/** Maximum time that a client of a server waits for them, in milliseconds. */
+/** Maximum time that a client of a server waits for a descriptor, in milliseconds. */
 const MAX_MS = 5000;
 
 /**
- * Does a step, and does it again while this process has too many open files.
+ * Runs an operation, and retries it while it fails with `EMFILE` or `ENFILE`.
  *
- * @param step the step
+ * @param step the operation
  * @param isWanted whether to try again `@default {for five seconds}`
- * @returns the result of the step
- * @throws what the step throws, if it fails for another reason or no other attempt is wanted
+ * @returns the result of the operation
+ * @throws what the operation throws, if it fails for another reason or the retries have ended
  */
 export async function awaitFiles<Result>(step: () => Promise<Result>, isWanted = forSeconds()): Promise<Result> {
   for (;;) {
@@ -30,7 +30,7 @@ export async function awaitFiles<Result>(step: () => Promise<Result>, isWanted =
   }
 }
 
-/** Returns a function that returns whether the next five seconds have yet to pass. */
+/** Returns a predicate that is true until the timeout expires. */
 function forSeconds(): () => boolean {
   const end = performance.now() + MAX_MS;
   return () => performance.now() < end;

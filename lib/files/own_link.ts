@@ -61,7 +61,7 @@ function targetOf(link: string): string {
   return target.startsWith("/") ? target : `${ifReadable(directory, Deno.realPathSync) ?? directory}/${target}`;
 }
 
-/** Looks at a path. Returns `undefined` if that fails: the error comes again if the caller needs the path. */
+/** Inspects a path. Returns `undefined` if that fails: the error comes again if the caller needs the path. */
 function ifReadable<T>(path: string, look: (path: string) => T): T | undefined {
   // Without this permission, Deno would ask the user for it.
   if (Deno.permissions.querySync({ name: "read", path }).state !== "granted") return undefined;

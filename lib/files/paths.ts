@@ -19,7 +19,7 @@ export function directoryOf(path: string): string {
  * Calls a function that throws `NotFound` if a file is missing.
  *
  * @param look uses the file
- * @returns the result of `look`; `undefined` if the file is missing
+ * @returns the result of `action`; `undefined` if the file is missing
  */
 export function unlessMissing<Found>(look: () => Found): Found | undefined {
   try {

@@ -17,7 +17,7 @@ const MAX_TRIES = 100;
 const WRITABLE_BY_OTHERS = 0o022;
 
 /**
- * Opens a file.
+ * Opens a regular file, and refuses a symbolic link.
  *
  * @param path the file
  * @param options how to open it `@default {{ read: true }}`
@@ -29,7 +29,7 @@ export function openPlain(path: string, options: Deno.OpenOptions = { read: true
   return retried(() => openAs(path, look(path), options));
 }
 
-/** Checks that a path is a plain file. */
+/** Checks that a path is a regular file. */
 function look(path: string): Deno.FileInfo {
   const info = Deno.lstatSync(path);
   if (!info.isFile) throw new NotPlainError(info);
@@ -77,7 +77,7 @@ export function readPlain(path: string, isShared = false, maxBytes = Infinity): 
   });
 }
 
-/** Reads a plain file that the caller has checked. Returns `undefined` if it was replaced or truncated since. */
+/** Reads a regular file that the caller has checked. Returns `undefined` if it was replaced or truncated since. */
 export function readChecked(
   path: string,
   looked: Deno.FileInfo,
@@ -119,7 +119,7 @@ export class TooLargeError extends Error {
   }
 }
 
-/** A path is not a plain file. */
+/** A path is not a regular file. */
 export class NotPlainError extends Error {
   /** `"NotPlainError"`. */
   override name = "NotPlainError";

@@ -23,7 +23,7 @@ export function isLocked(error: unknown): boolean {
   return says(error, /database is locked|locking protocol/) || error instanceof Deno.errors.Busy;
 }
 
-/** Whether the disk has no room. SQLite reports a missing inode and a side file that cannot grow in other ways. */
+/** Whether an error means that the disk is full. SQLite reports a missing inode and a side file that cannot grow in other ways. */
 export function lacksRoom(error: unknown): boolean {
   return says(error, /disk is full|disk I\/O error|unable to open/) || isDiskFull(error);
 }
@@ -33,7 +33,7 @@ export class CorruptDatabaseError extends Error {
   override name = "CorruptDatabaseError";
 }
 
-/** Whether the files are not those of a sound database. Rows that contradict each other break a constraint. */
+/** Whether an error means that the database is corrupt. Rows that contradict each other break a constraint. */
 export function isCorrupt(error: unknown): boolean {
   return error instanceof CorruptDatabaseError ||
     says(error, /malformed|not a database|unsupported file|constraint failed/);
@@ -125,13 +125,13 @@ export class Sqlite {
     }
   }
 
-  /** Hides the changes of other processes until the result is disposed. Do not write meanwhile. */
+  /** Holds a read transaction until the result is disposed. Do not write meanwhile. */
   snapshot(): Disposable {
     this.run("BEGIN");
     return { [Symbol.dispose]: () => this.attempt("ROLLBACK") };
   }
 
-  /** Runs statements after a failure, which the caller reports. Returns whether they succeeded. */
+  /** Runs cleanup statements without throwing, so that they cannot mask an earlier error. Returns whether they succeeded. */
   attempt(sql: string): boolean {
     try {
       this.exec(sql);

@@ -20,7 +20,7 @@ export const STICKY = 0o1000;
 const GROUP_BITS = 0o070;
 export const GROUP_WRITE = 0o020;
 
-/** The beginning of the name of a file that is not in its place yet. A killed process leaves it behind. */
+/** The name prefix of a temporary file before its rename. A killed process leaves it behind. */
 export const UNFINISHED = "unfinished-";
 
 /** The owner, group and mode of a new file. `null` keeps the owner or the group that the system chooses. */
@@ -168,7 +168,7 @@ export function putFile(
 }
 
 /**
- * Gives a file a second name, which saves creating and syncing a copy.
+ * Creates a hard link, which saves creating and syncing a copy.
  *
  * @returns `false` if that fails, for example since the file system has no hard links
  */
@@ -251,7 +251,7 @@ function isTaken(path: string): boolean {
  * Creates a directory that a user has named, and its missing parents, as `mkdir -p` does. Below a directory with the
  * set-group-ID bit, the group gets the permissions that it has there. Root gives it to the owner of its parent.
  *
- * @throws {Deno.errors.AlreadyExists} If a link without a target is on the way.
+ * @throws {Deno.errors.AlreadyExists} If the path contains a dangling symbolic link.
  */
 export function createPath(named: string): void {
   if (unlessMissing(() => Deno.statSync(named)) !== undefined) return;

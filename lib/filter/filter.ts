@@ -17,7 +17,7 @@ import { FilterError } from "./filter_error.ts";
 export { FilterError };
 
 /**
- * Maximum length of a filter in characters: longer than any topic, and short enough for functions that call themselves
+ * Maximum length of a filter in characters: longer than any topic, and short enough for functions that recurse
  * for each segment.
  */
 const MAX_FILTER_CHARACTERS = 1000;
@@ -33,7 +33,7 @@ const ORDINARY = /^[^.>]+(?:\.[^.>]+)*(?:\.>)?$/;
  *
  * A search in a tree follows each branch that accepts the topic, and each part can double their number. With this
  * limit, a search visits some thousand nodes at most, for any number of filters. A limit on the tree itself would let
- * one client use up the room of all others.
+ * one client exhaust it for all others.
  */
 const MAX_WILDCARD_PARTS = 12;
 
@@ -236,7 +236,7 @@ function hasPrefix(segment: string, prefix: string): boolean {
  * segments took 250 ms and 110 MB.
  */
 class Node<Value> {
-  /** The segments of the node itself, before its branches. */
+  /** The compressed path: the segments of the node itself, before its branches. */
   before: readonly string[];
   /** Branches by the next segment. */
   exact: Map<string, Node<Value>> | undefined;

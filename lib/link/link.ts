@@ -1,7 +1,7 @@
 /**
  * Copies events from one bus to another, at least once.
  *
- * Links may form a circle. An event carries the identities of the buses that it has been on, its `via`. Each link adds
+ * Links may form a cycle. An event carries the identities of the buses that it has been on, its `via`. Each link adds
  * the identity of its source. A link copies no event to a bus that the event has been on. If two links bring the same
  * event to a bus, its original id lets the bus recognize it.
  *
@@ -46,7 +46,7 @@ export interface LinkOptions {
   readonly cursor?: SubscribeOptions["cursor"];
   /** Closes the link when aborted, also one that has not begun. */
   readonly signal?: AbortSignal;
-  /** Receives messages for the operator, such as that a bus is away. */
+  /** Receives messages for the operator, such as that a bus is unreachable. */
   readonly log?: (message: string) => void;
 }
 
@@ -54,7 +54,7 @@ export interface LinkOptions {
 export interface Link extends AsyncDisposable {
   /**
    * Resolves when the link has closed. Rejects if it fails, for example because its cursor cannot be written. The link
-   * does not fail when a bus is away: it retries until the bus is back.
+   * does not fail when a bus is unreachable: it retries until the bus is back.
    */
   readonly finished: Promise<void>;
   /**
@@ -187,7 +187,7 @@ async function follow(source: LinkEnd, transfers: Transfers, options: CopyOption
       if (signal.aborted) return;
       if (state === "new") {
         begin();
-        // Let the caller of link() continue before the first event. A yield may end within the present turn.
+        // Let the caller of link() continue before the first event. A yield may end within the current macrotask.
         await new Promise<void>(queueMacrotask);
       } else {
         log(`${source.name} is back`);
@@ -220,7 +220,7 @@ async function readAll(subscription: Subscription, transfers: Transfers): Promis
     const { value, done } = await subscription.next();
     if (done) return;
     transfers.add(value);
-    // While the link copies stored events to a directory, each `await` above continues in the same turn.
+    // While the link copies stored events to a directory, each `await` above continues in the same macrotask.
     if (isTurnOver()) await yieldToEventLoop();
   }
 }
@@ -251,7 +251,7 @@ async function copy(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrde
 /**
  * Returns the id for the next copy of an event. It is the same in each run of a link.
  *
- * If each of five buses is linked with all others, there are 16 ways for an event to reach a bus. With ten buses, there
+ * If each of five buses is linked with all others, there are 16 paths for an event to reach a bus. With ten buses, there
  * are a hundred thousand. By this id, the bus recognizes the second copy.
  *
  * @param event the event, which may be a copy itself

@@ -1,6 +1,6 @@
 /**
  * The events that a link has in flight. It publishes several at a time, in order, and acknowledges them in order. While
- * the target is away, it retries.
+ * the target is unreachable, it retries.
  *
  * @module
  */
@@ -50,7 +50,7 @@ export class Transfers {
   /** In order. There are few enough for an array. */
   readonly #transfers: Transfer[] = [];
   #bytes = 0;
-  /** Number of events that the target has been given and has not answered. */
+  /** Number of publish calls that have not settled. */
   #begun = 0;
   /** Whether the target takes events, does not answer, or has failed. */
   #target: "there" | "silent" | "failing" = "there";
@@ -59,7 +59,7 @@ export class Transfers {
    * `performance.now()`.
    */
   #heardAt = 0;
-  /** Failures in a row. */
+  /** Consecutive failures, for the backoff. */
   #failures = 0;
   #retryTimer: Timer | undefined;
   #silenceTimer: Timer | undefined;
@@ -91,7 +91,7 @@ export class Transfers {
     const transfer: Transfer = { event, state: "waiting" };
     this.#transfers.push(transfer);
     this.#bytes += queuedBytes(transfer.event);
-    // A target that is away may take this event and refuse an earlier one, which has waited too long.
+    // A target that is unreachable may take this event and refuse an earlier one, which has waited too long.
     if (this.#target === "there") this.#begin(transfer);
   }
 
@@ -159,7 +159,7 @@ export class Transfers {
     transfer.state = "waiting";
     if (this.#target === "there") this.#options.log(`${error.message}; retrying until it works`);
     this.#target = "failing";
-    // The others can follow in order only after the target has answered all that it was given.
+    // To keep the order, retry only after all pending publish calls have settled.
     if (this.#begun > 0) return;
     this.#retryTimer = setTimeout(() => this.#retry(), retryDelay(this.#failures++));
   }

@@ -48,7 +48,7 @@ export function isLoopback(hostname: string): boolean {
 const BITS = 128;
 const BITS_BEFORE_IPV4 = 96;
 
-/** Some IP addresses that begin with the same bits. */
+/** A CIDR block of IP addresses. */
 export class AddressRange {
   readonly #first: bigint;
   /** Number of last bits, in which the addresses differ. */

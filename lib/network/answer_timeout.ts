@@ -1,11 +1,11 @@
 /**
- * The time for which a client waits for a server that is silent.
+ * The timeouts of a client for an unresponsive server.
  *
  * @module
  */
 import { concatenated } from "../encoding/bytes.ts";
 
-/** Maximum time for a server to accept a connection, to answer a request, or to continue an answer, in milliseconds. */
+/** Maximum time for a server to accept a connection, to answer a request, or to continue a response, in milliseconds. */
 export const ANSWER_TIMEOUT_MS = 10_000;
 
 /** Maximum time until an event is acknowledged, in milliseconds. It covers a failover. */
@@ -18,14 +18,14 @@ export const SILENCE_REMEDY = "check the address, and the log of the server";
 export const NO_ANSWER = `it does not answer; ${SILENCE_REMEDY}`;
 
 /**
- * Waits for an answer of a server.
+ * Waits for a response of a server.
  *
- * @param answer the promise of the answer
+ * @param answer the promise of the response
  * @throws {DOMException} A `TimeoutError` with the message {@linkcode NO_ANSWER}, if the time is up.
  */
 export async function awaitAnswer<Answer>(answer: Promise<Answer>): Promise<Answer> {
   const late = Promise.withResolvers<never>();
-  // After a pause of the process, a timer runs before the answer is read. So the time has several steps.
+  // After a pause of the process, a timer runs before the response is read. So the timeout counts several ticks, of which a pause takes only one.
   const steps = 10;
   let step = 0;
   const timer = setInterval(() => {
@@ -39,7 +39,7 @@ export async function awaitAnswer<Answer>(answer: Promise<Answer>): Promise<Answ
 }
 
 /**
- * Reads the body of an answer. It may take any time, as long as pieces keep coming.
+ * Reads the body of a response. It may take any time, as long as chunks keep arriving.
  *
  * @throws {DOMException} As {@linkcode awaitAnswer} does.
  */

@@ -16,7 +16,7 @@ export interface ByteStream {
   close(): void;
 }
 
-/** A connection whose direction to the peer can be closed alone. */
+/** A connection that supports half-close. */
 export interface DuplexStream extends ByteStream {
   /**
    * How long the peer of a WebSocket may be silent, in milliseconds. A stream sets this if the system takes long to
@@ -25,7 +25,7 @@ export interface DuplexStream extends ByteStream {
    * @default what the server allows
    */
   readonly idleMs?: number;
-  /** Closes the direction to the peer. */
+  /** Shuts down the write side. */
   closeWrite(): Promise<void>;
 }
 
@@ -38,7 +38,7 @@ export function closeStream(stream: ByteStream | undefined): void {
   try {
     stream?.close();
   } catch {
-    // It is closed.
+    // Already closed.
   }
 }
 

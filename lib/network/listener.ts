@@ -77,7 +77,7 @@ export class ReplaceableListener<Listener extends { readonly addr: Deno.NetAddr;
     this.#options = { ...options, port: this.addr.port };
   }
 
-  /** The present listener; `undefined` once this is closed. */
+  /** The current listener; `undefined` once this is closed. */
   protected get listener(): Listener | undefined {
     return this.#isClosed ? undefined : this.#listener;
   }

@@ -19,23 +19,23 @@ import { closeStream, type DuplexStream } from "./input.ts";
 const LEAST_BYTES = 512;
 const MOST_BYTES = 16 * 1024;
 
-/** A chunk of more bytes than this is a long one. */
+/** Larger chunks are never copied, and count against the send budget. */
 const SHORT_BYTES = 64 * 1024;
 
 type Done = (error?: Error | null) => void;
 
-/** A connection. A busy one pauses, so that others have their turn. */
+/** A `Duplex` over a connection. A busy one yields between reads, so that it starves no others. */
 export class NodeStream extends Duplex {
-  /** The connection below. */
+  /** The underlying connection. */
   readonly connection: DuplexStream;
   /** Number of bytes received. */
   bytesRead = 0;
-  /** Number of bytes that the system has taken. */
+  /** Number of bytes that the kernel has accepted. */
   bytesSent = 0;
   readonly #unread: SendBufferBudget | undefined;
   #buffer = new Uint8Array(LEAST_BYTES);
   #held: Promise<unknown> | undefined;
-  /** The memory of the long chunk that is being written, as the budget knows it. */
+  /** The send budget's key and owner for the large chunk that is being written. */
   #long: { readonly memory: object; readonly owner: MemoryOwner } | undefined;
 
   /**
@@ -53,7 +53,7 @@ export class NodeStream extends Duplex {
     return this.#held !== undefined;
   }
 
-  /** Reads nothing more until a promise resolves. So the peer has to wait, and what it sends takes no memory here. */
+  /** Reads nothing more until a promise resolves. This applies backpressure to the peer. */
   hold(until: Promise<unknown>): void {
     const held = this.#held = until.then(() => {
       if (this.#held === held) this.#held = undefined;
@@ -71,7 +71,7 @@ export class NodeStream extends Duplex {
       this.#resize(LEAST_BYTES);
       this.#held.then(() => this.#readSome());
     } else if (this.#buffer.length === MOST_BYTES && isTurnOver()) {
-      // A read of a busy connection returns at once. Only before a timer does Deno look for the input of others.
+      // A read of a busy connection returns at once. Only before a timer does Deno poll the other sockets.
       setTimeout(() => this.#readSome());
     } else {
       this.#readSome();

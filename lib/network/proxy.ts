@@ -61,8 +61,8 @@ export function keepProxyVariables(variables: ProxyVariables): void {
 }
 
 /**
- * Makes the rule hold for a URL in a process that is about to drop its permission for the environment. This may add the
- * host to `NO_PROXY` for good. A worker also needs {@linkcode keepProxyVariables}.
+ * Fixes the proxy selection for a URL in a process that is about to drop its permission for the environment. This may add the
+ * host to `NO_PROXY` permanently. A worker also needs {@linkcode keepProxyVariables}.
  */
 export function settleProxy(url: URL): void {
   keepProxyVariables(proxyVariables());
@@ -157,7 +157,7 @@ export function clientFor(url: URL, ca: string | undefined): HttpClient | undefi
   const isExempt = needsExemption(url);
   if (proxy === undefined && ca === undefined && !isExempt) return undefined;
   if (proxy !== undefined && proxy.url === undefined) throw new Error(NOT_A_PROXY);
-  // If the variables are kept, `settleProxy` has made the exemption.
+  // If the variables are cached, `settleProxy` has made the exemption.
   const restore = isExempt && kept === undefined ? exemptHost(url) : undefined;
   try {
     return denoRuntime()?.createHttpClient({
@@ -170,7 +170,7 @@ export function clientFor(url: URL, ca: string | undefined): HttpClient | undefi
 }
 
 /**
- * Sends a request as `fetch` does, by the rule for proxies.
+ * Sends a request as `fetch` does, through the proxy that {@linkcode proxyFor} selects.
  *
  * @param url of HTTP, with TLS or without
  * @param init as for `fetch`
@@ -190,7 +190,7 @@ export async function fetchByRule(url: URL, init: RequestInit, ca: string | unde
   throw proxyRefusal(status);
 }
 
-/** Errors of Deno about the first host on the way, which is the proxy if there is one. */
+/** Errors of Deno about the first hop, which is the proxy if there is one. */
 const UNREACHABLE = /tcp connect error|dns error|Proxy server unreachable/;
 
 const NOT_A_PROXY = "the variable has no URL of a proxy";

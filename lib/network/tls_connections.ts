@@ -18,8 +18,8 @@ import { type Endpoints, shutDown } from "./shut_down.ts";
 const LINGER_MS = 5000;
 
 /**
- * Time for which unfinished handshakes wait for a common search among the open files, in milliseconds. With thousands
- * of files, a search takes milliseconds.
+ * Time for which aborted handshakes are batched for one scan of the file descriptors, in milliseconds. With thousands
+ * of files, a scan takes milliseconds.
  */
 const GATHER_MS = 100;
 
@@ -31,7 +31,7 @@ export class TlsConnections {
   readonly #newest = new Map<string, Endpoints>();
   /** Closed connections whose handshakes have not ended. */
   readonly #abandoned = new Set<Endpoints>();
-  /** Closed connections that wait for a search: during their handshakes, and after them. */
+  /** Closed connections that wait for a scan: during their handshakes, and after them. */
   readonly #urgent: Endpoints[] = [];
   readonly #lingering: Endpoints[] = [];
 

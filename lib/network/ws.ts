@@ -3,7 +3,7 @@
  * The npm package `ws`, loaded without permission for the environment.
  *
  * While it loads, `ws` reads two variables that turn off its optional native helpers. Deno throws if the program may
- * not read them. So this module answers for both.
+ * not read them. So this module supplies both during the import.
  *
  * @module
  */

@@ -143,7 +143,7 @@ export function missingPermission(message: string, directory?: string): string |
  *
  * @param kind the kind of permission, such as `read`
  * @param what the resource that the program may not use, such as a path
- * @param directory the directory to allow as a whole, if `what` is in it
+ * @param directory the directory to allow as a whole, if `resource` is in it
  */
 export function withoutPermission(kind: string, what: string | undefined, directory?: string): string {
   const use = USES[kind];

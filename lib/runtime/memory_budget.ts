@@ -1,6 +1,6 @@
 /**
  * Accounts for the memory that the clients of a server take together. Without a common limit, a few hundred clients
- * could end the server. The budgets differ in the client that gives way:
+ * could exhaust its memory. The budgets differ in their eviction policy:
  *
  * | budget             | counts                                     | when it is full                   |
  * | ------------------ | ------------------------------------------ | --------------------------------- |
@@ -15,7 +15,7 @@
 
 /** An owner of some of the memory. */
 export interface MemoryOwner {
-  /** Drops its bytes. Others have their memory now. */
+  /** Frees its bytes after the budget has evicted it. */
   drop(): void;
 }
 
@@ -26,7 +26,7 @@ export interface MemoryOwner {
 export class MemoryBudget {
   readonly #maxBytes: number;
   #bytes = 0;
-  /** Bytes that each owner has taken, the oldest owner first. */
+  /** Bytes that each owner has reserved, the oldest owner first. */
   readonly #taken = new Map<MemoryOwner, number>();
 
   /** @param maxBytes maximum bytes */
@@ -34,13 +34,13 @@ export class MemoryBudget {
     this.#maxBytes = maxBytes;
   }
 
-  /** Number of bytes that are taken. */
+  /** Number of reserved bytes. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Takes memory, and drops older owners if it is full.
+   * Reserves memory, and evicts older owners if the budget is full.
    *
    * @param owner the owner of the bytes
    * @param bytes number of bytes
@@ -77,7 +77,7 @@ export class IncompleteBytes {
 
   /**
    * @param maxBytes maximum bytes; the caller must not add more
-   * @param memory the memory to take them from
+   * @param memory the budget that they count against
    */
   constructor(maxBytes: number, memory: MemoryBudget) {
     this.#maxBytes = maxBytes;
@@ -120,7 +120,7 @@ export class IncompleteBytes {
     return bytes;
   }
 
-  /** Removes the bytes. Others may follow. */
+  /** Empties the buffer for reuse. */
   clear(): void {
     this.#memory.give(this);
     this.#buffer = NONE;
@@ -145,14 +145,14 @@ export class IncompleteBytes {
   }
 }
 
-/** A piece of memory, with the clients that wait for it. */
+/** An unsent chunk, with the clients that wait for it. */
 interface Piece extends MemoryOwner {
   readonly bytes: number;
   readonly readers: Set<MemoryOwner>;
 }
 
 /**
- * The memory for all clients of a server. If it is full, the piece that no client has read on for longest is dropped.
+ * The send buffers of all clients of a server. A full budget evicts the least recently read chunk.
  *
  * Thousands of clients can wait for the same event, whose bytes then count once.
  */
@@ -165,17 +165,17 @@ export class SendBufferBudget {
     this.#memory = new MemoryBudget(maxBytes);
   }
 
-  /** Number of bytes that are taken. */
+  /** Number of reserved bytes. */
   get bytes(): number {
     return this.#memory.bytes;
   }
 
   /**
-   * Records that a client waits for a piece.
+   * Records that a client waits for a chunk.
    *
-   * @param key the same object for each client that waits for the piece
-   * @param bytes length of the piece
-   * @param reader the client. If the piece is dropped, `drop` is called, but only after the current code
+   * @param key the same object for each client that waits for the chunk
+   * @param bytes length of the chunk
+   * @param reader the client. If the chunk is dropped, `drop` is called, in a microtask
    */
   take(key: object, bytes: number, reader: MemoryOwner): void {
     let piece = this.#pieces.get(key);
@@ -183,7 +183,7 @@ export class SendBufferBudget {
       const readers = new Set<MemoryOwner>();
       const drop = () => {
         this.#pieces.delete(key);
-        // The current code may be sending something to one of these clients.
+        // The caller may be sending something to one of these clients.
         queueMicrotask(() => readers.forEach((reader) => reader.drop()));
       };
       piece = { bytes, readers, drop };
@@ -193,7 +193,7 @@ export class SendBufferBudget {
     piece.readers.add(reader);
   }
 
-  /** Records that a client has read a part of a piece. So the piece will be dropped after all others. */
+  /** Records that a client has read a part of a chunk. So the chunk will be dropped after all others. */
   renew(key: object): void {
     const piece = this.#pieces.get(key);
     if (piece === undefined) return;
@@ -201,7 +201,7 @@ export class SendBufferBudget {
     this.#memory.take(piece, piece.bytes);
   }
 
-  /** Records that a client does not wait for a piece any more. */
+  /** Records that a client does not wait for a chunk any more. */
   give(key: object, reader: MemoryOwner): void {
     const piece = this.#pieces.get(key);
     if (piece === undefined || !piece.readers.delete(reader) || piece.readers.size > 0) return;
@@ -274,7 +274,7 @@ export interface BudgetedQueue {
   evict(): void;
 }
 
-/** The part of a budget that stays in use after an eviction. Otherwise, each further item would exceed it again. */
+/** The fraction of a budget that stays in use after an eviction. Otherwise, each further item would exceed it again. */
 const REMAINING = 0.9;
 
 /** The memory of many queues. Thousands of them can hold the same item, whose bytes then count once. */
@@ -283,7 +283,7 @@ export class QueueBudget {
   readonly #placeBytes: number;
   #bytes = 0;
 
-  /** @param overhead approximate bytes that each item takes besides its own, and each of its places in a queue */
+  /** @param overhead approximate bytes that each item takes besides its own, and each of its queue slots */
   constructor({ itemBytes = 0, placeBytes = 0 }: { readonly itemBytes?: number; readonly placeBytes?: number }) {
     this.#itemBytes = itemBytes;
     this.#placeBytes = placeBytes;
@@ -340,9 +340,9 @@ export class WriteBudget {
   }
 
   /**
-   * Divides the total.
+   * Sets the per-socket limit to an equal share of the total.
    *
-   * @param sockets how many there are
+   * @param sockets number of open sockets
    */
   share(sockets: number): void {
     this.#bytes = Math.max(MIN_SOCKET_BYTES, Math.min(MAX_SOCKET_BYTES, Math.floor(MAX_TOTAL_BYTES / sockets)));

@@ -11,7 +11,7 @@ import type { EventTable, Row } from "./event_table.ts";
 
 const DAY_LENGTH = "2026-12-07".length;
 
-/** Number of events in one piece of a list. A caller may keep that many entries for long. */
+/** Number of events in one page of a listing. A caller may keep that many entries for long. */
 const PIECE = 50;
 
 /** Lists the events of a table. A subclass names and reads them. */

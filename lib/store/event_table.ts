@@ -1,10 +1,10 @@
 /**
- * The events of a bus as rows in SQLite. The table gives each event a sequence number, and answers questions. It is the
+ * The events of a bus as rows in SQLite. The table gives each event a sequence number, and serves queries. It is the
  * index of a directory, and the whole store of a database.
  *
  * - A removed event stays as a tombstone until a later one of its topic is removed. A subscription meets it in its
  *   place, and reports a gap. Each removal takes a number, too, which shows whether it came before a subscription.
- * - Each process that writes begins an epoch. After a restored backup or a power cut, numbers are given again, but in
+ * - Each process that writes begins an epoch. After a restored backup or a power cut, sequence numbers are reused, but in
  *   another epoch. So the table knows which positions belong to its own history. The first commit of an epoch is
  *   synced. So after a power cut, the table knows the epoch of each position, and how much of it is lost.
  * - The newest event is the last by date, so that linked buses agree on it. But an event that was dated in the
@@ -23,8 +23,7 @@ import { isLiteral } from "../filter/filter.ts";
 import { unlessThrown } from "../runtime/errors.ts";
 
 /**
- * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last number that
- * was given while the topic had an event dated in the future, which then began after the key `future`.
+ * The tables. `removed` is 0 for a stored event. The topic 0 stands for all topics. `skewed` is the last sequence number that was assigned while the topic had an event dated in the future, which then began after the key `future`.
  */
 export const LOG_SCHEMA: readonly string[] = [
   "CREATE TABLE state (id INTEGER PRIMARY KEY, last INTEGER NOT NULL) STRICT",
@@ -76,11 +75,11 @@ export interface IdFormat {
   parseTime(id: string): string;
   /** Returns the topic in an id, if ids have one. */
   parseTopic?(id: string): string;
-  /** Returns the common beginning of the keys with a time. It comes after the keys of all earlier events. */
+  /** Returns the common prefix of the keys with a time. It comes after the keys of all earlier events. */
   keyBefore(time: string): string;
 }
 
-/** The parts of an event that no question needs. A row may lack them. */
+/** The parts of an event that no query filters by. A row may lack them. */
 export interface Content {
   /** In a directory, the version of the file whose payload is cached. In a database, the time when a copy arrived. */
   readonly stamp?: number | null;
@@ -89,7 +88,7 @@ export interface Content {
   readonly payload?: Uint8Array | null;
 }
 
-/** An event that gets its number. */
+/** An event to insert. */
 export interface NewRow extends Content {
   readonly seq: number;
   readonly key: string;
@@ -105,7 +104,7 @@ export interface Row extends Omit<NewRow, "topic"> {
   readonly id: string;
   /** `undefined` for the tombstone that stands for all topics. */
   readonly topic: string | undefined;
-  /** The number that its removal took; 0 if it is stored. */
+  /** The sequence number of its removal; 0 if it is stored. */
   readonly removed: number;
 }
 
@@ -125,7 +124,7 @@ type StoredRow = readonly [
 /** The end of a table. */
 export interface Head {
   readonly epoch: string;
-  /** The last number that was given. */
+  /** The last sequence number that was assigned. */
   readonly seq: number;
 }
 
@@ -203,7 +202,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return this.findEpochEnd(this.#epoch) !== undefined;
   }
 
-  /** Takes sequence numbers. `change` receives the last number, and returns the new last one. */
+  /** Allocates sequence numbers. `change` receives the last number, and returns the new last one. */
   takeNumbers(change: (last: number) => number): void {
     const before = this.database.get<{ last: number }>("SELECT last FROM state")?.last ?? 0;
     const last = change(before);
@@ -268,7 +267,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return rows.map(({ bytes }) => bytes);
   }
 
-  /** Whether topics that have come and gone fill the table with tombstones. It needs no transaction. */
+  /** Whether too many topics have only a tombstone. It needs no transaction. */
   get hasOldTopics(): boolean {
     const sql = `SELECT 1 FROM topics WHERE events = 0 LIMIT 1 OFFSET ${MAX_EMPTY_TOPICS + MERGED_TOPICS - 1}`;
     return this.database.get(sql) !== undefined;
@@ -297,7 +296,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     this.database.run("UPDATE topics SET events = events + ?, bytes = bytes + ? WHERE id = ?", events, bytes, topic);
   }
 
-  // Questions.
+  // Queries.
 
   /** Whether an event is stored and has a number. */
   has(id: string): boolean {
@@ -384,7 +383,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     return ids;
   }
 
-  /** Returns the newest stored event of each topic that may match, or the newest retained one, in pieces. */
+  /** Returns the newest stored event of each topic that may match, or the newest retained one, in pages. */
   *latest({ filters, upTo, limit }: Omit<Query, "removedAfter">, among: "all" | "retained" = "all"): Generator<Row[]> {
     const sql = `SELECT ${COLUMNS} FROM log WHERE seq IN
       (SELECT ${selectNewest(among, "own.id", "bound.last")}
@@ -420,7 +419,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     });
   }
 
-  /** Returns the id and the counts of each topic that has stored events, in pieces. */
+  /** Returns the id and the counts of each topic that has stored events, in pages. */
   *countTopics(limit: number): Generator<{ id: number; topic: string; events: number; bytes: number }[]> {
     for (let after: number | undefined = 0; after !== undefined;) {
       this.verify();
@@ -434,7 +433,7 @@ export abstract class EventTable<Database extends Sqlite = Sqlite> {
     }
   }
 
-  /** Returns the number and the bytes of the stored events, and the last number that was given. */
+  /** Returns the number and the bytes of the stored events, and the last sequence number that was assigned. */
   totals(): { readonly events: number; readonly bytes: number; readonly upTo: number } {
     this.verify();
     return this.database.get(
@@ -496,7 +495,7 @@ function selectNewest(among: "all" | "retained", topic: string, upTo: string): s
     ${byDate} ORDER BY key DESC LIMIT 1)`;
 }
 
-/** The facts about an event besides its topic and its time. */
+/** The content of the column `metadata`. */
 export type Metadata = Pick<EventParts, "headers" | "via">;
 
 /** Returns the column `metadata` of an event. */

@@ -136,7 +136,7 @@ export class TableLog implements Log<Offset> {
     if ("since" in from) return this.#startAtDate(table, head, { time: this.#ids.keyBefore(from.since), seq: 0 });
     if ("after" in from) {
       const seq = table.findSeq(from.after);
-      // The number of an event is forgotten some time after its removal. Then its date has to do.
+      // The number of an event is forgotten some time after its removal. Then fall back on its date.
       return startAt(seq === undefined ? table.firstAfter(this.#ids.toKey(from.after)) : seq + 1);
     }
     if (from.last === 0) return { after: head };
@@ -161,7 +161,7 @@ export class TableLog implements Log<Offset> {
     return { after: { epoch: head.epoch, seq: first - 1, selection } };
   }
 
-  /** Returns the first of the last few events; `undefined` if there are fewer. */
+  /** Returns the event that is `count` from the end; `undefined` if there are fewer. */
   async #findFirstOfLast(table: EventTable, count: number, upTo: number, order: "date" | "arrival") {
     const { filters, signal } = this.#query;
     const query = { filters, upTo, removedAfter: Number.MAX_SAFE_INTEGER };
@@ -256,7 +256,7 @@ export class TableLog implements Log<Offset> {
   }
 
   /**
-   * Returns the gap for an offset that the table cannot vouch for.
+   * Returns the gap for an offset that the table does not contain.
    *
    * @param found the last offset before it that the table has, if it knows the epoch
    */

@@ -1,5 +1,5 @@
 /**
- * The positions in a table: `EPOCH.SEQ`, and what is left of the stored events with which a subscription began.
+ * The positions in a table: `EPOCH.SEQ`, and the range of a replay that is still in progress.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { EventTable, Head, IdFormat } from "./event_table.ts";
 
 /** The stored events with which a subscription begins. */
 export interface Selection {
-  /** The last number when it began. Events that were removed before are not a gap. */
+  /** The last sequence number when it began. Events that were removed before are not a gap. */
   readonly upTo: number;
   /** Whether it has only the last event of each topic. */
   readonly isLatest?: boolean;

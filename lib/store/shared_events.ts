@@ -22,7 +22,7 @@ export class SharedEvents {
   readonly #load: LoadEvent;
   readonly #events = new Map<string, BusEvent>();
   #bytes = 0;
-  /** When to forget all events, on the clock of `performance.now()`. */
+  /** When the whole cache expires, on the clock of `performance.now()`. */
   #forgetAt = 0;
 
   constructor(load: LoadEvent) {

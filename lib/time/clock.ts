@@ -15,7 +15,7 @@ export type Timer = ReturnType<typeof setTimeout>;
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /**
- * Maximum difference between clocks that count as right, in milliseconds. A recorded time that is further in the future
+ * Maximum difference between clocks that is tolerated, in milliseconds. A recorded time that is further in the future
  * comes from a wrong clock, or this clock is wrong. Either way, Ollie does not wait for that time.
  */
 export const MAX_SKEW_MS = 60_000;
@@ -26,7 +26,7 @@ const TOLERANCE_MS = 2;
 let origin = performance.timeOrigin;
 
 /**
- * Returns the present time.
+ * Returns the current time.
  *
  * `Date.now()` follows the system's clock but counts whole milliseconds. `performance.now()` is finer, but stops while
  * the machine sleeps and ignores changes of the system's clock. So the fine clock provides the digits, and is set by
@@ -70,7 +70,7 @@ export function increasing(clock: Clock): Clock {
 }
 
 /**
- * Formats a moment as in RFC 3339, which `new Date()`, `jq`, Go and Python all parse.
+ * Formats a timestamp as in RFC 3339, which `new Date()`, `jq`, Go and Python all parse.
  *
  * @param moment nanoseconds since 1970-01-01T00:00:00Z, not before it
  * @returns such as `2026-05-08T12:34:56.123456789Z`
@@ -93,7 +93,7 @@ export function formatTime(moment: bigint): string {
 }
 
 /**
- * Parses a moment as milliseconds since 1970-01-01T00:00:00Z.
+ * Parses a timestamp as milliseconds since 1970-01-01T00:00:00Z.
  *
  * @param time as {@linkcode formatTime} returns it; a leap second, written as 60, counts as the 59th
  * @returns whole milliseconds, or `NaN` if it is not a time
@@ -103,7 +103,7 @@ export function millisecondsOf(time: string): number {
 }
 
 /**
- * Formats a moment in milliseconds as {@linkcode formatTime} does.
+ * Formats a timestamp in milliseconds as {@linkcode formatTime} does.
  *
  * @param milliseconds since 1970-01-01T00:00:00Z, not before it; a fraction is dropped
  */
@@ -125,7 +125,7 @@ export function startOfMillisecond(milliseconds: number): string {
   return new Date(milliseconds).toISOString().slice(0, -1);
 }
 
-/** The second that was formatted last. Most moments are in the same one. */
+/** The second that was formatted last. Most timestamps are in the same one. */
 let lastSecond = -1;
 let lastSecondText = "";
 

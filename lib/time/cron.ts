@@ -4,7 +4,7 @@
  * meets a recurring event loads it.
  *
  * Where daylight saving changes, croner runs `0 2,14 * * *` twice at 2:00, or not at all. So it only finds the times on
- * the wall clock, and this module finds their moments. An expression that matches every hour is an interval. For that,
+ * the wall clock, and this module finds their instants. An expression that matches every hour is an interval. For that,
  * croner is right to continue through a repeated hour.
  *
  * @module
@@ -23,7 +23,7 @@ const FIELDS = 'write MINUTE HOUR DAY MONTH WEEKDAY, such as "0 3 * * *" for 3:0
 /** The formats of the zones in use, by their names in lower case. Creating one takes longer than finding a time. */
 const formats = new Map<string, Intl.DateTimeFormat>();
 
-/** A cron expression in a time zone. All moments are in milliseconds since 1970. */
+/** A cron expression in a time zone. All instants are in milliseconds since 1970. */
 export class CronSchedule {
   readonly #cron: Cron;
   readonly #format: Intl.DateTimeFormat;
@@ -43,7 +43,7 @@ export class CronSchedule {
     this.#matchAfter(Date.now());
   }
 
-  /** Returns the first occurrence after a moment. */
+  /** Returns the first occurrence after an instant. */
   next(after: number): number {
     if (this.#isInterval) return this.#matchAfter(after);
     let wall = after + this.#offsetAt(after);
@@ -81,7 +81,7 @@ export class CronSchedule {
     throw new RangeError(`${JSON.stringify(this.#cron.getPattern())} never occurs; name a day that its month has`);
   }
 
-  /** Returns the first moment at which the wall clock shows a time, or has jumped over it. */
+  /** Returns the first instant at which the wall clock shows a time, or has jumped over it. */
   #firstMomentOf(wall: number): number {
     const offsets = [this.#offsetAt(wall - DAY_MS), this.#offsetAt(wall + DAY_MS)];
     const isReached = (moment: number) => moment + this.#offsetAt(moment) >= wall;

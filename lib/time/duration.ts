@@ -1,12 +1,12 @@
 /**
- * Lengths of time as people type them, such as `500ms`, `1.5s`, `2m`, `1h` or `7d`.
+ * Durations as people type them, such as `500ms`, `1.5s`, `2m`, `1h` or `7d`.
  *
  * @module
  */
 const DURATION = /^(\d+(?:\.\d+)?|\.\d+)(ms|s|m|h|d)?$/;
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** A length of time that was typed. */
+/** A parsed duration. */
 export interface Duration {
   readonly milliseconds: number;
   /** Whether the text named a unit. Without one, the number counts seconds. */
@@ -14,10 +14,10 @@ export interface Duration {
 }
 
 /**
- * Parses a length of time.
+ * Parses a duration.
  *
  * @param text a number and a unit
- * @returns `undefined` if the text is not a length of time
+ * @returns `undefined` if the text is not a duration
  */
 export function parseDuration(text: string): Duration | undefined {
   const [, number, unit] = DURATION.exec(text) ?? [];
@@ -27,9 +27,9 @@ export function parseDuration(text: string): Duration | undefined {
 }
 
 /**
- * Formats a length of time for people, in its largest unit.
+ * Formats a duration for people, in its largest unit.
  *
- * @param milliseconds a length of time; a negative one counts as none
+ * @param milliseconds a duration; a negative one counts as none
  * @returns such as `5s` or `3h`, rounded down
  */
 export function formatDuration(milliseconds: number): string {

@@ -8,7 +8,7 @@ import { millisecondsOf, timeAt } from "./clock.ts";
 import { parseDuration } from "./duration.ts";
 
 /**
- * Reads a time as people type it: a length of time before now, or a date.
+ * Reads a time as people type it: a duration before now, or a date.
  *
  * @param text such as `10m`, or a time as {@linkcode canonicalTime} takes it
  * @returns the time in the form of `formatTime`; `undefined` if it is not one
@@ -18,10 +18,10 @@ export function parseTime(text: string): string | undefined {
 }
 
 /**
- * Reads a length of time before now.
+ * Reads a duration before now.
  *
  * @param text such as `10m`. A number without a unit is not one: it may be meant as a year, or as seconds
- * @returns the time in the form of `formatTime`; `undefined` if the text is not a length of time
+ * @returns the time in the form of `formatTime`; `undefined` if the text is not a duration
  */
 export function parseAgo(text: string): string | undefined {
   const age = parseDuration(text);
@@ -64,7 +64,7 @@ export function localTimeZone(): string | undefined {
 }
 
 /**
- * Parses a moment as nanoseconds since 1970-01-01T00:00:00Z.
+ * Parses a timestamp as nanoseconds since 1970-01-01T00:00:00Z.
  *
  * @param time as {@linkcode canonicalTime} returns it
  */
@@ -79,7 +79,7 @@ const MAX_DELAY_MS = 36_500 * 86_400_000;
 /**
  * Reads when an event is due, as the clients of all interfaces write it.
  *
- * @param text a time, or a length of time after now, such as `10m`
+ * @param text a time, or a duration after now, such as `10m`
  * @returns in the form of `formatTime`; `undefined` if it is neither
  */
 export function parseDue(text: string): string | undefined {

@@ -21,7 +21,7 @@ export function isAnnouncement(topic: string): boolean {
 }
 
 /**
- * Returns the topic of the job that an announcement is about; `undefined` if it names none. A server asks for each of
+ * Returns the topic of the job that an announcement is about; `undefined` if it names none. A server calls this for each of
  * its clients, and a publisher can send megabytes on such a topic. So this does not parse the whole payload.
  */
 export function findAnnouncedTopic(payload: Uint8Array): string | undefined {

@@ -12,7 +12,7 @@ import { reasonOf } from "../runtime/errors.ts";
 /** The database of the groups. */
 export interface GroupDatabase {
   readonly sql: Sqlite;
-  /** Whether the disk is full, and little of the room for the groups is left. They then give up their history. */
+  /** Whether the disk is full, and the space reserved for the groups is nearly used up. They then discard their history. */
   readonly lacksRoom: boolean;
   /**
    * Runs a transaction. It waits for other processes, and for room on the disk.
@@ -24,7 +24,7 @@ export interface GroupDatabase {
   sync?(): Promise<void>;
 }
 
-/** The place of a group among the events of its bus. */
+/** A group's filters, and its position in the log of its bus. */
 export interface GroupPlace {
   readonly name: string;
   readonly filters: readonly string[];
@@ -41,18 +41,18 @@ export interface EventPage {
   readonly position: string;
 }
 
-/** Receives the news for the workers of one group. */
+/** Receives notifications for the workers of one group. */
 export interface GroupListener {
   /** There may be new events. */
   arrived(): void;
-  /** The group cannot go on. */
+  /** The group has failed permanently. */
   failed(error: unknown): void;
 }
 
 /** Shows other processes that this one has workers, until it is disposed or the process ends. */
 export interface ProcessLock extends Disposable {
   readonly key: string;
-  /** Keeps it valid. Returns `false` if it or the database has been removed. */
+  /** Refreshes the lock. Returns `false` if it or the database has been removed. */
   renew(): boolean;
 }
 
@@ -69,7 +69,7 @@ export interface GroupHost {
 
   /** Resolves when the methods below know each event that has been published. */
   update(): Promise<void>;
-  /** Whether they have lost that knowledge since the last update. */
+  /** Whether the host's view of the events has become stale since the last update. */
   readonly needsUpdate?: boolean;
   /** Returns the first position of a new group. */
   start(group: Omit<GroupPlace, "position">, from: "start" | "now"): string;
@@ -77,7 +77,7 @@ export interface GroupHost {
   after(group: GroupPlace): EventPage | undefined;
   /** Returns an event, if it is stored and comes after the position of a group. */
   findAfter(group: GroupPlace, id: string): EventHead | undefined;
-  /** Reports the news for a group until the signal is aborted. */
+  /** Notifies a listener of a group's new events until the signal is aborted. */
   follow(group: GroupPlace, listener: GroupListener, signal: AbortSignal): void;
   /** Whether an event is still stored. */
   isStored(id: string): boolean;
@@ -87,7 +87,7 @@ export interface GroupHost {
    * @throws {BusError} If it cannot be read.
    */
   read(group: string, id: string): BusEvent | undefined;
-  /** Learns that a group needs an event no more. Without an id, the group has been deleted. */
+  /** Is called when a group no longer needs an event. Without an id, the group has been deleted. */
   release?(group: string, id?: string): void;
   /** Publishes an event, once for each `deduplicationId`. */
   publish(topic: string, payload: string, options: { readonly deduplicationId: string }): Promise<unknown>;

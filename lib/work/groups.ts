@@ -27,7 +27,7 @@ import {
 /** Number of jobs that are read or changed at once. */
 const PAGE = 256;
 
-/** Maximum time for the work that killed processes have left, in milliseconds. A full disk must not stop an operator. */
+/** Maximum time for cleaning up after killed processes, in milliseconds. A full disk must not stop an operator. */
 const TIDY_MS = 1000;
 
 /** The states in the table that may stand for each state that an operator sees. */
@@ -109,7 +109,7 @@ export class StoredGroups implements WorkGroups {
     };
   }
 
-  /** Returns the events that have not become jobs, or jobs with a number above `newest`, in pieces. */
+  /** Returns the events that have not become jobs, or jobs with a number above `newest`, in pages. */
   async *#untaken(store: JobStore, group: Group, newest?: number): AsyncGenerator<EventHead[]> {
     for (let { position } = group;;) {
       const page = this.#host.after({ ...group, position });
@@ -238,7 +238,7 @@ export class StoredGroups implements WorkGroups {
     return used.result;
   }
 
-  /** Uses the groups. Returns `undefined` if the bus has never had one. */
+  /** Calls a function with the job store. Returns `undefined` if the bus has never had a group. */
   async #use<Result>(use: (store: JobStore) => Result | Promise<Result>): Promise<Result | undefined> {
     try {
       const database = await this.#host.open();
@@ -252,7 +252,7 @@ export class StoredGroups implements WorkGroups {
   }
 }
 
-/** Waits for work that the next worker does if it fails, as it does on a read-only disk. */
+/** Waits briefly for a best-effort cleanup. If it fails, as on a read-only disk, the next worker repeats it. */
 function tidy(work: Promise<void>): Promise<void> {
   return waitAtMost(TIDY_MS, work.catch(() => {}));
 }

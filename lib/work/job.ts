@@ -50,7 +50,7 @@ export interface JobOutput {
 /** An action on a job: an answer, a request for more time, or more output. */
 export type JobAction =
   | JobAnswer
-  /** Begins the worker's time again. `leaseMs` changes the length of a lease. */
+  /** Restarts the acknowledgement timeout. `leaseMs` changes the length of a lease. */
   | { readonly type: "extend"; readonly leaseMs?: number }
   | ({ readonly type: "log" } & JobOutput);
 
@@ -74,7 +74,7 @@ export const MAX_OUTPUT = 65_536;
 /** Time for which a job collects output before it passes it to its group, in milliseconds. */
 const LOG_MS = 100;
 
-/** Joins two pieces of output, and keeps the end without a hole in it. */
+/** Joins two pieces of output, and keeps a contiguous tail. */
 export function joinOutput(first: JobOutput, second: JobOutput): JobOutput {
   const whole = second.skipped > 0 ? second.text : first.text + second.text;
   const text = keepEnd(whole, MAX_OUTPUT);
@@ -110,7 +110,7 @@ export function isLost({ signal }: Pick<Job, "signal">): boolean {
   return signal.aborted && !(signal.reason instanceof JobCancelledError);
 }
 
-/** Maximum characters of the reason in an answer. The end of a long one says more. */
+/** Maximum characters of the reason in an answer. A longer one keeps its end, which usually has the error. */
 const MAX_REASON = 4000;
 
 const NOTHING = new Uint8Array();
@@ -127,7 +127,7 @@ export interface RetryOptions {
   readonly reason?: string;
 }
 
-/** The connection of a job to the group that it belongs to. */
+/** The backend's side of a job, which records its answers and output. */
 export interface JobOwner {
   /** Name of the group. */
   readonly group: string;
@@ -277,7 +277,7 @@ export class Job extends BusEvent {
     this.#logTimer ??= setTimeout(() => this.#flushLater(), LOG_MS);
   }
 
-  /** Passes on one piece of output at a time, so that a slow bus holds no more than that. */
+  /** Keeps one flush in flight at most, which bounds the memory on a slow bus. */
   async #flushLater(): Promise<void> {
     await this.#flush();
     this.#logTimer = undefined;
@@ -287,12 +287,12 @@ export class Job extends BusEvent {
   #flush(): Promise<void> | undefined {
     const output = this.#output;
     this.#output = NO_OUTPUT;
-    // A job must not fail for its output. The answer meets the same error.
+    // A job must not fail because of its log. The answer reports the same error.
     return output.text === "" ? undefined : this.#owner.log?.(output).catch(() => {});
   }
 
   /**
-   * Keeps the job for longer. NATS gives a job to another worker if it hears nothing for a while. A worker in a
+   * Keeps the job for longer. NATS redelivers a job when its ack wait expires. A worker in a
    * directory or a database keeps its jobs for as long as its process lives.
    *
    * @throws {BusError} If the job is not this worker's any more.

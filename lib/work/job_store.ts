@@ -83,7 +83,7 @@ export const JOB_SCHEMA: readonly string[] = [
 /** Number of attempts that a job remembers. */
 const MAX_ATTEMPTS = 25;
 
-/** Number of forgotten events that are looked for on the bus at once. */
+/** Number of forgotten events that one sweep step checks against the bus. */
 const SWEPT = 16;
 
 /** Number of expired leases that one transaction ends. */
@@ -103,7 +103,7 @@ export interface Group extends GroupPlace {
 
 type GroupRow = { name: string; definition: string; position: string; paused: number; done: number; clock: number };
 
-/** The options of a worker that still count when it has vanished. */
+/** The options of a worker that are stored, since they still apply after its process has died. */
 export type KeptOptions = Pick<WorkOptions, "retries" | "backoffMs" | "graceMs" | "worker" | "sync" | "proxy">;
 
 /** A worker of a group. */
@@ -147,17 +147,17 @@ export class JobStore {
   readonly database: GroupDatabase;
   readonly #host: GroupHost;
   readonly #sql: Sqlite;
-  /** The groups as the present transaction has read them. */
+  /** The groups as the current transaction has read them. */
   #groups: Map<string, Group> | undefined;
-  /** The steps that follow once the present transaction is stored. */
+  /** Callbacks that run after the current transaction commits. */
   #effects: (() => void)[] = [];
-  /** The time of the present transaction. */
+  /** The time of the current transaction. */
   #now = 0;
-  /** The groups whose next job is a further attempt, if one is due. */
+  /** The groups whose next job is a retry, if one is due. */
   readonly #preferRetries = new Set<string>();
   /** The number of jobs that have ended in each group since its history was trimmed. */
   readonly #ended = new Map<string, number>();
-  /** The last of the forgotten events that was looked for on the bus. */
+  /** The last row of `forgotten` that the sweep has checked. */
   #swept = { name: "", id: "" };
   readonly #announcing = new SingleFlight();
 
@@ -297,7 +297,7 @@ export class JobStore {
     this.#trim(name);
   }
 
-  /** Removes the workers whose processes have vanished, and those whose leases have expired. */
+  /** Removes the workers whose processes have died, and those whose leases have expired. */
   async removeVanished(): Promise<void> {
     const processes = this.#sql.all<{ process: string }>("SELECT DISTINCT process FROM workers WHERE process NOT NULL");
     for (const { process } of processes) {
@@ -357,7 +357,7 @@ export class JobStore {
   // Events become jobs.
 
   /**
-   * Returns those of some events that a group handles and has not made jobs of.
+   * Returns the events that match a group and have never been its jobs.
    *
    * @param upTo jobs with higher numbers do not count
    */
@@ -390,7 +390,7 @@ export class JobStore {
     return true;
   }
 
-  /** Makes a job of an event that is {@linkcode unknown}. */
+  /** Makes a job of an event that {@linkcode unknown} has returned. */
   add(group: Group, { id, time, topic: decoded }: EventHead): void {
     const topic = encodeTopic(decoded);
     const { state, lane } = this.#queued(group, topic);
@@ -456,14 +456,14 @@ export class JobStore {
     return { type: "job", job: { ...job, state: "running", at: this.#now, worker, attempts } };
   }
 
-  /** Chooses the next job. New jobs and further attempts take turns, so that neither starves the others. */
+  /** Chooses the next job. New jobs and retries alternate, so that neither starves the others. */
   #next(group: Group): TakeResult {
     const dueRetry = () => this.#first(group, "retrying", this.#now);
     const prefersRetry = this.#preferRetries.delete(group.name);
     if (!prefersRetry) this.#preferRetries.add(group.name);
     const job = (prefersRetry ? dueRetry() : undefined) ?? this.#first(group, "waiting");
     if (job !== undefined) return { type: "job", job };
-    // On a full disk, more blocked jobs would take the room that the others need.
+    // On a full disk, more blocked jobs would take the space that the others need.
     const mayPull = !this.database.lacksRoom || this.#first(group, "blocked") === undefined;
     const hasPulled = mayPull && this.#pull(group);
     const fallback = (hasPulled ? this.#first(group, "waiting") : undefined) ?? dueRetry();
@@ -529,7 +529,7 @@ export class JobStore {
     this.group(job.name);
     const at = this.#after(Math.max(delayMs || 0, graceMs));
     this.#update({ ...ended, state: "retrying", at });
-    // Another job comes before the same one does again.
+    // An immediate retry must not starve new jobs.
     if (at === this.#now) this.#preferRetries.delete(job.name);
   }
 
@@ -615,7 +615,7 @@ export class JobStore {
     this.#ended.delete(name);
     const kept = this.#history(name);
     const older = "SELECT number FROM jobs WHERE name = ? AND state = ? ORDER BY at DESC, number DESC LIMIT ? OFFSET ?";
-    // A step takes a bounded time and room, also when the history has just been shortened.
+    // A step takes a bounded time and disk space, also when the history has just been shortened.
     const most = this.database.lacksRoom ? SWEPT : 1000 + Math.ceil(kept / 10);
     for (const state of ["done", "cancelled"]) this.#forget(name, older, name, state, most, kept);
     this.#sql.run(`DELETE FROM attempts WHERE job IN (${older})`, name, "dead", most, kept);
@@ -640,7 +640,7 @@ export class JobStore {
     this.#sweep(gone.length);
   }
 
-  /** Looks at some more forgotten events, and drops those that the bus has removed: up to two for each new one. */
+  /** Sweeps the next rows of `forgotten`, and deletes those whose events the bus has removed: up to two for each new one. */
   #sweep(added: number): void {
     const sql = `SELECT * FROM forgotten WHERE (name, id) > (?, ?) ORDER BY name, id LIMIT ${SWEPT}`;
     for (let looked = 0; looked < 2 * added; looked += SWEPT) {
@@ -652,7 +652,7 @@ export class JobStore {
     }
   }
 
-  /** Publishes the ends of jobs. Several processes may do so at once, since the bus takes each id once. */
+  /** Publishes the ends of jobs. Several processes may do so at once, since the bus deduplicates them by id. */
   announce(): Promise<void> {
     return this.#announcing.get("", () => this.#publishEnds());
   }

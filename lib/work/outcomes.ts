@@ -1,5 +1,5 @@
 /**
- * What follows the end of an attempt. Groups in SQLite and on NATS share these rules.
+ * Decides whether and when a job is retried. Groups in SQLite and on NATS share these rules.
  *
  * @module
  */

@@ -78,7 +78,7 @@ export interface WorkOptions extends GroupSettings {
    */
   readonly worker?: string;
   /**
-   * Time that the worker needs to stop its jobs, in milliseconds. If it vanishes, or leaves without having answered a
+   * Time that the worker needs to stop its jobs, in milliseconds. If its process dies, or leaves without having answered a
    * job, no other worker gets that job for so long.
    *
    * @default {0}
@@ -90,8 +90,7 @@ export interface WorkOptions extends GroupSettings {
    */
   readonly sync?: boolean;
   /**
-   * Whether the worker only passes its jobs on to clients, as a hub does. Then no job can have killed it: if it
-   * vanishes, the attempts do not count. `@default {false}`
+   * Whether the worker only passes its jobs on to clients, as a hub does. Then no job can have killed it: if its process dies, the attempts do not count. `@default {false}`
    */
   readonly proxy?: boolean;
   /** Cancels the worker when it is aborted. */
@@ -135,7 +134,7 @@ export interface Jobs extends AsyncIterableIterator<Job, undefined>, AsyncDispos
 }
 
 /**
- * The state of a job that has not ended well: it waits for a worker, has one, waits for an attempt, or for an operator.
+ * The state of a job that is neither done nor cancelled: it waits for a worker, has one, waits for an attempt, or for an operator.
  */
 export type OpenJobState = "waiting" | "running" | "retrying" | "dead";
 
@@ -192,7 +191,7 @@ export interface JobStatus {
 
 /** One attempt of a job. */
 export interface Attempt {
-  /** Its place among all attempts of the job, from 1 on. Unlike `Job.attempt`, this also counts released ones. */
+  /** Its number among all attempts of the job, from 1 on. Unlike `Job.attempt`, this also counts released ones. */
   readonly number: number;
   /** Name of its worker. */
   readonly worker: string;

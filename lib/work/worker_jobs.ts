@@ -6,7 +6,7 @@
 import type { Job } from "./job.ts";
 import type { Jobs } from "./work.ts";
 
-/** Maximum time to give back the jobs of a worker that leaves, in milliseconds. Then it counts as vanished. */
+/** Maximum time to release the jobs of a worker that leaves, in milliseconds. Then it counts as dead. */
 export const LEAVE_MS = 5000;
 
 const DONE = { done: true, value: undefined } as const;
@@ -23,7 +23,7 @@ export interface JobSource {
   join(): Promise<void>;
   /** Is called when the worker waits for one more job. */
   wanted(): void;
-  /** Gives back the jobs of the worker and removes it from the group. */
+  /** Releases the jobs of the worker and removes it from the group. */
   leave(): Promise<void>;
 }
 
@@ -36,7 +36,7 @@ export class WorkerJobs implements Jobs {
   /** Aborted when the worker has no jobs any more. */
   readonly signal = this.#cancelled.signal;
   readonly #signal: AbortSignal | undefined;
-  /** Cancels the worker. A failure to give back its jobs has no caller that could handle it. */
+  /** Cancels the worker. A failure to release its jobs has no caller that could handle it. */
   readonly #cancel = (): void => void this.return().catch(() => {});
   #failure: { readonly error: unknown } | undefined;
   #left: Promise<void> | undefined;
@@ -51,7 +51,7 @@ export class WorkerJobs implements Jobs {
     // A failure reaches next(), too.
     this.ready.catch((error) => this.fail(error));
     this.#signal = signal;
-    // The source is complete only after this turn.
+    // The caller has yet to finish constructing the source.
     if (signal?.aborted) queueMicrotask(this.#cancel);
     else signal?.addEventListener("abort", this.#cancel, { once: true });
   }
@@ -61,9 +61,9 @@ export class WorkerJobs implements Jobs {
     return this.#readers.length;
   }
 
-  /** Hands a job to the first call that waits. Without one, the job goes back. */
+  /** Hands a job to the oldest pending `next()`. Without one, it releases the job. */
   deliver(job: Job): void {
-    // The group gives back the jobs of a worker that leaves.
+    // The group releases the jobs of a worker that leaves.
     if (this.signal.aborted) return;
     const reader = this.#readers.shift();
     if (reader !== undefined) reader.resolve({ done: false, value: job });

@@ -46,7 +46,7 @@ interface Worker {
   isReady: boolean;
 }
 
-/** A job that a worker has taken. */
+/** A job that a worker has claimed. */
 interface Taken {
   readonly worker: Worker;
   readonly member: Member;
@@ -174,7 +174,7 @@ export class Workers {
     this.#groups.get(name)?.wakeup.notify();
   }
 
-  /** Releases the lock. If a worker could not give back its jobs, others get them, as if its process had vanished. */
+  /** Releases the lock. If a worker could not release its jobs, others get them, as if its process had died. */
   async #releaseResources(): Promise<void> {
     const ended = this.#resources;
     this.#resources = undefined;
@@ -203,7 +203,7 @@ export class Workers {
       try {
         await step();
       } catch (error) {
-        // In rare moments, another process keeps even readers out.
+        // In rare moments, another process holds a lock that also blocks readers.
         if (!isLocked(error)) this.#fail(this.#present, error);
       }
     }
@@ -271,7 +271,7 @@ export class Workers {
 
   // Jobs.
 
-  /** Takes jobs for those workers of a group that wait, until the last one has left. */
+  /** Claims jobs for the idle workers of a group, until the last one has left. */
   async #dispatchJobs(group: LocalGroup, store: JobStore): Promise<void> {
     while (!group.ended.signal.aborted) {
       let waitMs = Infinity;
@@ -295,7 +295,7 @@ export class Workers {
 
   #deliver({ worker, member, row }: Taken, store: JobStore): void {
     const { group, jobs } = worker;
-    // A worker that leaves gives back all its jobs.
+    // A worker that leaves releases all its jobs.
     if (!group.workers.has(worker)) return;
     const answer = async (answer: JobAnswer) => {
       // The worker may never be able to handle this job. So the other workers come first from now on.
@@ -339,7 +339,7 @@ export class Workers {
   }
 }
 
-/** Takes a job for each call of `next()` that waits. `noJob` is the reason if there are too few. */
+/** Claims a job for each pending `next()`. `noJob` is the reason if there are too few. */
 function takeJobs(store: JobStore, { name, workers }: LocalGroup): { taken: Taken[]; noJob?: NoJob } {
   const taken: Taken[] = [];
   for (const worker of workers) {

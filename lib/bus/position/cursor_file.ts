@@ -123,7 +123,7 @@ export class CursorFile implements Cursor {
     if (this.state.reached === undefined) throw new Error(`it is damaged: it has no valid position; ${REMEDY}`);
   }
 
-  /** Parses a line; `undefined` if it is not as it was written. */
+  /** Parses a line; `undefined` if its checksum is wrong. */
   #parse(line: string): CursorRecord | undefined {
     const json = line.slice(9);
     // A line with the right checksum was written by this class, which writes nothing but records.

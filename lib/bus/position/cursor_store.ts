@@ -55,7 +55,7 @@ export class StoredCursor implements Cursor {
     return this.#saves.get("", () => this.#save());
   }
 
-  /** The store is the program's own. */
+  /** Does nothing: the caller owns the store. */
   [Symbol.dispose](): void {}
 
   #load(text: string): void {

@@ -5,7 +5,7 @@
  */
 
 /**
- * A place in the order in which events arrived on a bus. It is a short text without white space that names no topic.
+ * An offset in the order in which events arrived on a bus. It is a short text without white space that names no topic.
  * Only the backend that made it can read it. All other code stores it, and hands it back as `{ after: position }`.
  */
 export type Position = string;

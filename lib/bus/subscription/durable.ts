@@ -88,7 +88,7 @@ export class DurableSubscription implements Subscription {
   /** Whether there are no more events. */
   #hasEnded = false;
   /**
-   * The time from which on the subscriber wants no events. The bus is not told, since its position would pass such an
+   * The time from which on the subscriber wants no events. It is not passed to the bus, since its position would pass such an
    * event, and the next run would miss it.
    */
   readonly #before: string | undefined;
@@ -191,13 +191,13 @@ export class DurableSubscription implements Subscription {
     }
   }
 
-  /** Queues the event that the bus has just returned. Adds it to `waiting` and returns true unless it is handled. */
+  /** Queues the event that the bus has just returned. Adds it to `pendingById` and returns true unless it is handled. */
   #track(event: EventKey, waiting: Map<string, Returned>): boolean {
     const isHandled = this.#cursor?.state.has(event) ?? false;
     const returned = { position: this.position, number: ++this.#number, isHandled };
     this.#returned.push(returned);
     if (isHandled) return false;
-    // A bus that cannot vouch for a position repeats events. The acknowledgement then counts for the later one.
+    // A bus that does not recognize a position redelivers events. The acknowledgement then counts for the later one.
     const earlier = waiting.get(event.id);
     if (earlier !== undefined) earlier.isHandled = true;
     waiting.set(event.id, returned);
@@ -239,7 +239,7 @@ export class DurableSubscription implements Subscription {
   async return(): Promise<IteratorResult<BusEvent, undefined>> {
     this.#isCancelled = true;
     this.#toAcknowledge.clear();
-    // This also ends the wait for a bus that is away.
+    // This also ends the wait for a bus that is unreachable.
     await this.#subscription?.return();
     await this.#opened.catch(() => {});
     await this.#close();
@@ -339,7 +339,7 @@ export class DurableSubscription implements Subscription {
 }
 
 /**
- * Refuses a beginning that skips earlier events. A cursor records that all events up to a position have been handled.
+ * Refuses a start position that skips earlier events. A cursor records that all events up to a position have been handled.
  */
 function checkStartPosition(from: NonNullable<SubscribeOptions["from"]>): void {
   const isPerTopic = from === "latest" || from === "retained";

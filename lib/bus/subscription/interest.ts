@@ -1,13 +1,13 @@
 /**
- * The events that a bus without a stream wants from its server. Each kind of them has a name there, such as a subject
- * of NATS or a channel of Redis. The bus subscribes to a name once, however many readers want it.
+ * Reference-counted server subscriptions of a bus without a stream. Each has a name, such as a subject
+ * of NATS or a channel of Redis. The bus subscribes to a name once, however many readers use it.
  *
  * @module
  */
 import type { Timer } from "../../time/clock.ts";
 
 /**
- * How long the bus keeps a name that no reader wants any more, in milliseconds. Clients that reconnect want the same
+ * How long the bus keeps a name after its last reader has left, in milliseconds. Clients that reconnect want the same
  * names again.
  */
 const UNUSED_MS = 10_000;
@@ -18,9 +18,9 @@ const MAX_UNUSED = 1000;
 /** Time until a busy backend is asked again to drop a name, in milliseconds. */
 const BUSY_MS = 10;
 
-/** A name that is wanted, or was a moment ago. */
+/** The state of the server subscription to one name. */
 export interface Wanted {
-  /** How many times it is wanted. */
+  /** Number of its readers; 0 while it waits to be dropped. */
   readers: number;
   /** Resolves when the server sends its events, and rejects if the server refuses it; `undefined` once they come. */
   started: Promise<void> | undefined;
@@ -29,19 +29,19 @@ export interface Wanted {
 }
 
 /**
- * The names that are wanted from one server.
+ * The subscriptions at one server, by name.
  *
- * @typeParam Entry what the backend knows of a name
+ * @typeParam Entry the backend's state for a name
  */
 export abstract class Interest<Entry extends Wanted> {
-  /** The names that the server knows, or will soon. */
+  /** The names with an active or pending subscription. */
   protected readonly wanted = new Map<string, Entry>();
   readonly #unusedMs: number;
-  /** The names that no reader wants, each with the time to drop it. The next one comes first. */
+  /** The names without readers, each with the time to drop it. The next one comes first. */
   readonly #unused = new Map<string, number>();
   #timer: Timer | undefined;
 
-  /** @param unusedMs how long to keep a name that no reader wants, in milliseconds */
+  /** @param unusedMs how long to keep a name without readers, in milliseconds */
   constructor(unusedMs = UNUSED_MS) {
     this.#unusedMs = unusedMs;
   }
@@ -64,14 +64,14 @@ export abstract class Interest<Entry extends Wanted> {
   unwant(name: string): void {
     const wanted = this.wanted.get(name);
     if (wanted === undefined || --wanted.readers > 0) return;
-    // The next reader may be allowed to have it.
+    // Do not cache a refusal: the permissions may change.
     if (wanted.refusal !== undefined) return this.dropUnused(name);
     this.keep(name);
     const [oldest] = this.#unused.keys();
     if (this.#unused.size > MAX_UNUSED && !this.isBusy) this.dropUnused(oldest);
   }
 
-  /** Drops no more names. */
+  /** Stops the expiry timer. */
   end(): void {
     clearTimeout(this.#timer);
   }
@@ -79,22 +79,22 @@ export abstract class Interest<Entry extends Wanted> {
   /** Subscribes to a name. */
   protected abstract add(name: string): Entry;
 
-  /** Drops a name that no reader wants, by {@linkcode forget}, or keeps it for a while by {@linkcode keep}. */
+  /** Drops a name without readers, by {@linkcode forget}, or keeps it for a while by {@linkcode keep}. */
   protected abstract dropUnused(name: string): void;
 
-  /** Whether to drop names later. */
+  /** Whether the backend is too busy to unsubscribe now. */
   protected get isBusy(): boolean {
     return false;
   }
 
-  /** Keeps a name for a while, although no reader wants it. */
+  /** Starts or restarts the expiry time of an unused name. */
   protected keep(name: string): void {
     this.#unused.delete(name);
     this.#unused.set(name, performance.now() + this.#unusedMs);
     this.#timer ??= setTimeout(this.#dropOld, this.#unusedMs);
   }
 
-  /** Forgets a name. Returns what was known of it. */
+  /** Removes and returns the entry of a name. */
   protected forget(name: string): Entry | undefined {
     const wanted = this.wanted.get(name);
     this.wanted.delete(name);

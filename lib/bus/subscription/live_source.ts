@@ -13,7 +13,7 @@ import type { Selection, SubscribeOptions, Subscription } from "../bus.ts";
 import { type Backlog, QueuedEvent, QueuedSubscription } from "./queued.ts";
 import { SharedReaders } from "./shared_readers.ts";
 
-/** A source of live events. A backend asks its server for those that are wanted. */
+/** A source of live events. A backend subscribes at its server to the filters of the readers. */
 export abstract class LiveSource {
   readonly #address: string;
   readonly #onEnd: () => void;
@@ -30,7 +30,7 @@ export abstract class LiveSource {
   }
 
   /**
-   * Adds a reader, and wants its events.
+   * Adds a reader, and registers interest in its filters.
    *
    * @param reader receives the events
    * @param filters of the reader
@@ -48,7 +48,7 @@ export abstract class LiveSource {
     }
   }
 
-  /** Adds a reader of events that are wanted anyway. */
+  /** Adds a reader without registering interest at the server. */
   add(reader: QueuedSubscription, filters: readonly string[]): void {
     this.#readers.add(reader, filters);
   }
@@ -69,10 +69,10 @@ export abstract class LiveSource {
    */
   abstract want(filter: string): Promise<void> | undefined;
 
-  /** Undoes one call of {@linkcode want}. Events still come for some seconds, in case the filter is wanted again. */
+  /** Undoes one call of {@linkcode want}. Events still come for some seconds, in case the filter is added again. */
   abstract unwant(filter: string): void;
 
-  /** Resolves if the server will send whatever a selection wants. Otherwise, each client of a hub would fail later. */
+  /** Resolves if the server permits every filter that a selection may add. Otherwise, each client of a hub would fail later. */
   abstract checkAccess(): Promise<unknown>;
 
   /** Releases what the source holds. Called once, when it ends. */

@@ -1,6 +1,5 @@
 /**
- * What a backend that stores events supplies, so that it needs no subscription of its own: an ordered log.
- * {@linkcode LogSubscription} does all else.
+ * The ordered log that a backend with stored events implements. {@linkcode LogSubscription} builds subscriptions on it.
  *
  * @module
  */
@@ -25,7 +24,7 @@ export interface LogQuery {
 
 /**
  * A backend's events in their order of arrival, opened for one {@linkcode LogQuery}. Its methods retry while the store
- * is away, and throw a `BusError` if that is in vain.
+ * is unreachable, and throw a `BusError` on a permanent failure.
  *
  * @typeParam Offset a point between two events
  */

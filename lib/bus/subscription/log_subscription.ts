@@ -76,9 +76,9 @@ export class LogSubscription<Offset> extends PulledSubscription {
   #tail: TailReader<Offset> | undefined;
   /** Where the subscriber's next entry comes from. */
   #source: StoredEntries<Offset> | TailReader<Offset> = this.#stored;
-  /** What the read loop waits for. It is checked whenever the subscriber asks for an event. */
+  /** The condition that blocks the read loop. It is checked whenever the subscriber asks for an event. */
   #awaited: { isMet(): boolean; resolve(): void } | undefined;
-  /** Resolves when the subscriber may take entries again: other work has its turn, or a load is retried. */
+  /** Resolves when the subscriber may take entries again, after a yield to the event loop or the retry delay of a load. */
   #pause: Promise<void> | undefined;
   #gap: PendingGap<Offset> | undefined;
   #lastEventId: string | undefined;

@@ -16,7 +16,7 @@ const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
 /** All queues together may have this many times the maximum bytes of one queue. */
 const QUEUES = 16;
 
-/** Approximate memory of an event's place in a queue, in bytes. Thousands of queues can have the same event. */
+/** Approximate memory of a queue slot, in bytes. Thousands of queues can have the same event. */
 const PLACE_BYTES = 32;
 
 /**
@@ -27,7 +27,7 @@ const PLACE_BYTES = 32;
 export class QueuedEvent<Content extends Arrival = Arrival> {
   /** The event or the error. */
   readonly arrival: Content;
-  /** Its payload and 256 bytes. */
+  /** Estimated memory: the payload and a fixed overhead. */
   readonly bytes: number;
   /** Number of queues that have it. The backlog counts them. */
   queues = 0;

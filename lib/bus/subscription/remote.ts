@@ -59,7 +59,7 @@ export abstract class RemoteSubscription extends PulledSubscription {
     this.wake();
   }
 
-  /** Only the server knows. */
+  /** Always `false`: the server reports the end explicitly. */
   protected override get isDrained(): boolean {
     return false;
   }
@@ -78,7 +78,7 @@ export abstract class RemoteSubscription extends PulledSubscription {
     return arrival;
   }
 
-  /** Is called when the subscriber has taken an event, so that there is room for more. */
+  /** Is called when the subscriber has taken an event, so that flow control can request more. */
   protected abstract taken(): void;
 
   protected release(): void {

@@ -52,7 +52,7 @@ export abstract class PulledSubscription implements Subscription {
   /** Made when it is first read: there may be tens of thousands of subscriptions, and few callers read it. */
   #ready: PromiseWithResolvers<void> | undefined;
   #waiting: Reader[] = [];
-  /** Whether the waiting calls will be answered in a later turn. */
+  /** Whether the waiting calls will be answered in a later time slice. */
   #isWaking = false;
   #ended = false;
   #failure: { readonly error: unknown } | undefined;
@@ -176,7 +176,7 @@ export abstract class PulledSubscription implements Subscription {
   }
 
   next(): Promise<IteratorResult<BusEvent, undefined>> {
-    // With a backlog, no call has to wait, so none needs a place in `#waiting`.
+    // Fast path: with a backlog, the call need not be queued.
     if (this.#waiting.length === 0 && !this.#ended) {
       try {
         const value = this.#takeNext();
@@ -215,9 +215,9 @@ export abstract class PulledSubscription implements Subscription {
   }
 
   /**
-   * Does what {@linkcode wake} does, but in a given turn.
+   * Does what {@linkcode wake} does, but in a given time slice.
    *
-   * @param turn resolves when the turn begins; `undefined` means at once
+   * @param turn resolves when the time slice begins; `undefined` means at once
    */
   wakeIn(turn: Promise<void> | undefined): void {
     if (turn === undefined) return this.wake();

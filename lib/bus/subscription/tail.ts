@@ -59,7 +59,7 @@ interface TailEntry<Offset> extends QueuedEntry<Offset>, SharedItem {
 
 /** The subscription of a {@linkcode TailReader}. */
 export interface TailSubscriber {
-  /** There may be an entry. `turn` resolves when the subscription may return it; `undefined` means at once. */
+  /** There may be an entry. `timeSlice` resolves when the subscription may return it; `undefined` means at once. */
   wakeIn(turn: Promise<void> | undefined): void;
   fail(error: unknown): void;
 }
@@ -155,7 +155,7 @@ function toTailEntry<Offset>(
 }
 
 /**
- * The queue of one subscription at a tail. It goes through three states, again and again:
+ * The queue of one subscription at a tail. It cycles through three states:
  *
  * 1. `detached`: it queues nothing.
  * 2. `attached`: it queues new entries, while the subscription reads the earlier ones from the log.

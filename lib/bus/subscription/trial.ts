@@ -1,5 +1,5 @@
 /**
- * Finds out what a bus can do, by a subscription that is cancelled at once. A bus in another process has no other way
+ * Probes the capabilities of a bus with a subscription that is cancelled at once. A bus in another process has no other way
  * to report that.
  *
  * @module
@@ -9,7 +9,7 @@ import type { Bus, SubscribeOptions, Subscription } from "../bus.ts";
 import type { Position } from "../position/position.ts";
 import { REJECT } from "./subscription.ts";
 
-/** The outcome of a trial subscription. */
+/** The outcome of a probe. */
 export interface Trial {
   /** The reason, if the bus has refused it or cannot be reached. */
   readonly refusal?: BusError;
@@ -18,11 +18,11 @@ export interface Trial {
 }
 
 /**
- * Subscribes, and cancels the subscription once it is ready. Waits while the bus is away.
+ * Subscribes, and cancels the subscription once it is ready. Waits while the bus is unreachable.
  *
  * @param bus any bus
  * @param filters need not match an event
- * @param options to try. With `until: "now"`, the trial also reads the first event, since a refusal may come only then
+ * @param options to try. With `until: "now"`, the probe also reads the first event, since a refusal may come only then
  */
 export async function trySubscribe(
   bus: Bus,

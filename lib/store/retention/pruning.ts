@@ -78,7 +78,7 @@ export interface PruneRun {
   readonly removed: Pruned;
   /** The rules that have a limit, in their order. */
   readonly rules: readonly RuleRun[];
-  /** Time that this process has worked, in milliseconds, without the orphans and the removing itself. */
+  /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
   readonly looked: number;
 }
 
@@ -123,7 +123,7 @@ export abstract class Pruning implements PruneRun {
    */
   protected abstract findUnfinished(table: EventTable, opened: DisposableStack): Promise<(row: Row) => boolean>;
 
-  /** Time that this process has worked, in milliseconds, without the orphans and the removing itself. */
+  /** Time spent scanning, in milliseconds. It excludes the removal of events and orphans. */
   get looked(): number {
     return this.timeSlice.worked - this.removing;
   }
@@ -186,7 +186,7 @@ export abstract class Pruning implements PruneRun {
   ): Generator<Row | undefined> {
     const oldest = olderThanMs === undefined ? 0 : Math.max(0, Date.now() - olderThanMs);
     const oldestKey = table.ids.keyBefore(timeAt(oldest));
-    // An event is too old, whatever its date, if a later one has been here for too long.
+    // An event is too old, whatever its date, if a later one has been stored for too long.
     let lastOldSeq = 0;
     present: for (const rows of own.byDate("")) {
       for (const row of rows) {
@@ -234,7 +234,7 @@ export abstract class Pruning implements PruneRun {
         continue;
       }
       if (row.isRetained) {
-        // An event that clears a topic may go once the earlier ones are gone.
+        // An event that clears a topic can be removed only after the earlier ones.
         if (row.bytes === 0) await flush();
         if (table.isInForce(row)) {
           this.removed.retained++;
@@ -250,7 +250,7 @@ export abstract class Pruning implements PruneRun {
     this.rules.push({ rule, total: excess.total, left: Math.max(0, excess.total - (this.removed.events - before)) });
   }
 
-  /** Reports one more step, and rests if the time slice is over. */
+  /** Reports one more step, and yields if the time slice is over. */
   protected step(): Promise<void> | undefined {
     const { signal, onProgress } = this.options;
     signal?.throwIfAborted();

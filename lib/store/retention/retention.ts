@@ -1,5 +1,5 @@
 /**
- * Prunes a bus again and again while a server runs.
+ * Prunes a bus periodically while a server runs.
  *
  * The time until the next run depends on the rate of new events, so that few are over the limits. It also depends on
  * the duration of a run, so that all runs together take a small share of the time.
@@ -92,7 +92,7 @@ export class RetentionLoop implements Retention {
   #last: { readonly rules: readonly RuleRun[]; readonly began: number; readonly wait: number } | undefined;
   /** The version of the bus before that run. */
   #version: number | undefined;
-  /** Cost of a look at an event, in milliseconds. */
+  /** Estimated scan time per event, in milliseconds. */
   #cost = FIRST_COST_MS;
   /** Whether the last run left events that work groups have not finished. */
   #hasUnfinished = false;
@@ -173,7 +173,7 @@ export class RetentionLoop implements Retention {
 
   /**
    * Returns the time until too many events are over a limit of a rule, in milliseconds, if their rate does not change.
-   * `latest` is the time until there are as many as in a burst.
+   * `latestMs` is the time until there are as many as in a burst.
    */
   #untilTooMany(run: RuleRun, last: RuleRun | undefined, began: number): { planned: number; latest: number } {
     const { rule: { keep, maxBytes }, total, left } = run;
@@ -189,7 +189,7 @@ export class RetentionLoop implements Retention {
     };
   }
 
-  /** Time between two looks for events that are too old, in milliseconds. */
+  /** Time between two checks for expired events, in milliseconds. */
   get #agePeriod(): number {
     return Math.min(...this.#rules.map(({ olderThanMs = Infinity }) => olderThanMs)) * TOLERANCE;
   }

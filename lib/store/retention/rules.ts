@@ -97,7 +97,7 @@ export class RuleEvents {
    * Counts the events of a rule. Call it in a snapshot of the table.
    *
    * @param earlier the rules before it
-   * @param rest is awaited after each piece of work
+   * @param rest is awaited after each batch of topics
    */
   static async count(
     table: EventTable,

@@ -1,6 +1,6 @@
 /**
  * The position of a work group in a table of events. In a directory, the processes of a group may have different
- * indexes, and an index can be removed. So the position has a place in each table that was used lately.
+ * indexes, and an index can be removed. So the position has an offset in each table that was used lately.
  *
  * In a table that knows none of them, the group begins anew. It skips the events that it has made jobs of, since it
  * remembers these for as long as they are stored.
@@ -14,9 +14,9 @@ import { formatPosition, isBelowFloor, locatePosition, type Offset, parsePositio
 /** Maximum number of indexes. While the shared one has stalled, each process has its own. */
 const MAX_PLACES = 100;
 
-/** A position, as one table sees it. Its text is the group's earliest date, or `-`, and the places. */
+/** A position, as one table sees it. Its text is the group's earliest date, or `-`, and the offsets. */
 export class GroupPosition {
-  /** The place in this table. */
+  /** The offset in this table. */
   readonly place: Offset;
   readonly #table: EventTable;
   readonly #since: string;
@@ -54,14 +54,14 @@ export class GroupPosition {
     };
   }
 
-  /** Whether the group has come past an event. */
+  /** Whether an event is before the group's position. */
   hasPassed(id: string): boolean {
     const seq = this.#table.findSeq(id) ?? Infinity;
     return seq <= this.place.seq || this.excludes(id, seq);
   }
 
   /**
-   * Whether an event was there before a group that began without the stored ones. A later copy has an old date, too.
+   * Whether an event predates a group that began with `from: "now"`. A later copy has an old date, too.
    */
   excludes(id: string, seq: number): boolean {
     if (!isBelowFloor(this.place.selection, seq, this.#table.ids.toKey(id))) return false;
@@ -69,7 +69,7 @@ export class GroupPosition {
     return this.#table.ids.keyBefore(timeAt(written)) <= this.#since;
   }
 
-  /** Returns the text of the position with another place in this table. */
+  /** Returns the text of the position with another offset in this table. */
   movedTo(place: Offset): string {
     return [this.#since, formatPosition(place), ...this.#others.slice(0, MAX_PLACES - 1)].join(" ");
   }

@@ -34,7 +34,7 @@ export abstract class TableHost {
 
   /** The open database of the groups. */
   protected abstract readonly database: { readonly isRemoved: boolean } | undefined;
-  /** Asks the table. Returns `undefined` if there is none at the moment. */
+  /** Queries the table. Returns `undefined` if there is none at the moment. */
   protected abstract ask<Result>(question: (table: EventTable) => Result): Result | undefined;
   /** Returns a stored event. */
   protected abstract findHead(id: string): EventHead | undefined;
@@ -111,7 +111,7 @@ export abstract class TableHost {
     };
   }
 
-  /** Without a worker, prune would keep all events of a disk that has no inode left. */
+  /** Uses the spare file if no inode is left. Otherwise no worker could start, and prune would keep all events. */
   #createLock(path: string): Deno.FsFile {
     try {
       const file = createFile(path, "", inheritPermissions(Deno.statSync(directoryOf(path)), "writers' file"));
@@ -134,7 +134,7 @@ export abstract class TableHost {
     }
   }
 
-  /** Also removes the file of a lock that has ended. */
+  /** Also removes the file of a stale lock. */
   isAlive(key: string): boolean {
     if (this.#ownKeys.has(key)) return true;
     // Another user may have written any text into the database. It could lead out of the directory.
