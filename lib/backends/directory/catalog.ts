@@ -18,7 +18,7 @@ import { parseName } from "./name.ts";
 /** Maximum bytes of a file name. */
 const MAX_NAME_BYTES = 255;
 
-/** Asks an index that is up to date. It is `undefined` if the directory is missing. */
+/** Runs a query on an up-to-date index. The index is `undefined` if the directory is missing. */
 export type Ask = <Result>(question: (index: EventIndex | undefined) => Result) => Promise<Result>;
 
 /** Lists and finds the events of one directory. */
@@ -30,7 +30,7 @@ export class DirectoryCatalog extends TableCatalog {
   /**
    * @param bus the directory of the bus
    * @param files its events
-   * @param ask asks its index
+   * @param ask queries its index
    */
   constructor(bus: string, files: EventFiles, ask: Ask) {
     super();

@@ -7,10 +7,10 @@
 import { directoryOf, unlessMissing } from "../../files/paths.ts";
 import type { Sqlite } from "../../files/sqlite.ts";
 
-/** The endings of a database and of the files that SQLite keeps beside it. */
+/** File name suffixes of a database, its write-ahead log and its shared memory. */
 export const DATABASE_ENDINGS = ["", "-wal", "-shm"] as const;
 
-/** Maximum bytes of the path of a database. SQLite has room for 512, with `-journal`. */
+/** Maximum bytes of the path of a database. SQLite allows 512, including `-journal`. */
 export const MAX_DATABASE_PATH_BYTES = 503;
 
 /** One of the files of a database is a link, or another kind of file that must not be opened. */
@@ -19,7 +19,7 @@ export class PlantedFileError extends Error {
 }
 
 /**
- * Returns the name of a shared database. SQLite obeys any `NAME-journal` that it finds, and a forged one makes it
+ * Returns the name of a shared database. SQLite rolls back any `NAME-journal` that it finds, and a forged one makes it
  * remove any file. This name has 248 bytes, so no user can create that file, while `NAME-wal` still fits into 255.
  */
 export function padDatabaseName(stem: string): string {
@@ -27,7 +27,7 @@ export function padDatabaseName(stem: string): string {
 }
 
 /**
- * Returns the database and the files beside it, as far as they exist.
+ * Stats the database and its side files. A missing file yields `undefined`.
  *
  * @throws {PlantedFileError} If one of them is not a plain file.
  */
@@ -42,7 +42,7 @@ export function checkDatabaseFiles(path: string): (Deno.FileInfo | undefined)[] 
 /**
  * Returns the path of a database as SQLite must report it. It resolves all links but those in the last two names.
  *
- * @param directory that of the database, without a slash at its end
+ * @param directory the database's directory, without a trailing slash
  */
 export function resolveDatabasePath(directory: string, name: string): string {
   const parent = Deno.realPathSync(directoryOf(directory)).replace(/\/$/, "");
@@ -53,7 +53,7 @@ export function resolveDatabasePath(directory: string, name: string): string {
  * Closes a new connection if SQLite has followed a link that was planted since the last check.
  *
  * @param path the result of {@linkcode resolveDatabasePath}
- * @throws {PlantedFileError} If so.
+ * @throws {PlantedFileError} If SQLite has followed a link.
  */
 export function checkConnection<Connection extends Sqlite>(connection: Connection, path: string): Connection {
   if (Deno.build.os === "windows" || connection.path === path) return connection;

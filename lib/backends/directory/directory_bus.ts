@@ -256,7 +256,7 @@ export class DirectoryBus extends AbstractBus {
     const needsUpdate = !isLive || (resumes ? isEventName(from.after) : from !== "now");
     const reader = typeof cursor === "string" ? this.#cursorReader(cursor, query) : this.#reader;
     await reader.add(query, needsUpdate);
-    // A subscription without a position does not need the shared numbers, so it need not wait for them.
+    // A subscription without a position does not need the shared sequence numbers, so it need not wait for them.
     const hasPosition = cursor !== undefined || resumes || (resumable && isLive);
     if (reader.follower.stall === undefined || hasPosition || signal.aborted) return reader;
     reader.delete(query);

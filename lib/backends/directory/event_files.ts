@@ -94,7 +94,7 @@ export class EventFiles {
     }
   }
 
-  /** Reads a payload through the cache. To check a file takes a fraction of the time that it takes to open it. */
+  /** Reads a payload through the cache. `lstat` costs a fraction of `open`. */
   #readCached(name: string, row: Content): Uint8Array | undefined {
     const path = `${this.#bus}/events/${name}`;
     const file = Deno.lstatSync(path);
@@ -106,7 +106,7 @@ export class EventFiles {
   }
 
   /**
-   * Reads the files that accompany an event.
+   * Reads the sidecar files of an event, in `via/` and `headers/`.
    *
    * @param name the name of its file
    */
@@ -179,17 +179,16 @@ export function stampFile({ mtime, ctime, size, ino, mode, uid, gid }: Deno.File
   return facts.reduce<number>((hash, fact) => Math.imul(hash ^ (hash >>> 15) ^ (fact ?? 0), 0x85ebca6b), 0);
 }
 
-/** Bytes of a piece. */
 const PIECE_BYTES = 256 * 1024;
 
 /**
- * Reads a payload in pieces.
+ * Reads a payload in chunks.
  *
  * The file may be larger than a payload in memory may be.
  *
  * @param bus the directory
  * @param id the event's id, which is the name of its file
- * @returns the pieces; the caller may keep and change them
+ * @returns the chunks; the caller may keep and change them
  * @throws {UnreadableEventError} If the file is missing or cannot be read.
  */
 export function* payloadPieces(bus: string, id: string): Generator<Uint8Array> {

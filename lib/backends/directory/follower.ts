@@ -1,11 +1,11 @@
 /**
  * Keeps the index of a directory open and up to date, and reports its new rows.
  *
- * Watch events name the new files in the order of their arrival, so the follower numbers them at once. If some may have
- * been dropped, the next one would overtake them. The follower then numbers no more of them until it has listed the
+ * Watch events name the new files in the order of their arrival, so the follower assigns their sequence numbers at once. If some may have
+ * been dropped, the next one would overtake them. The follower then stops indexing until it has listed the
  * directory. It also lists a changed directory now and then, since a drop can go unnoticed.
  *
- * To learn that the watch has reported all changes up to a moment, the follower passes a barrier through it: it creates
+ * To confirm that the watch has reported all changes up to a moment, the follower passes a barrier through it: it creates
  * a file, and waits for that file's watch event.
  *
  * @module
@@ -42,13 +42,13 @@ const BARRIER_PERIOD_MS = 20;
 /** Time from the end of a watch to the next one, in milliseconds. */
 const REWATCH_MS = 20;
 
-/** Time without an event after which the next one is numbered at once, in milliseconds. */
+/** Time without an event after which the next one is indexed at once, in milliseconds. */
 const QUIET_MS = 4;
 
-/** Time without a poll after which the process counts as stopped, so that the kernel's queue may have overflowed. */
+/** Time without a poll after which the process counts as suspended, so the kernel's watch queue may have overflowed. */
 const STOPPED_MS = 1000;
 
-/** Time between two listings as a multiple of the time that one takes, with a watch and without one, and at most. */
+/** Interval between listings as a multiple of one listing's duration, and its upper bounds in milliseconds. */
 const REST_FACTOR = 30;
 const REST_WITHOUT_WATCH_FACTOR = 2;
 const MAX_REST_MS = 120_000;
@@ -77,7 +77,7 @@ export class Follower {
   index: EventIndex | undefined;
   /** The last row that has been reported. */
   head: Head = { epoch: "0", seq: 0 };
-  /** Why new events get no number, if that is so. */
+  /** Why new events cannot be indexed; `undefined` if they can. */
   stall: string | undefined;
   /** Without a listener, new rows are not read. */
   listener: TailListener<Offset> | undefined;
@@ -91,7 +91,7 @@ export class Follower {
   #unwatchedAt = -Infinity;
   /** Whether the index may lack events that the watch does not report. */
   #needsListing = true;
-  /** Names from watch events that may be new, and others that may be gone. */
+  /** Names from watch events whose files may have been added or removed. */
   #appeared: string[] = [];
   #vanished: string[] = [];
   /** The events of this process whose watch events have yet to come, and the bytes added since it was empty. */
@@ -100,7 +100,7 @@ export class Follower {
   #isFlushDue = false;
   #flushedAt = -Infinity;
   #flushing: Promise<void> | undefined;
-  /** The present update, and the one after it. */
+  /** The running update, and the queued one. */
   #updating: Promise<unknown> = Promise.resolve();
   #nextUpdate: Promise<void> | undefined;
   /** The stamp of the directory at the last listing, and when the next one is due. */
@@ -114,7 +114,7 @@ export class Follower {
     this.#options = options;
   }
 
-  /** Whether each event is reported when it arrives, and none waits for that. */
+  /** Whether the follower is live, and either caught up or stalled. */
   get isFollowing(): boolean {
     if (!this.#isLive || this.index === undefined) return false;
     return this.stall !== undefined || (!this.#needsListing && this.#appeared.length === 0);
@@ -152,7 +152,7 @@ export class Follower {
    */
   update(): Promise<void> {
     const { signal } = this.#stop;
-    // The present update may have missed events that the caller knows.
+    // The current update may have missed events that the caller has already seen.
     this.#nextUpdate ??= this.#updating.then(() => {
       if (signal.aborted) return;
       this.#nextUpdate = undefined;
@@ -182,7 +182,7 @@ export class Follower {
   /**
    * Handles an error of an index, so that another attempt may succeed.
    *
-   * @throws {BusError} If neither time nor a new index mends it.
+   * @throws {BusError} If neither a retry nor a rebuilt index can help.
    */
   recover(index: EventIndex | undefined, error: unknown): void {
     if (index !== this.index) return;
@@ -194,7 +194,7 @@ export class Follower {
     }
   }
 
-  /** Does what {@linkcode recover} does, but a failure goes to the option `failed`. */
+  /** Does what {@linkcode recover} does, but passes a failure to the error callback. */
   broke(index: EventIndex | undefined, error: unknown): void {
     try {
       this.recover(index, error);
@@ -361,7 +361,7 @@ export class Follower {
     this.#appeared.push(name);
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
-    // In a burst, all watch events of a turn share a transaction.
+    // In a burst, all watch events of one macrotask share a transaction.
     const queue = performance.now() - this.#flushedAt > QUIET_MS ? queueMicrotask : queueMacrotask;
     queue(() => {
       this.#isFlushDue = false;
@@ -372,7 +372,7 @@ export class Follower {
     });
   }
 
-  /** Numbers the events that the watch has reported, and reports the new rows. */
+  /** Indexes the events that the watch has reported, and reports the new rows. */
   async #flush(): Promise<void> {
     while (this.#flushing !== undefined) await this.#flushing;
     const { index } = this;
@@ -384,7 +384,7 @@ export class Follower {
     while (this.#appeared.length > 0 && !this.#needsListing) {
       index.database.verify();
       const names: string[] = [];
-      // A known name was numbered by another process, or has been renamed away.
+      // If the index has the name, another process has added it, or the file was moved out.
       for (const name of this.#appeared.splice(0, PAGE)) {
         (!this.#own.has(name) && index.has(name) ? this.#vanished : names).push(name);
       }

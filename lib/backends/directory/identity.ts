@@ -12,7 +12,7 @@ import { readPlainText, TooLargeError } from "../../files/plain_file.ts";
 import { createPath, inheritPermissions, putFile } from "../../files/writer.ts";
 import { reasonOf } from "../../runtime/errors.ts";
 
-/** Maximum bytes of the file. Another user may have written any number. */
+/** Maximum bytes of the file. Another user may have made it arbitrarily large. */
 const MAX_BYTES = 1000;
 
 /**

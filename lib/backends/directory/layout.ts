@@ -10,7 +10,7 @@
 import { directoryOf, unlessMissing } from "../../files/paths.ts";
 import { createDirectory, createPath, inheritPermissions } from "../../files/writer.ts";
 
-/** A directory within a bus's directory. Check `work` before a directory in it. `.` is the bus's own. */
+/** A subdirectory of a bus, or `.` for the bus itself. Check a parent before its children. */
 export type Part =
   | "."
   | "events"
@@ -40,11 +40,11 @@ const MAX_DIRECTORY_BYTES = 256 * 1024;
 export const SETTLED_MS = 2000;
 
 /**
- * Checks a part of a bus.
+ * Checks that a subdirectory of a bus is a real directory, and returns its metadata.
  *
  * @param bus the bus's directory
- * @param part the name of the part
- * @throws {Deno.errors.NotFound} If the part is missing.
+ * @param part the path within the bus
+ * @throws {Deno.errors.NotFound} If the subdirectory is missing.
  * @throws {Error} If it is a link or another kind of file.
  */
 export function checkPart(bus: string, part: Part): Deno.FileInfo {
@@ -58,7 +58,7 @@ export function checkPart(bus: string, part: Part): Deno.FileInfo {
 }
 
 /**
- * Reads a directory that has few files, unless another user has put others into it. Reading a hundred thousand files
+ * Lists a directory that should be small, but that another user may have flooded. Reading a hundred thousand files
  * would block the event loop for seconds.
  *
  * @param path a directory of a bus, which has been checked
@@ -70,10 +70,10 @@ export function fewFilesIn(path: string): Deno.DirEntry[] {
 }
 
 /**
- * Creates a part of a bus and the directory of the bus, if they are missing.
+ * Creates a subdirectory of a bus and the directory of the bus, if they are missing.
  *
  * @param bus the bus's directory
- * @param part the name of the part
+ * @param part the path within the bus
  * @throws {Error} If another kind of file is in its place.
  */
 export function makePart(bus: string, part: Part): Deno.FileInfo {

@@ -28,8 +28,7 @@ const NAME =
 const ZONE_AT = "2026-05-08T12:34:56,123456789".length;
 
 /**
- * The spellings of the time zone, which all programs that read names accept. They say which files may accompany an
- * event. So a reader need not search for files that an event does not have.
+ * The spellings of the time zone, which all programs that read names accept. They encode which sidecar files an event may have. So a reader need not search for files that an event does not have.
  */
 const ZONES = {
   /** No other file. */
@@ -99,7 +98,7 @@ function isCanonical(name: string): boolean {
 }
 
 /**
- * Returns the text that orders an event by date: its time, then the whole name. If all names are spelt alike, that is
+ * Returns the key that sorts an event by date: its time, then the whole name. If all names are spelt alike, that is
  * the order of `LC_ALL=C ls`.
  */
 export function keyOf(name: string): string {
@@ -112,7 +111,7 @@ export function nameOfKey(key: string): string {
 }
 
 /**
- * Returns a text that comes after the keys of the events dated before a time, and before all others.
+ * Returns a key that sorts after the keys of the events dated before a time, and before all others.
  *
  * @param time such as `2026-05-08T12:34:56.123456789Z`
  */

@@ -1,5 +1,5 @@
 /**
- * One index of a directory, which subscriptions and questions share. It watches the directory while a subscription
+ * One index of a directory, which subscriptions and one-off queries share. It watches the directory while a subscription
  * needs that.
  *
  * @module
@@ -32,7 +32,7 @@ export class DirectoryReader implements TableReader {
 
   /**
    * @param bus the directory
-   * @param options how to open the index, and who learns of the progress of a listing
+   * @param options how to open the index, and the progress callback for listings
    */
   constructor(bus: string, options: Omit<FollowerOptions, "failed">) {
     this.name = bus;
@@ -100,7 +100,7 @@ export class DirectoryReader implements TableReader {
   }
 
   /**
-   * Asks an index that is up to date, unless it has stalled. If it turns out to be damaged, asks a new one.
+   * Updates the index, unless it has stalled, and runs a query. Rebuilds a corrupt index and retries.
    *
    * @param question receives `undefined` if the directory is missing
    * @throws {BusError} If the directory cannot be read.

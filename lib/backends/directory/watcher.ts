@@ -1,8 +1,7 @@
 /**
  * Watches a directory with `Deno.watchFs`, and reports when that may have dropped watch events.
  *
- * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. That takes
- * a watch that is far behind, which shows in a barrier that takes long or never comes.
+ * Deno sets a flag when its own queue drops some. But the kernel's queue of 16,384 overflows without notice. A barrier detects that: the watcher creates a marker file, whose watch event then comes late or never.
  *
  * @module
  */
@@ -15,7 +14,7 @@ import { parseName } from "./name.ts";
 /** Time after which a barrier counts as dropped, in milliseconds. */
 const BARRIER_MS = 1000;
 
-/** Time until a watch event has come, in milliseconds, for most events. It replaces a barrier that cannot be made. */
+/** Typical latency of a watch event, in milliseconds. This wait replaces a barrier whose file cannot be created. */
 const WATCH_MS = 10;
 
 /** Callbacks of a {@linkcode DirectoryWatcher}. */
@@ -93,7 +92,7 @@ export class DirectoryWatcher {
     this.#barrier = { name, pass: () => (hasPassed = true, resolve()) };
     this.isExact = this.#touch(name);
     await waitAtMost(this.isExact ? BARRIER_MS : WATCH_MS, promise);
-    // The other watch has a queue of its own in Deno, which may be read later in this turn.
+    // The other watch has a queue of its own in Deno, which may be read later in this iteration of the event loop.
     await new Promise((resolve) => setTimeout(resolve));
     if (this.#isClosed) return;
     // The watch has dropped it, or receives nothing at all.
@@ -159,7 +158,7 @@ export class DirectoryWatcher {
   }
 }
 
-/** Returns the name at the end of a path. A part of the path would keep its 4 KB in memory. */
+/** Returns the name at the end of a path. A sliced string would keep the path's 4 KB buffer alive. */
 function nameIn(path: string): string {
   return ownText(path.slice(path.lastIndexOf("/") + 1));
 }

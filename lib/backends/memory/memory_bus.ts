@@ -246,7 +246,7 @@ class MemoryDelayedEvents implements DelayedEvents {
    * @param parts its payload and its headers
    * @param publish publishes it
    * @param next returns the first occurrence after a time, if the event recurs
-   * @throws {BusError} If too many bytes wait.
+   * @throws {BusError} If the delayed events would exceed their byte limit.
    */
   add(event: DelayedEvent, parts: Waiting["parts"], publish: () => void, next?: Waiting["next"]): Published {
     const { id, time, topic } = event;
@@ -285,7 +285,7 @@ class MemoryDelayedEvents implements DelayedEvents {
     return Promise.resolve(this.#remove(id));
   }
 
-  /** Cancels all of them. */
+  /** Cancels all delayed events. */
   close(): void {
     this.#isClosed = true;
     for (const id of this.#waiting.keys()) this.#remove(id);

@@ -88,7 +88,7 @@ export class MemoryHost implements GroupHost {
   }
 
   /**
-   * Keeps the events of a group from now on, unless that is so already. Its first worker takes some turns to join.
+   * Starts queuing events for a new group. Its first worker joins asynchronously, and must miss none.
    *
    * @throws {BusError} If there are too many groups, or this runtime has no SQLite.
    */
@@ -154,7 +154,7 @@ export class MemoryHost implements GroupHost {
   }
 }
 
-/** The events of one group. A position is the number of those that have arrived. */
+/** The events of one group. A position is a sequence number in order of arrival. */
 class GroupEvents implements BudgetedQueue {
   readonly filters: readonly string[];
   heldBytes = 0;
@@ -165,7 +165,7 @@ class GroupEvents implements BudgetedQueue {
   readonly #byNumber = new Map<number, BusEvent>();
   #arrived = 0;
   #listener: GroupListener | undefined;
-  /** The loss that the next workers have yet to learn of. */
+  /** The error of an eviction, kept until a worker can receive it. */
   #loss: SlowConsumerError | undefined;
 
   constructor(group: Omit<GroupPlace, "position">, backlog: Backlog, forgetJobs: () => void) {

@@ -1,5 +1,5 @@
 /**
- * Tells the answers of a healthy JetStream cluster from those of a node that is cut off from its peers.
+ * Distinguishes the responses of a healthy JetStream cluster from those of a node that is cut off from its peers.
  *
  * @see https://docs.nats.io/running-a-nats-service/configuration/clustering/jetstream_clustering
  * @module

@@ -156,7 +156,7 @@ export class NatsDelayedEvents implements DelayedEvents {
     return side.stream;
   }
 
-  /** Makes a stream take the due messages of a kind, and returns its configuration. */
+  /** Configures a stream to source the due messages of a kind, and returns its configuration. */
   #ensureSource(kind: Kind, source: Stream, target: Stream): Promise<StreamConfig> {
     const sourcing = this.#sourcing.get(kind) ??
       addSource(target, source.name, `${source.prefix}.due.${kind}.>`).finally(() => this.#sourcing.delete(kind));

@@ -4,7 +4,7 @@
  *
  * A position is such an id, with the sequence 0 before the first event. After a received event, `@` and the time of the
  * event follow. The time shows whether the server has lost the event and given its number to another one. `~` and
- * a sequence may follow last. The subscriber wants no event up to there, so their removal is not a gap.
+ * a sequence may follow last. No event up to that sequence matches the subscriber's filters, so their removal is not a gap.
  *
  * @module
  */
@@ -23,11 +23,11 @@ export interface EventIdParts {
   readonly streamId: string;
 }
 
-/** A point in a stream: after an event, and after further ones that the subscriber does not want. */
+/** A point in a stream: after an event, and after further ones that do not match the subscriber's filters. */
 export interface Offset extends EventIdParts {
   /** The time of the event, if the subscriber has received it. */
   readonly time: string | undefined;
-  /** The sequence up to which the subscriber wants no further events. */
+  /** The last scanned sequence. No event between `sequence` and this one matches the filters. */
   readonly passed: number;
 }
 

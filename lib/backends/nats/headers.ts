@@ -182,7 +182,7 @@ function eventHeaders(own: readonly HeaderLine[]): EventHeaders | undefined {
     const key = name.toLowerCase();
     if (!isHeaders({ [key]: value })) continue;
     characters += name.length + value.length;
-    // Do not look at the rest of a megabyte of headers.
+    // Stop early, since a message may have a megabyte of headers.
     if (characters > MAX_HEADER_CHARACTERS) return undefined;
     const values = found.get(key);
     if (values === undefined) found.set(key, [value]);
@@ -217,7 +217,7 @@ export function headersOf(message: Msg): HeaderLine[] {
 }
 
 /**
- * Returns the headers of a message that a stream was asked for.
+ * Returns the headers of a message fetched directly from a stream.
  *
  * @param message the message, as the client creates it
  */

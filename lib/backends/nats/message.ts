@@ -55,7 +55,7 @@ export function readMessage(stream: Stream, message: Msg): StreamMessage | undef
 }
 
 /**
- * Asks a stream for one event.
+ * Fetches one event from a stream.
  *
  * @param stream the stream
  * @param query the sequence of the event; or a subject, for its last event; or a sequence and a subject, for the first

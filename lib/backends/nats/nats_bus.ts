@@ -74,12 +74,12 @@ interface WithoutStream {
 /**
  * A bus on NATS.
  *
- * While NATS is away, published events are queued. An event that was not acknowledged is sent again. A stream
+ * While NATS is unreachable, published events are queued. An event that was not acknowledged is sent again. A stream
  * recognizes such an event; without a stream, subscribers may receive it twice. Publishing fails after 30 seconds, or
  * after the time for which the stream recognizes events.
  *
  * With a stream, a subscription resumes when NATS is back, and a slow one loses nothing. Without
- * one, a subscription loses the events that are published while NATS is away, and reports a gap. A slow one ends with a
+ * one, a subscription loses the events that are published while NATS is unreachable, and reports a gap. A slow one ends with a
  * `SlowConsumerError`.
  *
  * @example
@@ -205,7 +205,7 @@ export class NatsBus extends AbstractBus {
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {RefusedEventError} If the payload is longer than 10 MiB, or than the server accepts, or a header cannot be
    * sent.
-   * @throws {BusError} If NATS refuses the event, cannot be reached at first, or is away for too long, or if the queue
+   * @throws {BusError} If NATS refuses the event, cannot be reached at first, or is unreachable for too long, or if the queue
    * is full.
    */
   override publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
@@ -310,7 +310,7 @@ export class NatsBus extends AbstractBus {
     return await this.#identity.made;
   }
 
-  /** Asks for the state of the stream; without one, pings the server. */
+  /** Requests the state of the stream; without one, pings the server. */
   override async ping(): Promise<void> {
     const { connection, stream } = this.#connected ?? await this.#connect();
     const failure = `cannot use ${this.#address.shown}`;

@@ -7,7 +7,7 @@
  *
  * - One batch is in flight at a time. After a failure it has one event, and then doubles.
  * - A replicated stream stores a batch atomically, if it allows that (NATS ADR-50).
- * - Elsewhere a leader may take over in the middle of a batch. An event that has lost its place is then rejected.
+ * - Elsewhere a leader may take over in the middle of a batch. An event that would be out of order is then rejected.
  *
  * @module
  */
@@ -240,7 +240,7 @@ export class NatsPublisher {
     );
   }
 
-  /** Continues when the caller has queued all the events that it has at hand. */
+  /** Sends in the next microtask, so that events published together share a batch. */
   #schedule(): void {
     if (this.#isScheduled || this.#inFlight.size > 0) return;
     this.#isScheduled = true;
@@ -316,14 +316,14 @@ export class NatsPublisher {
     }
   }
 
-  /** Gives up the current batch, and begins again with its first event. */
+  /** Abandons the current batch, and resends from its first event. */
   #retry(): void {
     this.#inFlight.clear();
     this.#batchLimit = 1;
     this.#schedule();
   }
 
-  /** Sends no events until the stream answers. Each check asks it anew. */
+  /** Sends no events until the stream answers. Each timeout check probes it again. */
   async #pause(stream: Stream): Promise<void> {
     this.#isPaused = true;
     const known = this.#last;
@@ -377,7 +377,7 @@ export class NatsPublisher {
     this.#silentLooks = 0;
     const { seq, duplicate = false, error } = unlessThrown(() => message.json<Answer>()) ?? {};
     if (message.subject === this.#atomic?.reply) {
-      // The error does not name its event. That one gets an answer of its own when it goes alone.
+      // The error does not name its event. The retry in smaller batches isolates it.
       if (error !== undefined || !seq) return this.#abortAtomic();
       const { events } = this.#atomic;
       this.#atomic = undefined;
@@ -422,7 +422,7 @@ export class NatsPublisher {
     // More duplicates are likely, and each would fail a whole batch.
     if (stream.admission.isAtomic) this.#batchLimit = 1;
     const hasOvertaken = waiting.token > this.#appended.token && sequence < this.#appended.sequence;
-    // The event is there, whether the stream shows it or not.
+    // The event is stored even if this request fails.
     const first = waiting.isRepeatable ? await storedEvent(stream, { seq: sequence }).catch(() => undefined) : waiting;
     if (hasOvertaken && first?.time === waiting.time) {
       const id = formatEventId({ sequence, streamId: stream.id });
@@ -443,7 +443,7 @@ export class NatsPublisher {
     this.#settle(waiting, { id: formatEventId({ sequence, streamId }), time });
   }
 
-  /** Rejects the events that have waited too long, and asks a silent stream whether it is back. */
+  /** Rejects the events that have waited too long, and probes a stream that has stopped acknowledging. */
   #look(): void {
     const { isUp } = this.#connection;
     const stream = this.#stream;

@@ -43,7 +43,7 @@ export class NatsRetainedEvents {
   readonly #side: SideStream;
   /** Resolves when the retained events so far have their copies. */
   #copied: Promise<unknown> = Promise.resolve();
-  /** The subjects whose copies are being stored. Of the events that wait for their turn, only the last needs a copy. */
+  /** The subjects whose copies are being stored. Of a subject's queued events, only the last needs a copy. */
   readonly #storing = new Map<string, { readonly turns: SingleFlight; last: Original; callers: number }>();
 
   /**
@@ -141,7 +141,7 @@ export class NatsRetainedEvents {
     yield toPage([...recent.values()]);
   }
 
-  /** Returns the retained events whose copies may be on their way, by topic. A live subscriber would never get them. */
+  /** Returns the retained events whose copies may be in flight, by topic. A live subscriber would never get them. */
   async #findRecent({ filters, signal }: LogQuery, upTo: number): Promise<Map<string, BusEvent>> {
     const bus = this.#bus;
     const { lastTime } = await bus.insist(() => bus.info(), () => !signal.aborted);

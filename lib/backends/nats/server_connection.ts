@@ -63,7 +63,7 @@ export class ServerConnection {
   /** The nodes that the cluster announced when one last joined. A node that is cut off withdraws its peers. */
   #announced: readonly string[];
   #failover: Promise<void> | undefined;
-  /** The node for the next attempt to reconnect. Otherwise, the client takes them in turn. */
+  /** The node for the next attempt to reconnect. Otherwise, the client tries them round-robin. */
   #nextNode: string | undefined;
 
   private constructor(
@@ -183,7 +183,7 @@ export class ServerConnection {
     }
   }
 
-  /** Moves to a node that answers a request. During an election none does, and a blind move could hit the sick node. */
+  /** Moves to a node that answers a request. During an election none does, and an unchecked reconnect could pick the failed node. */
   #failOver(request: JetStreamRequest): Promise<void> {
     const nodes = [...new Set([...this.#seeds, ...this.#announced])];
     return this.#failover ??= this.#findHealthyNode(nodes, request).then(async (node) => {

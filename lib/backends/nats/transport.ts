@@ -41,7 +41,7 @@ interface ServerInfo {
 export class DenoTransport implements Transport {
   /** The client's language, which it sends to the server. */
   readonly lang = "deno";
-  /** The version of that. */
+  /** The version of the runtime. */
   readonly version = Deno.version.deno;
   /** The reason why the connection was closed, if known. */
   closeError: Error | undefined;

@@ -27,7 +27,7 @@ export type Endpoint = Host | { readonly path: string };
 
 /** The parts of a Redis bus's address. */
 export interface RedisAddress {
-  /** The servers to ask first; at least one. */
+  /** The servers to try first; at least one. */
   readonly servers: readonly Endpoint[];
   /** Name of the primary server, if the servers are Sentinels. */
   readonly primary: string | undefined;

@@ -1,5 +1,5 @@
 /**
- * Sorts the errors of the Redis library into those that another attempt can overcome, and those for the user.
+ * Classifies the errors of the Redis client as transient or permanent.
  *
  * @module
  */

@@ -44,7 +44,7 @@ interface StreamParts {
 /**
  * A bus on Redis or Valkey. It has no work groups and no delayed events.
  *
- * While the server is away, published events are queued for up to 30 seconds. An event whose acknowledgement was lost
+ * While the server is unreachable, published events are queued for up to 30 seconds. An event whose acknowledgement was lost
  * is sent again, and the server recognizes it. Subscriptions resume when the server is back, and report a gap if it has
  * lost events.
  *
@@ -126,7 +126,7 @@ export class RedisBus extends AbstractBus {
    * @throws {TopicError} If the topic breaks a rule.
    * @throws {TypeError} If the payload is neither a string nor a `Uint8Array`.
    * @throws {RefusedEventError} If the event is delayed or longer than 10 MiB, or a channel cannot carry it.
-   * @throws {BusError} If Redis refuses the event, cannot be reached at first, or is away for too long, or if the queue
+   * @throws {BusError} If Redis refuses the event, cannot be reached at first, or is unreachable for too long, or if the queue
    * is full.
    */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {

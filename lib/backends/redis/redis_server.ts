@@ -19,7 +19,7 @@ import { type Route, SILENCE_MS, type Topology } from "./topology.ts";
  */
 const MAX_RETRY_MS = 1000;
 
-/** Time after which a request fails if the server is away, in milliseconds. */
+/** Time after which a request fails if the server is unreachable, in milliseconds. */
 const REQUEST_MS = 5000;
 
 /** An argument of a command. Text is sent as UTF-8. */
@@ -49,7 +49,7 @@ export class RedisServer {
     this.address = topology.address;
   }
 
-  /** Returns the same server with a connection of its own, for commands that wait. */
+  /** Returns the same server with a connection of its own, for blocking commands. */
   another(): RedisServer {
     return new RedisServer(this.#topology);
   }
@@ -79,7 +79,7 @@ export class RedisServer {
    * change something must recognize that they have been run. A server closes the connection if an answer is too long
    * for its `client-output-buffer-limit`, so a reader then has to ask for less
    * @param isWanted whether to try again
-   * @throws {BusError} If the server refuses a command, or another attempt is not wanted.
+   * @throws {BusError} If the server refuses a command, or the caller stops the retries.
    */
   async run<Result>(
     work: (connection: RedisConnection, attempts: number) => Promise<Result>,
@@ -103,11 +103,11 @@ export class RedisServer {
   }
 
   /**
-   * Runs commands whose result a user waits for. Unlike {@linkcode run}, it gives up if the server is away for some
+   * Runs commands whose result a user waits for. Unlike {@linkcode run}, it gives up if the server is unreachable for some
    * seconds.
    *
    * @param work as {@linkcode run} takes it
-   * @throws {BusError} If the server refuses a command, or is away.
+   * @throws {BusError} If the server refuses a command, or is unreachable.
    */
   async request<Result>(work: (connection: RedisConnection) => Promise<Result>): Promise<Result> {
     const until = performance.now() + REQUEST_MS;
@@ -227,8 +227,8 @@ export class RedisConnection {
   async call<Result>(request: (route: Route) => Promise<Result>): Promise<Result> {
     // The library would keep a subscription waiting for ever.
     this.#life.signal.throwIfAborted();
-    // The library counts writing as a sign of life, but the system also accepts bytes for a server that is gone. So
-    // further commands wait for a reply, and the connection can fall silent.
+    // Each write resets the socket's idle timeout, and the kernel accepts writes to a dead server. So
+    // further commands wait for a reply, which lets the timeout fire.
     if (this.#unanswered > 0 && performance.now() - this.#waitingSince > SILENCE_MS / 2) {
       return new Promise((resolve) => this.#held.push(() => resolve(this.call(request))));
     }

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** A reply. A simple string is text, a bulk string is bytes, and a map is an array of its names and values in turn. */
+/** A reply. A simple string is text, a bulk string is bytes, and a map is an array of alternating names and values. */
 export type Reply = string | number | null | Uint8Array | readonly Reply[];
 
 const text = new TextDecoder();

@@ -26,9 +26,9 @@ import type { Reply } from "./reply.ts";
 
 /** Time without traffic after which a connection counts as lost, in milliseconds. It leaves time for a failover. */
 export const SILENCE_MS: number = 0.6 * ANSWER_TIMEOUT_MS;
-/** Time between the pings that keep a healthy connection from being silent, in milliseconds. */
+/** Time between the pings that keep a healthy connection from timing out, in milliseconds. */
 const PING_MS = 2000;
-/** Time between two questions to the Sentinels, in milliseconds. They also report a failover at once. */
+/** Time between two polls of the Sentinels, in milliseconds. They also report a failover at once. */
 const SCAN_MS = 10_000;
 /** The oldest release that records the newest removed event of a stream. */
 const OLDEST_VERSION = 7;
@@ -63,7 +63,7 @@ export class Topology {
   /** The address of the bus. */
   readonly address: RedisAddress;
   readonly #ca: string | undefined;
-  /** The servers that know where the bus is. The first one has answered last. */
+  /** The servers to use for discovery, beginning with the last one that responded. */
   #guides: readonly Endpoint[];
 
   /**
@@ -77,10 +77,10 @@ export class Topology {
   }
 
   /**
-   * Connects to the server of the bus. Asks one known server after another, and learns of the others from each. A
+   * Connects to the server of the bus. Tries one seed after another, and discovers further seeds from each. A
    * single Sentinel may be cut off from the primary server.
    *
-   * @param clients takes the clients, also if this fails
+   * @param clients takes ownership of the clients, also if this fails
    * @param lose is called when they no longer lead to the server of the bus
    * @throws {Error} If it fails. `failureOf` explains the error.
    */
@@ -147,7 +147,7 @@ export class Topology {
     return { server, client, login, mode: `${mode}`, isPrimary: `${role}` === "master" };
   }
 
-  /** Refuses a server of another kind than the address says. */
+  /** Refuses a server of another kind than the address specifies. */
   async #checkMode({ server, client, mode }: Greeted): Promise<void> {
     const { shown, primary, servers, tls, database, key } = this.address;
     const refuse = (reason: string) =>
@@ -245,7 +245,7 @@ function routeTo({ client, isPrimary }: Greeted, lose: Lose): Route {
   return { client, isPrimary, send: (command) => client.sendCommand<Reply>(command, COMMAND_OPTIONS) };
 }
 
-/** Returns the place of a cluster's server. If the cluster hides the host, it is that of the server that was asked. */
+/** Returns the address of a cluster's server. If the cluster hides the host, it is that of the server that was asked. */
 function nodeBeside({ server }: Greeted, { host, port }: { readonly host: unknown; readonly port: unknown }): Host {
   const isHidden = ["", "null", "?"].includes(`${host}`);
   return { host: isHidden && "host" in server ? server.host : `${host}`, port: Number(port) };

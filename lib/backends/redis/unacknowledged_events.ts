@@ -1,6 +1,6 @@
 /**
  * The published events that a Redis server has yet to acknowledge. Their bytes and their time are limited: while the
- * server is away, a program that goes on publishing must neither fill its memory nor wait for ever.
+ * server is unreachable, a program that goes on publishing must neither fill its memory nor wait for ever.
  *
  * @module
  */
@@ -12,10 +12,10 @@ import type { Timer } from "../../time/clock.ts";
 import { ConnectionLostError } from "./errors.ts";
 import type { RedisServer } from "./redis_server.ts";
 
-/** One of these events. */
+/** A published event that awaits its acknowledgement. */
 export interface UnacknowledgedEvent {
   readonly bytes: number;
-  /** Until when it may wait, on the clock of `performance.now()`. */
+  /** When it times out, on the clock of `performance.now()`. */
   readonly until: number;
   /** The result for the caller that has published it. */
   readonly result: PromiseWithResolvers<Published>;
@@ -50,7 +50,7 @@ export class UnacknowledgedEvents {
    *
    * @param payload its payload
    * @param isChained whether it fails together with the other events that have this flag
-   * @throws {BusError} If there is no room for it.
+   * @throws {BusError} If the queue is full.
    */
   add({ length }: Uint8Array, isChained = false): UnacknowledgedEvent {
     const bytes = length + EVENT_BYTES;
@@ -88,7 +88,7 @@ export class UnacknowledgedEvents {
     }
   }
 
-  /** Resolves when there are none. */
+  /** Resolves when the queue is empty. */
   async settled(): Promise<void> {
     if (this.#events.size > 0) await this.#settled.promise;
   }

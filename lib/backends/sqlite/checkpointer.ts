@@ -19,7 +19,7 @@ export const WRITER_PRAGMAS = `PRAGMA synchronous = NORMAL; PRAGMA checkpoint_fu
   PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${MAX_WAL_BYTES}`;
 
 /**
- * The thread is a text, since a sandboxed server may load no module. The first commit after a checkpoint syncs the
+ * The thread's source is a string, since a sandboxed server may load no module. The first commit after a checkpoint syncs the
  * header of the WAL, so the thread makes that commit, too.
  */
 const THREAD = `
@@ -46,7 +46,7 @@ interface Checkpoint {
 
 /** The thread of one connection. It starts at its first use, and does not keep the process running. */
 export class Checkpointer implements Disposable {
-  /** The present checkpoint. It holds the lock, so writers wait for it. */
+  /** The current checkpoint. It holds the lock, so writers wait for it. */
   running: Promise<Checkpoint> | undefined;
   readonly #path: string;
   #thread: Worker | undefined;
@@ -56,9 +56,9 @@ export class Checkpointer implements Disposable {
   }
 
   /**
-   * Lets the WAL begin at its start again, unless another connection still reads it or the disk is full.
+   * Checkpoints and restarts the WAL, unless another connection still reads it or the disk is full.
    *
-   * @param mode `TRUNCATE` also gives its room back. Syncs are faster in a file that keeps its blocks
+   * @param mode `TRUNCATE` also frees its disk space. Syncs are faster in a file that keeps its blocks
    */
   run(mode: "RESTART" | "TRUNCATE"): Promise<Checkpoint> {
     return this.running ??= this.#request(mode).finally(() => this.running = undefined);
@@ -82,7 +82,7 @@ export class Checkpointer implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    // A caller may still wait for the present checkpoint.
+    // A caller may still wait for the current checkpoint.
     Promise.allSettled([this.running]).then(() => this.#thread?.terminate());
   }
 }

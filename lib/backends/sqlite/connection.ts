@@ -3,8 +3,8 @@
  * loop. SQLite commits to its write-ahead log (WAL) without a sync. {@linkcode Connection.sync} then syncs the WAL in
  * another thread.
  *
- * On a full disk, even a removal needs room in the WAL, and a checkpoint needs room in the file. So each transaction
- * first reserves that room.
+ * On a full disk, even a removal needs space in the WAL, and a checkpoint needs space in the file. So each transaction
+ * first reserves that space.
  *
  * @module
  */
@@ -20,7 +20,7 @@ import { checkSchema, describeError, findFile, prepareFiles, prepareRunDirectory
 import { DatabaseTable, PAGE_BYTES } from "./schema.ts";
 
 /**
- * The bytes that each kind of transaction leaves for the next kind. Prune can only remove events whose jobs have ended.
+ * The reserved bytes that each kind of transaction must leave for the kinds listed after it. Prune can only remove events whose jobs have ended.
  */
 const SPARE_BYTES = { publish: 1024 * 1024, work: 512 * 1024, prune: 0 } as const;
 
@@ -95,7 +95,7 @@ export class Connection implements GroupDatabase, Disposable {
     this.#held = held.move();
   }
 
-  /** Why this connection may not write, if that is so. */
+  /** Why this connection may not write; otherwise `undefined`. */
   get refusal(): Error | undefined {
     return this.#writeAccess instanceof Error ? this.#writeAccess : undefined;
   }
@@ -200,14 +200,14 @@ export class Connection implements GroupDatabase, Disposable {
   }
 
   /**
-   * Empties the WAL into the file. Gives back its room, and the part of the reserve that a kind of transaction may use.
+   * Checkpoints and truncates the WAL. Also frees the part of the reserve that a kind of transaction may use.
    */
   async releaseRoom(kind: keyof typeof SPARE_BYTES): Promise<void> {
     await this.#checkpointer.running;
     shrinkReserve(this.#sideFiles.reserve, SPARE_BYTES[kind]);
     const { hasFailed } = await this.#checkpointer.run("TRUNCATE");
     if (!hasFailed) return;
-    // Another writer has taken the released room. The next transaction refills the reserve from the room of the WAL.
+    // Another writer has taken the released space. The next transaction refills the reserve from the space of the WAL.
     shrinkReserve(this.#sideFiles.reserve, 0);
     await this.#checkpointer.run("TRUNCATE");
   }
@@ -225,7 +225,7 @@ export class Connection implements GroupDatabase, Disposable {
 
   /** Wakes the subscribers of other processes. A watch of the WAL would report a commit before they can see it. */
   notify(): void {
-    // They poll, too.
+    // A failure only delays subscribers, since they also poll.
     unlessThrown(() => this.#sideFiles.commit.truncateSync());
   }
 
@@ -275,7 +275,7 @@ function openSideFiles(path: string, held: DisposableStack): SideFiles | Error {
 
 function growReserve(file: Deno.FsFile, bytes: number): void {
   for (let size = file.seekSync(0, Deno.SeekMode.End); size < bytes; size += RESERVE_STEP_BYTES) {
-    // Some file systems need no room for zeros.
+    // Random bytes, since some file systems allocate no blocks for zeros.
     writeAllSync(file, crypto.getRandomValues(new Uint8Array(RESERVE_STEP_BYTES)));
   }
 }

@@ -173,7 +173,7 @@ async function prepareOccurrence(row: DelayedRow): Promise<(batch: Batch) => str
     // The clock was set back, a while before this process noticed it. `last` stays, in case this clock is the wrong
     // one.
     if (since > now + MAX_SKEW_MS) return void advance(last, now - MAX_SKEW_MS);
-    // It was the wrong one, and has been corrected.
+    // The earlier clock reading was wrong, and the clock has been corrected.
     if (since !== last && last <= now + MAX_SKEW_MS) return void advance(last, last);
     const occurred = Math.max(now, millisecondsOf(row.due));
     const event = advance(occurred, occurred) ? readEvent(batch.sql, id) : undefined;

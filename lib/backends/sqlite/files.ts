@@ -1,12 +1,12 @@
 /**
- * Creates and checks the files of a database. The file is the truth, so a wrong one is refused and stays as it is.
+ * Creates and checks the files of a database. The file cannot be rebuilt, so an invalid one is refused and left unchanged.
  *
  * ```
  * FILE                the database
  * FILE-wal, FILE-shm  SQLite's write-ahead log, and its index
  * FILE-run/commit     changes after each commit of events, which wakes the subscribers of other processes
  * FILE-run/lock       has a shared lock from each connection that may write
- * FILE-run/reserve    room on the disk
+ * FILE-run/reserve    reserved disk space
  * FILE-run/workers/   the locks of the processes with workers
  * ```
  *
@@ -40,7 +40,7 @@ import {
 import { messageOf, reasonOf } from "../../runtime/errors.ts";
 import { APPLICATION_ID, DATABASE_SCHEMA, PAGE_BYTES, SCHEMA_VERSION } from "./schema.ts";
 
-/** The start of the file, and the place of the application id. See https://sqlite.org/fileformat.html, section 1.3. */
+/** The header string, and the offset of the application id. See https://sqlite.org/fileformat.html, section 1.3. */
 const MAGIC = "SQLite format 3\0";
 const APPLICATION_ID_AT = 68;
 
@@ -61,7 +61,7 @@ export function prepareFiles(named: string, create: boolean): string {
   checkLocal(path, file);
   // SQLite would take an empty file for a new database, and delete its WAL.
   if (file.size === 0) throw new Error("the file is empty; restore it from a backup, or remove it to begin a new bus");
-  // A bus has no rollback journal. SQLite would obey one that another user has forged.
+  // A bus has no rollback journal. SQLite would roll back one that another user has forged.
   const hasJournal = isGranted("read", `${path}-journal`) && findFile(`${path}-journal`) !== undefined;
   if (hasJournal) throw new Error(`another program has left a journal; check and remove ${path}-journal`);
   // Without this file no connection is open, so closing a descriptor of the database releases no lock.
@@ -89,7 +89,7 @@ export function prepareRunDirectory(path: string): void {
 
 /** Builds a missing database under another name. So no process opens one without tables, even after a power cut. */
 function createDatabase(path: string): void {
-  // Look at the WAL first, since another process may create both files meanwhile.
+  // Check the WAL first, since another process may create both files meanwhile.
   const hasWal = Boolean(findFile(`${path}-wal`)?.size);
   if (findFile(path) !== undefined) return;
   if (hasWal) throw new Error(`the file is missing, but its log is left; restore the file, or remove ${path}-wal`);
@@ -167,7 +167,7 @@ export function checkSchema(sql: Sqlite): void {
   }
 }
 
-/** Returns a file without following a link; `undefined` if it is missing. */
+/** Stats a file without following a link; `undefined` if it is missing. */
 export function findFile(path: string): Deno.FileInfo | undefined {
   return unlessMissing(() => Deno.lstatSync(path));
 }

@@ -1,5 +1,5 @@
 /**
- * Removes old events from a database, and gives their room back to the file system.
+ * Removes old events from a database, and returns their space to the file system.
  *
  * @module
  */
@@ -28,7 +28,7 @@ import { removeExpiredKeys } from "./writer.ts";
 /** Maximum bytes that one transaction removes. SQLite reads each page that it frees. */
 const MAX_REMOVED_BYTES = 8 * 1024 * 1024;
 
-/** Number of pages that one transaction gives back. It fits into the reserve of a full disk. */
+/** Number of pages that one transaction frees. It fits into the reserve of a full disk. */
 const VACUUM_PAGES = 32;
 
 /** The free pages that a server keeps for new events: a share of all pages, and a minimum. */
@@ -50,7 +50,7 @@ const KEPT_EPOCHS = 100_000;
  *
  * @param path the file
  * @param options the limits, or rules with limits; without any, all events stay
- * @returns what has been removed
+ * @returns the counts of removed events and bytes
  * @throws {BusError} If the database cannot be opened or written. The message counts the events removed before.
  * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
  *
@@ -129,7 +129,7 @@ class DatabaseTarget implements RetentionTarget {
 
 /** One run over one database. */
 class DatabasePruning extends Pruning {
-  /** More than a publisher's transaction adds, since the two take turns at the lock. */
+  /** More than a publisher's transaction adds, since the two alternate in holding the lock. */
   protected override readonly maxSliceRows = 4096;
   readonly #connection: Connection;
   /** When the time slice ends, on the clock of `performance.now()`. */

@@ -47,7 +47,7 @@ export class DatabaseReader implements TableReader {
     this.#connection = connection;
   }
 
-  /** Learns of a commit of this process. */
+  /** Wakes the tail after a commit of this process. */
   wake(): void {
     this.#tail?.wakeup.notify();
   }
@@ -136,7 +136,7 @@ export class DatabaseCatalog extends TableCatalog {
     this.#connect = connect;
   }
 
-  /** Asks the table a question. */
+  /** Runs a query, and retries while the database is locked. */
   async ask<Result>(question: (table: DatabaseTable) => Result): Promise<Result> {
     try {
       const { table } = await this.#connect();

@@ -1,5 +1,5 @@
 /**
- * A SQLite database as a bus: events are rows, and no server needs to run. The log, the questions, retention and the
+ * A SQLite database as a bus: events are rows, and no server needs to run. The log, the queries, retention and the
  * work groups are those of `lib/store`, which a directory uses, too.
  *
  * @module
@@ -214,7 +214,7 @@ export class SqliteBus extends AbstractBus {
     });
   }
 
-  /** Checks that the open files are in their place and readable, and that no damage has stopped the writes. */
+  /** Checks that the open files still exist and are readable, and that no damage has stopped the writes. */
   override async ping(): Promise<void> {
     const connection = await this.#connect();
     try {

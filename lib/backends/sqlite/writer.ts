@@ -140,13 +140,13 @@ export class Batch {
       ) ?? {};
     this.#seq = seq ?? 0;
     this.#maxKey = maxKey ?? "";
-    // The clocks of processes differ by a millisecond. Times still rise with the numbers, unless a clock was wrong.
+    // The clocks of processes differ by a millisecond. Times still rise with the sequence numbers, unless a clock was wrong.
     if (lastKey && !isCopyId(lastKey) && lastKey >= IDS.keyBefore(formatTime(this.#moment))) {
       if (lastKey < table.findFutureKey()) this.#moment = momentOf(IDS.parseTime(lastKey)) + 1n;
     }
   }
 
-  /** Adds an event with the present time. */
+  /** Adds an event with the current time. */
   append(event: NewEvent): Published {
     for (;;) {
       const time = formatTime(this.#moment++);
@@ -191,7 +191,7 @@ export class Batch {
   /** Stores the events. */
   finish(): void {
     this.#table.insert(this.#rows);
-    // The first transaction of a connection blocks for its sync. It takes a number in any case, to begin the epoch.
+    // The first transaction of a connection blocks for its sync. It always allocates a sequence number, to begin the epoch.
     this.#table.takeNumbers((last) => this.#seq > last || this.#table.hasEpoch ? this.#seq : last + 1);
     if (this.#addedIdempotencyKeys > 0) removeExpiredKeys(this.sql, 2 * this.#addedIdempotencyKeys);
   }
@@ -203,12 +203,12 @@ export class Batch {
   }
 }
 
-/** Returns the times between which a key that still counts was added. A later time is from a wrong clock. */
+/** Returns the times between which an unexpired key was added. A later time is from a wrong clock. */
 function findWindow(window: keyof typeof WINDOW_SECONDS): [earliest: number, latest: number] {
   return [Date.now() - WINDOW_SECONDS[window] * 1000, Date.now() + MAX_SKEW_MS];
 }
 
-/** Removes some of the keys that count no more, in a transaction. Returns whether there were any. */
+/** Removes some expired idempotency keys, in a transaction. Returns whether there were any. */
 export function removeExpiredKeys(sql: Sqlite, limit: number): boolean {
   const expired = `SELECT name FROM keys WHERE window = ?1 AND added < ?2
     UNION ALL SELECT name FROM keys WHERE window = ?1 AND added > ?3 LIMIT ?4 + 0`;

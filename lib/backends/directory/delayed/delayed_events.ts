@@ -27,11 +27,11 @@ import { RecurringEvents } from "./recurring_events.ts";
 export class DirectoryDelayedEvents implements DelayedEvents {
   /** The directory `later/` of the bus. */
   readonly path: string;
-  /** Those that recur. */
+  /** The recurring events. */
   readonly recurring: RecurringEvents;
   readonly #bus: string;
   readonly #writer: EventWriter;
-  /** The time that was asked for last, and the one that its event got. */
+  /** The last requested due time, and the unique timestamp assigned to that event. */
   #last: { readonly due: string; readonly moment: bigint } | undefined;
 
   /**
@@ -43,7 +43,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
     this.#bus = bus;
     this.path = `${bus}/later`;
     this.#writer = new EventWriter(this.path, () => {
-      // Without `events/`, the directory is not a bus yet, and subscribers would not look into `later/`.
+      // Without `events/`, the directory is not a bus yet, and subscribers would not poll `later/`.
       makePart(bus, "events");
       makePart(bus, "later");
     });
@@ -108,7 +108,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   }
 
   /**
-   * Looks at the directory of the delayed events.
+   * Stats the directory of the delayed events.
    *
    * @returns `undefined` if it is missing
    * @throws {Error} If it is a link or another kind of file.
@@ -123,7 +123,7 @@ export class DirectoryDelayedEvents implements DelayedEvents {
   async cancel(id: string): Promise<boolean> {
     try {
       if (isRecurringId(id)) return await this.recurring.cancel(id);
-      // Another text could lead out of the directory.
+      // Any other id could be a path traversal.
       if (parseName(id) === undefined || !this.#remove("events", id)) return false;
       await syncPath(`${this.path}/events`);
       this.removeBeside(id);
@@ -143,14 +143,14 @@ export class DirectoryDelayedEvents implements DelayedEvents {
    * Checks that this user may read the headers of an event, if it has some. If this user may not, another user's
    * process has to publish it.
    *
-   * @throws {Deno.errors.PermissionDenied} If not.
+   * @throws {Deno.errors.PermissionDenied} If the headers are not readable.
    */
   checkHeaders(name: string): void {
     const path = `${this.path}/headers/${name}`;
     if (mayHaveHeaders(name) && unlessMissing(() => Deno.lstatSync(path))?.isFile) openPlain(path).close();
   }
 
-  /** Removes the files that accompanied an event, after the event itself. Prune removes those that stay. */
+  /** Removes the sidecar files of an event that has left `later/`. Prune removes any leftovers. */
   removeBeside(name: string): void {
     try {
       if (!mayHaveHeaders(name) || isNameInUse(this.path, name)) return;

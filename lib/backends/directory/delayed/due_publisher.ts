@@ -56,7 +56,7 @@ export class DuePublisher extends DirectoryPublisher {
   }
 
   /**
-   * Publishes the events that are due. The event loop has its turns.
+   * Publishes the events that are due. Yields to the event loop after each time slice.
    *
    * @param events in order. The call removes those that it has tried to publish, and moves a recurring one to its next
    * time
@@ -94,7 +94,7 @@ export class DuePublisher extends DirectoryPublisher {
 
   async #publishDelayed(name: string): Promise<void> {
     const locate = () => {
-      // Another user may have put a link to other events in the place of the directory since the listing.
+      // Another user may have replaced the directory with a symbolic link since the listing.
       this.delayed.look();
       return `${this.delayed.path}/events/${name}`;
     };
@@ -130,7 +130,7 @@ function isFile(path: string): boolean {
   return unlessMissing(() => Deno.lstatSync(path))?.isFile === true;
 }
 
-/** Time between two looks at the directory, in milliseconds. */
+/** Interval between polls of the directory, in milliseconds. */
 const LOOK_MS = 1000;
 
 /** Minimum time between two listings, as a multiple of the duration of one. */
@@ -143,7 +143,7 @@ const RETRY_MS = 5000;
  * Publishes the delayed events of a directory for as long as a process runs.
  *
  * A timer waits for the next event that is due. Other processes may add earlier ones. A watch would report them at
- * once, but it takes one of the 128 inotify instances that Linux allows each user. So the schedule looks at the
+ * once, but it takes one of the 128 inotify instances that Linux allows each user. So the scheduler polls the
  * modification time of the directory once a second, which takes some microseconds.
  */
 export class DueSchedule implements AsyncDisposable {
@@ -157,7 +157,7 @@ export class DueSchedule implements AsyncDisposable {
   #listed: number | undefined;
   /** When the directory may be listed again, on the clock of `performance.now()`. */
   #listAt = 0;
-  /** When it last looked at the directory, in milliseconds since 1970. */
+  /** Time of the last poll, in milliseconds since 1970. */
   #polledAt = 0;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
@@ -172,7 +172,7 @@ export class DueSchedule implements AsyncDisposable {
     this.look();
   }
 
-  /** Looks for new events now. Call it when this process has added one. */
+  /** Polls immediately. Call it when this process has added one. */
   look(): void {
     if (this.#isClosed || this.#running !== undefined) return;
     clearTimeout(this.#timer);
@@ -222,7 +222,7 @@ export class DueSchedule implements AsyncDisposable {
     this.#listAt = began + (performance.now() - began) * SHARE;
   }
 
-  /** Returns the time until the next event is due, or until the next look. */
+  /** Returns the time until the next event is due, or until the next poll, in milliseconds. */
   #wait(): number {
     const [next] = this.#events;
     const due = next === undefined ? Infinity : millisecondsOf(next.time) + 1 - Date.now();

@@ -11,10 +11,9 @@
  *
  * When an occurrence is due, each process writes it under a claim of its own, and renames `last-OLD` to `last-CLAIM`.
  * That succeeds in one process only, since no name is used twice. Any process may then publish the occurrence. So a
- * process holds no lock, may be killed or stopped anywhere, and never asks `events/` what has been published.
+ * process holds no lock, may be killed or stopped anywhere, and never searches `events/` for a published occurrence.
  *
- * If the last occurrence is in the future, the schedule goes on from `since-TIME`. The claim stays, since it may be the
- * present clock that is wrong, as after a boot without a battery. Once that is set, the claim counts again.
+ * If the last occurrence is in the future, the schedule goes on from `since-TIME`. The claim stays, since it may be the current clock that is wrong, as after a boot without a battery. Once the clock is corrected, the claim applies again.
  *
  * Cancelling renames the whole directory. After that, each step of an occurrence fails.
  *
@@ -106,7 +105,7 @@ export class RecurringEvents {
     const { cron, timeZone, headers, via } = options;
     const schedule = await scheduleOf(topic, options);
     const id = await recurringIdOf(topic, payload, options);
-    // Without `events/`, the directory is not a bus yet, and subscribers would not look into `later/`.
+    // Without `events/`, the directory is not a bus yet, and subscribers would not poll `later/`.
     makePart(this.#bus, "events");
     makePart(this.#bus, "later");
     makePart(this.#later, "recurring");
@@ -122,7 +121,7 @@ export class RecurringEvents {
 
   /** Stores an event with one rename. Returns `false` if another process has created its directory meanwhile. */
   async #store(id: string, line: string): Promise<boolean> {
-    // The last rename changes the time of `recurring/`, which tells running processes to list it again.
+    // The last rename changes the time of `recurring/`, so running processes list it again.
     const [file, directory] = [temporaryPath(EVENT), temporaryPath(id)];
     const path = (...names: string[]) => [this.#path, ...names].join("/");
     try {
@@ -147,7 +146,7 @@ export class RecurringEvents {
   }
 
   /**
-   * Looks at the directory of the recurring events. Its time changes when one is added, replaced or cancelled.
+   * Stats the directory of the recurring events. Its mtime changes when one is added, replaced or cancelled.
    *
    * @returns `undefined` if it is missing
    * @throws {Error} If it is a link or another kind of file.
@@ -192,11 +191,11 @@ export class RecurringEvents {
   }
 
   /**
-   * Claims an occurrence of an event if one is due. It stands for all that were missed, also for one that a killed
+   * Claims an occurrence of an event if one is due. It replaces all missed occurrences, including one that a killed
    * process has claimed.
    *
    * @param id of the event
-   * @param publish receives the occurrence that waits, whichever process has claimed it
+   * @param publish receives the pending occurrence, whichever process has claimed it
    * @returns when the next one is due; `undefined` if the event has been cancelled
    */
   async advance(id: string, publish: (occurrence: Occurrence) => Promise<void>): Promise<string | undefined> {
@@ -285,7 +284,7 @@ export class RecurringEvents {
     const now = Number(this.#clock() / 1_000_000n);
     const isPlausible = (time: number) => time <= now + MAX_SKEW_MS;
     if (isPlausible(claimed) && isPlausible(added)) {
-      // A record of one wrong clock must not count for the next one.
+      // A stale `since-TIME` file must not apply to a later clock error.
       for (const name of files) if (SINCE.test(name)) discard(`${this.#path}/${id}/${name}`);
       return Math.max(added, claimed);
     }

@@ -1,6 +1,5 @@
 /**
- * The SQLite database of an index: who may use it, its transactions, and what happens when it is damaged or its disk is
- * full.
+ * The SQLite database of an index: access checks, transactions, and recovery from corruption or a full disk.
  *
  * @module
  */
@@ -35,8 +34,8 @@ export const LOCK_WAIT_MS = 5000;
 const VERIFY_MS = 0.5;
 
 /**
- * Files that hold room on the disk. Once two of them are removed, the side files have their inodes and some blocks.
- * Prune has its own, since publishers take the room that readers have released.
+ * Files that reserve disk space. Removing a pair frees two inodes and some blocks for SQLite's side files.
+ * Prune has its own pair, since publishers consume the space that readers have released.
  */
 const RESERVES = { readers: ["reserve.1", "reserve.2"], prune: ["reserve.3", "reserve.4"] };
 const RESERVE_BYTES = 64 * 1024;
@@ -48,7 +47,7 @@ export const LOCKED = "another process holds the lock of its index; if that proc
 export class Database extends Sqlite {
   /** Its directory; `undefined` if it is in memory. */
   readonly directory: string | undefined;
-  /** Whether it was created in the place of a damaged one. */
+  /** Whether it has replaced a corrupt database. */
   wasDamaged = false;
   readonly #path: string;
   /** The database and its side files, as they were last seen. */
@@ -132,7 +131,7 @@ export class Database extends Sqlite {
     if (now - this.#verifiedAt < VERIFY_MS) return;
     this.#files = this.#files.map((before, at) => {
       const info = unlessMissing(() => Deno.lstatSync(this.#path + DATABASE_ENDINGS[at]));
-      // SQLite itself shortens the log, but only a long one.
+      // SQLite itself truncates a long WAL, but never to zero.
       const size = DATABASE_ENDINGS[at] === "-wal" ? Math.min(before?.size ?? 0, 1) : before?.size ?? 0;
       if (before === undefined || (info !== undefined && isSame(info, before) && info.size >= size)) return info;
       throw new CorruptDatabaseError("its files were removed or changed");
@@ -156,7 +155,7 @@ export class Database extends Sqlite {
       try {
         return this.transaction(change);
       } catch (error) {
-        // The log then begins at its start again, and needs no more room.
+        // A restarted WAL reuses its blocks, so the retry needs no new disk space.
         if (lacksRoom(error)) this.attempt("PRAGMA wal_checkpoint(RESTART)");
         throw error;
       }
@@ -192,7 +191,7 @@ export class Database extends Sqlite {
       this.#verifiedAt = -Infinity;
       this.verify();
     } catch {
-      // Otherwise SQLite would write the log into damaged files.
+      // Otherwise SQLite would checkpoint the WAL into corrupt files.
       return this.discard();
     }
     this.#isClosed = true;
@@ -203,7 +202,7 @@ export class Database extends Sqlite {
 /** Builds a database under another name, so that no process opens one without tables, even after a power cut. */
 async function createDatabase(directory: string, path: string, schema: readonly string[]): Promise<void> {
   removeDatabase(path);
-  // The name keeps its length, which protects it.
+  // The name keeps its length, so no user can create a rollback journal for it.
   const temporary = path.replace(/db$/, "nu");
   unlessMissing(() => Deno.removeSync(temporary));
   createFile(temporary, "", inheritPermissions(Deno.statSync(directory), "writers' file")).close();
@@ -226,7 +225,7 @@ export function removeDatabase(path: string): void {
   for (const ending of DATABASE_ENDINGS) unlessMissing(() => Deno.removeSync(path + ending));
 }
 
-/** Runs an action. If the disk is full, gives up the reserve and runs it again. */
+/** Runs an action. If the disk is full, releases the reserve and retries once. */
 function withRoom<Result>(directory: string | undefined, action: () => Result): Result {
   try {
     return action();
@@ -237,7 +236,7 @@ function withRoom<Result>(directory: string | undefined, action: () => Result): 
   }
 }
 
-/** Whether a disk is full indeed. SQLite reports some other errors in the same words. */
+/** Checks with a test write whether a disk is full. SQLite reports some other errors with the same message. */
 export function isFull(directory: string): boolean {
   const probe = temporaryPath(`${directory}/probe`);
   try {
@@ -250,19 +249,19 @@ export function isFull(directory: string): boolean {
   }
 }
 
-/** Gives up room on a full disk. */
+/** Frees reserved disk space. */
 export function releaseReserve(directory: string, whose: keyof typeof RESERVES): void {
   for (const name of RESERVES[whose]) unlessMissing(() => Deno.removeSync(`${directory}/${name}`));
 }
 
-/** Takes the room that an index needs on a full disk, as far as there is any. */
+/** Reserves the space that an index needs once the disk is full. Ignores failures. */
 export function fillReserve(directory: string): void {
   for (const name of [...RESERVES.prune, ...RESERVES.readers]) {
     const path = `${directory}/${name}`;
     try {
       if (unlessMissing(() => Deno.lstatSync(path))?.size === RESERVE_BYTES) continue;
       unlessMissing(() => Deno.removeSync(path));
-      // Some file systems need no room for zeros.
+      // Random bytes, since some file systems allocate no blocks for zeros.
       const content = crypto.getRandomValues(new Uint8Array(RESERVE_BYTES));
       createFile(path, content, inheritPermissions(Deno.statSync(directory), "writers' file")).close();
     } catch {

@@ -1,9 +1,9 @@
 /**
  * The index of a directory: a table of events that is fed from the files.
  *
- * - An event is numbered by the first process that sees its file. The file is checked in the same transaction, so a
- *   late report of a removed file numbers nothing.
- * - If prune has removed an event that this index has never numbered, a tombstone stands for it.
+ * - An event gets its sequence number from the first process that sees its file. The file is checked in the same transaction, so a
+ *   late report of a removed file adds no row.
+ * - If prune has removed an event that this index has never indexed, a tombstone stands for it.
  * - A row caches a small payload once it has been read, if each user who can open the index may read the file.
  *
  * @module
@@ -33,9 +33,9 @@ const ENTER = 0o1;
 
 /** The state of `events/` for which an index is complete. */
 export interface Freshness {
-  /** The stamp of the directory; empty if it was too recent to trust. */
+  /** A fingerprint of the directory's metadata; empty if it was too recent to trust. */
   readonly stamp: string;
-  /** Each event that arrived before this time is numbered, in milliseconds since 1970. */
+  /** Each event that arrived before this time is indexed, in milliseconds since 1970. */
   readonly complete: number;
 }
 
@@ -55,7 +55,7 @@ export class EventIndex extends EventTable<Database> {
     this.database.verify();
   }
 
-  /** No event has arrived after the last change of `events/`. So a wrong date still shows when it has passed. */
+  /** No event has arrived after the last change of `events/`. So a future date is detected even after the clock has passed it. */
   findFutureKey(): string {
     const changed = unlessMissing(() => checkPart(this.bus, "events"))?.mtime?.getTime() ?? Date.now();
     return keyBefore(timeAt(Math.max(0, changed) + MAX_SKEW_MS));
@@ -80,9 +80,9 @@ export class EventIndex extends EventTable<Database> {
   }
 
   /**
-   * Numbers the events that exist and have no number, in the given order.
+   * Assigns sequence numbers, in order, to the events that exist and are not indexed.
    *
-   * @param known some of the events, whose headers need not be read
+   * @param known events that are already in memory, whose headers need not be read
    */
   add(names: readonly string[], known?: ReadonlyMap<string, EventParts>): void {
     if (names.length === 0) return;
@@ -144,9 +144,9 @@ export class EventIndex extends EventTable<Database> {
   }
 
   /**
-   * Checks whether prune has removed events without a number. Call it after a listing, before its additions.
+   * Checks whether prune has removed events that were never indexed. Call it after a listing, before its additions.
    *
-   * @returns the names to pass to {@linkcode add} in their places among the listed ones; the others have tombstones now
+   * @returns the names to pass to {@linkcode add} in sort order with the listed ones; the others have tombstones now
    */
   checkPruned(): string[] {
     const unchecked = [...this.#readUnchecked(readPrunedNames(this.bus)).values()].flat();
@@ -184,7 +184,7 @@ export class EventIndex extends EventTable<Database> {
     return Map.groupBy(all.filter(({ name }) => !checked.has(name)), ({ topic }) => topic);
   }
 
-  /** Runs a transaction that takes numbers. */
+  /** Runs a transaction that allocates sequence numbers. */
   #change(change: (last: number) => number): void {
     const transaction = () => this.takeNumbers(change);
     if (this.hasEpoch) this.database.write(transaction);
@@ -197,7 +197,7 @@ export class EventIndex extends EventTable<Database> {
     return info?.isDirectory ? undefined : info;
   }
 
-  /** Returns the names that {@linkcode has} does not know. */
+  /** Returns the names that are not in the index. */
   unnumbered(names: readonly string[]): string[] {
     if (names.length === 1) return names.filter((name) => !this.has(name));
     const known = new Set(
@@ -209,7 +209,7 @@ export class EventIndex extends EventTable<Database> {
     return names.filter((_, at) => !known.has(at));
   }
 
-  /** Returns the names of the stored events up to a number, in pieces. This is several times as fast as rows are. */
+  /** Returns the names of the stored events up to a sequence number, in chunks. Reading rows is several times slower. */
   *names(upTo: number): Generator<string[]> {
     for (let after = 0; after < upTo;) {
       this.database.verify();

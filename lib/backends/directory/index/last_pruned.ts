@@ -1,10 +1,9 @@
 /**
  * The file `DIR/pruned`, which names the last event of each topic to have arrived among those that prune has removed.
- * An index that has never numbered that event may have missed others of the topic, too. So readers that cannot use the
- * shared index learn of gaps. The topics that were pruned longest ago share one record, which stands for all topics.
+ * An index that has never indexed that event may have missed others of the topic, too. This lets readers without the shared index detect gaps. The topics that were pruned longest ago share one record, which stands for all topics.
  *
- * The order of arrival is not known exactly: a listing numbers files by date, and a clock can be set back. So a record
- * names two events, the last by number and the last by the time of its rename. Usually they are the same.
+ * The order of arrival is not known exactly: a listing orders files by date, and a clock can be set back. So a record
+ * names two events, the last by sequence number and the last by the time of its rename. Usually they are the same.
  *
  * @module
  */
@@ -72,7 +71,7 @@ export function readPrunedNames(bus: string): PrunedName[] {
   });
 }
 
-/** Makes a record of the last ones among some removals. */
+/** Creates a record from the removal with the highest sequence number and the one with the latest `ctime`. */
 function chooseLast(removals: readonly Removal[], isMerged: boolean): LastPruned {
   const byNumber = removals.reduce((a, b) => b.seq > a.seq ? b : a);
   const byTime = removals.reduce((a, b) => (b.time - a.time || b.seq - a.seq) > 0 ? b : a);
@@ -82,7 +81,7 @@ function chooseLast(removals: readonly Removal[], isMerged: boolean): LastPruned
 /**
  * Records removals, and resolves when that would survive a power cut.
  *
- * @param findSeq returns the number of an earlier removal, if the index knows it
+ * @param findSeq returns the sequence number of a previously removed event, if the index has it
  */
 export async function recordPruned(
   bus: string,

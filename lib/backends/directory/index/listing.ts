@@ -15,13 +15,13 @@ import type { EventIndex, Freshness } from "./event_index.ts";
 import { NameSet } from "./name_set.ts";
 import { SortedKeys } from "./sorted_keys.ts";
 
-/** The same as {@linkcode SETTLED_MS}, on a file system that counts in ticks of the kernel. */
+/** The same as {@linkcode SETTLED_MS}, on a file system whose timestamps have the resolution of a kernel tick. */
 const TICK_MS = 30;
 
 /** Time after which an index counts as stalled, if it stays locked and gets no new events, in milliseconds. */
 const STALL_MS = 2000;
 
-/** Number of events from which on a reader waits for a process that follows the directory, and for how many ms. */
+/** Index size from which a reader first waits for another process's follower, instead of listing at once. */
 const LARGE = 20_000;
 const FOLLOWER_MS = 100;
 
@@ -37,13 +37,13 @@ const MAX_PASSES = 3;
 
 /** Options of {@linkcode refresh} and {@linkcode list}. */
 export interface ListingOptions {
-  /** Ends the work with its reason. */
+  /** Aborts the listing, which rejects with the signal's reason. */
   readonly signal?: AbortSignal;
-  /** Receives the number of files that were listed or numbered so far, and their total if it is known. */
+  /** Receives the number of files that were listed or indexed so far, and their total if it is known. */
   readonly onProgress?: (doing: "listing" | "indexing", done: number, total: number | undefined) => void;
 }
 
-/** Returns what an index is complete for, once it has all events that are in the directory now. */
+/** Returns the current state of the directory, to store once the index has all its events. */
 export function freshnessNow(bus: string): Freshness {
   const complete = Date.now();
   const { ino, mtime, ctime, size, mode } = checkPart(bus, "events");
@@ -73,14 +73,14 @@ export async function whenUnlocked(index: EventIndex, write: () => void, signal?
       if (!isLocked(error)) throw error;
       const { seq } = index.head();
       if (seq !== stalled.seq) stalled = { seq, at: performance.now(), tries: 0 };
-      // Count the tries, too. It may be this process that was stopped.
+      // Elapsed time alone is not enough, since this process may have been suspended.
       if (++stalled.tries > 50 && performance.now() - stalled.at > STALL_MS) throw error;
       await sleep(Math.min(stalled.tries, 20));
     }
   }
 }
 
-/** Numbers events in the given order. On a full disk, it numbers as many as there is room for, and then throws. */
+/** Indexes events in order. On a full disk, it indexes as many as fit, and then throws. */
 export async function addAll(
   index: EventIndex,
   names: readonly string[],
@@ -96,7 +96,7 @@ export async function addAll(
   }
 }
 
-/** Resolves when each event that is in the directory now has its number. Lists the directory only if it has to. */
+/** Resolves when each event that is in the directory now is indexed. Lists the directory only if it has to. */
 export async function refresh(index: EventIndex, options: ListingOptions = {}): Promise<void> {
   if (isFresh(index)) return;
   const began = Date.now();
@@ -115,7 +115,7 @@ export async function refresh(index: EventIndex, options: ListingOptions = {}): 
 }
 
 /**
- * Lists the directory. Numbers the new events by date, and records the removed ones.
+ * Lists the directory. Indexes the new events by date, and records the removed ones.
  *
  * A listing may show an event that arrives meanwhile, and miss the one before it. So it leaves out the events that are
  * dated since it began. The others may still have waited for their syncs then. So if the directory has changed, it is
@@ -177,7 +177,7 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
   for (const keys of found.pieces(found.size > 10 * LARGE_BATCH ? LARGE_BATCH : BATCH)) {
     const settled = hasChanged ? keys.filter((key) => key < began || key > ended) : keys;
     isWhole &&= settled.length === keys.length;
-    // Other processes may number the same events. Then they need the lock, and this one does not.
+    // Other processes may index the same events. Skipping those avoids contention for the write lock.
     const names = settled.map(nameOfKey);
     await addAll(index, index.head().seq === reached ? names : index.unnumbered(names), signal);
     reached = index.head().seq === reached + names.length ? reached + names.length : -1;
@@ -199,7 +199,7 @@ export async function list(index: EventIndex, options: ListingOptions, isNeedles
 }
 
 /**
- * Returns the key of the time when a misdated event arrived. If its file has no right time either, it comes first.
+ * Returns the key of the time when a misdated event arrived. If its file times are wrong too, it sorts first.
  *
  * @param earlier the last key before the listing began
  * @param future the key after which times are wrong

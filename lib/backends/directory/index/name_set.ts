@@ -1,5 +1,5 @@
 /**
- * A set of names that takes little memory, so that a listing can be compared with a million numbered events.
+ * A set of names that takes little memory, so that a listing can be compared with a million indexed events.
  *
  * A JavaScript `Set` of a million names takes well over 100 MB. Here a name is 96 bits of a hash. The chance that any
  * two of a million names have the same hash is less than one in 10^16. A publisher cannot search for such names in
@@ -8,7 +8,7 @@
  * @module
  */
 
-/** Numbers in an entry. The first is never 0, which marks an empty slot. */
+/** 32-bit words in an entry. A first word of 0 marks an empty slot. */
 const ENTRY = 3;
 
 /** Minimum number of slots. It must be a power of two. */
@@ -47,7 +47,7 @@ export class NameSet {
     return true;
   }
 
-  /** Marks a name, if the set has it. Returns what the name was before. */
+  /** Marks a name, if the set has it. Returns its previous state. */
   mark(name: string): "missing" | "unmarked" | "marked" {
     this.#read(name);
     const slot = this.#find();
@@ -59,7 +59,6 @@ export class NameSet {
     return "unmarked";
   }
 
-  /** Computes the key of a name. */
   #read(name: string): void {
     let [a, b, c] = SEEDS;
     for (let i = 0; i < name.length; i++) {
@@ -76,7 +75,7 @@ export class NameSet {
     this.#key[2] = c;
   }
 
-  /** Returns the start of the key's entry, or of the empty slot where it belongs. */
+  /** Returns the offset of the current hash's entry, or of the empty slot where it belongs. */
   #find(): number {
     const [a, b, c] = this.#key;
     const entries = this.#entries;
@@ -99,7 +98,6 @@ export class NameSet {
   }
 }
 
-/** Whether a table has too many names for short searches. */
 function isFull(names: number, slots: number): boolean {
   return names * 3 > slots * 2;
 }

@@ -18,7 +18,7 @@ export type IndexState =
   | { readonly state: "unusable"; readonly reason: string; readonly remedy: string };
 
 /**
- * Brings a sound index up to date, which keeps all positions. Builds a damaged one anew.
+ * Brings an intact index up to date, which keeps all positions. Rebuilds a corrupt one.
  *
  * @param bus the directory of the bus, which has `events/`
  * @param options of the listing

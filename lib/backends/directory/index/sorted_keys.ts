@@ -38,7 +38,7 @@ export class SortedKeys {
     this.#run = [];
   }
 
-  /** Returns the keys in order, at most so many at a time. Call it once. */
+  /** Returns the keys in order, in batches of at most `size`. Call it once. */
   *pieces(size: number): Generator<string[]> {
     const blocks = this.#blocks.sort((a, b) => a.first < b.first ? 1 : -1);
     for (let keys = this.#run; keys.length > 0 || blocks.length > 0;) {

@@ -1,8 +1,8 @@
 /**
  * Removes old events from a directory, so that it can be used for years.
  *
- * An event is numbered before its file is removed. So a subscriber that has yet to receive it learns of the gap, even
- * if this process is killed before it records the removal. Other indexes learn of it from `DIR/pruned`. Several
+ * An event is indexed before its file is removed. So a subscriber that has yet to receive it detects the gap, even
+ * if this process is killed before it records the removal. Other indexes detect it from `DIR/pruned`. Several
  * processes may prune at once.
  *
  * @module
@@ -43,13 +43,13 @@ import { isLinked, mayHaveHeaders } from "../name.ts";
 import { removeStaleKeys, type Window } from "../publish/idempotency_key.ts";
 import { DirectoryGroupDatabase } from "../work/group_database.ts";
 
-/** Rest for each removed file, in milliseconds. A watch takes as long to handle the removal. */
+/** Pause for each removed file, in milliseconds. A watch takes as long to handle the removal. */
 const REMOVING_REST_MS = 0.06;
 
-/** Minimum age of a file without an event, in milliseconds, for its writer not to need it any more. */
+/** Age at which a file without an event counts as abandoned by its writer, in milliseconds. */
 const ORPHAN_MS = 3_600_000;
 
-/** The name of a temporary file. A user's own files may be beside the parts of a bus. */
+/** The name of a temporary file. A user's own files may be beside the subdirectories of a bus. */
 const TEMPORARY = new RegExp(`^${UNFINISHED}.*-[0-9a-f-]{36}$`);
 
 /**
@@ -57,7 +57,7 @@ const TEMPORARY = new RegExp(`^${UNFINISHED}.*-[0-9a-f-]{36}$`);
  *
  * @param directory the path of the bus
  * @param options the limits, or rules with limits; without any, all events stay
- * @returns what has been removed
+ * @returns the counts of removed events and bytes
  * @throws {BusError} If there is no bus, or a file cannot be removed. The message counts the events removed before.
  * @throws {RangeError} If a rule can never apply, since earlier rules match all of its events.
  *
@@ -84,7 +84,7 @@ export async function prune(directory: string, options: PruneOptions): Promise<P
   return removed;
 }
 
-/** The shared index, while no run uses it. */
+/** Keeps the shared index open between runs. */
 export interface KeptIndex {
   index?: EventIndex;
   /** Whether a run has warned that it cannot record its removals. */
@@ -92,7 +92,7 @@ export interface KeptIndex {
 }
 
 /**
- * Does what {@linkcode prune} does, except for the keys, for a caller that prunes again and again.
+ * Does what {@linkcode prune} does, except for the keys, for a caller that prunes repeatedly.
  *
  * @param bus the directory
  * @param rules the limits
@@ -112,7 +112,7 @@ export async function pruneOnce(
     if (unlessMissing(() => checkPart(bus, "events")) === undefined) {
       throw new Error("it is not a bus, since it has no events/");
     }
-    // Remove the orphans first. They may take the room that the index needs.
+    // Remove the orphans first. They may take the space that the index needs.
     if (!options.isQuick) {
       await pruning.removeOrphans();
       // The delayed events stay, but killed publishers may have left files beside them.
@@ -128,7 +128,7 @@ export async function pruneOnce(
 }
 
 /**
- * Removes the keys of one window that count no more.
+ * Removes the expired idempotency keys of one window.
  *
  * @returns the number of removed files
  * @throws {BusError} If their directory cannot be read.
@@ -145,9 +145,9 @@ export async function pruneKeys(bus: string, window: Window, signal?: AbortSigna
 class DirectoryPruning extends Pruning {
   /** The shared index, which records the removals. */
   #shared: EventIndex | undefined;
-  /** Whether the shared index is to be created as soon as there is room for it. */
+  /** Whether the shared index is to be created as soon as there is space for it. */
   #lacksIndex = false;
-  /** Why some removals are not in `DIR/pruned`, if that is so. */
+  /** Why some removals are not in `DIR/pruned`; otherwise `undefined`. */
   #unrecorded: string | undefined;
   readonly #bus: string;
   /** The directories from which files were removed, as they were at the first removal. */
@@ -216,7 +216,7 @@ class DirectoryPruning extends Pruning {
     }
   }
 
-  /** Returns an index that has all events. If the shared one has no room for them, it is one in memory. */
+  /** Returns an index that has all events. If the shared one has no space for them, it is one in memory. */
   async #freshIndex(): Promise<EventIndex> {
     const { signal, onProgress } = this.options;
     const refreshed = async (index: EventIndex) => {
@@ -234,7 +234,7 @@ class DirectoryPruning extends Pruning {
         else if (attempt === "first" && !this.options.dryRun) this.#releaseReserve();
         else if (this.#shared === undefined && isFull(this.#bus)) this.#giveUpIndex();
         else if (this.#shared === undefined) throw error;
-        // To number all events would take the room that the records of the removals need.
+        // Indexing all events would use the disk space that the tombstones need.
         if (this.#shared !== undefined) break;
       }
     }
@@ -257,7 +257,7 @@ class DirectoryPruning extends Pruning {
     if (path !== undefined) releaseReserve(path, "prune");
   }
 
-  /** Removes a shared index that cannot record the removals. Subscribers then learn that their positions are lost. */
+  /** Removes a shared index that cannot record the removals. Subscribers then detect that their positions are lost. */
   #giveUpIndex(): void {
     if (this.options.dryRun) return;
     const path = this.#indexPath;
@@ -277,7 +277,7 @@ class DirectoryPruning extends Pruning {
     }
   }
 
-  /** Numbers some events, removes them, and records that. On a full disk, it does so with fewer at a time. */
+  /** Indexes some events, removes their files, and writes their tombstones. On a full disk, it does so with fewer at a time. */
   protected async removeSlice(slice: readonly Row[], index: EventTable, total: number | undefined): Promise<void> {
     const { signal, onProgress } = this.options;
     const names = slice.map(({ id }) => id);
@@ -313,9 +313,9 @@ class DirectoryPruning extends Pruning {
       }
     } finally {
       await this.#removeSidecars(removed);
-      // On a full disk, there may be room now.
+      // On a full disk, there may be space now.
       if (obstacle !== undefined) this.#unrecorded = await this.#recordPruned(removals, index);
-      // If there is no room for the record, the next listing makes up for it.
+      // If there is no space for the record, the next listing adds the tombstones.
       if (this.#shared !== undefined) await this.#record((shared) => shared.remove(names));
       this.removing += this.timeSlice.worked - before;
     }
@@ -349,7 +349,7 @@ class DirectoryPruning extends Pruning {
     }
   }
 
-  /** Changes the shared index. Returns whether there was room for that. */
+  /** Changes the shared index. Returns whether there was space for that. */
   async #record(change: (shared: EventIndex) => void): Promise<boolean> {
     try {
       if (this.#lacksIndex) this.#shared ??= await trySharedIndex(this.#bus);

@@ -21,7 +21,7 @@ import { type KeptIndex, pruneKeys, pruneOnce } from "./prune.ts";
 /** Minimum time between two removals of the keys whose two minutes have ended, in milliseconds. */
 const KEYS_WAIT_MS = 60_000;
 
-/** Time until `deliveries/` is read again if that was in vain, as a multiple of the time that it took. */
+/** Time until `deliveries/` is read again after a scan that removed nothing, as a multiple of that scan's duration. */
 const DELIVERIES_REST_FACTOR = 20;
 
 /**
@@ -54,7 +54,7 @@ class DirectoryTarget implements RetentionTarget {
   #follower: Follower | undefined;
   /** When each task may run next, on the clock of `performance.now()`. */
   readonly #due = { keys: 0, deliveries: 0 };
-  /** Whether `deliveries/` may have keys that count no more. */
+  /** Whether `deliveries/` may have stale keys. */
   #hasStaleDeliveries = false;
 
   constructor(bus: string) {
@@ -83,7 +83,7 @@ class DirectoryTarget implements RetentionTarget {
       const began = performance.now();
       const removed = await pruneKeys(this.name, "days", signal);
       this.#hasStaleDeliveries = false;
-      // This reads each key, which is in vain if the removed events were not webhooks.
+      // This reads each key, which is wasted if the removed events were not webhooks.
       due.deliveries = performance.now() + (performance.now() - began) * (removed > 0 ? 1 : DELIVERIES_REST_FACTOR);
     }
     if (performance.now() >= due.keys) {

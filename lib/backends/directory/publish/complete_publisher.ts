@@ -83,7 +83,7 @@ export class CompletePublisher extends DirectoryPublisher {
     // reverse.
     const unlinked = options.headers === undefined ? "published" : "headed";
     const [origin, other] = options.via === undefined ? [unlinked, "linked"] as const : ["linked", unlinked] as const;
-    // An attempt to publish takes longer than a look at the name. So look first, unless the time is probably free.
+    // Staging an event costs more than `lstat`. So check the name first, unless the time is probably free.
     let isLikelyFree = true;
     const began = performance.now();
     for (let moment = first;;) {
@@ -102,18 +102,18 @@ export class CompletePublisher extends DirectoryPublisher {
     }
   }
 
-  /** Publishes an event, unless one with the same deduplication id was published lately. */
+  /** Publishes an event, unless one with the same deduplication id was published recently. */
   async #publishOnce(
     topic: string,
     payload: Uint8Array,
     deduplicationId: string,
     options: WriteOptions,
   ): Promise<Published> {
-    // The event takes its place in the queue at once, and waits there for its key.
+    // Enqueue before the key is locked, to preserve the order of the calls.
     let names: NewEvent["names"] | undefined;
     const opening = Promise.withResolvers<IdempotencyKey>();
     const ready = opening.promise.then((key) => void (names = this.#namesUnderKey(key, topic, options)));
-    // The writer reports the failure when the event has its turn.
+    // The writer reports the failure when the event reaches the head of the queue.
     ready.catch(() => {});
     const writing = this.write(topic, payload, options, {
       ready,
@@ -188,7 +188,7 @@ function checkWriter(temporary: string, waitedMs: number): "writing" | "gone" | 
   if (isLocked(temporary)) return waitedMs < WRITER_MS ? "writing" : "stuck";
   // A date far in the future is wrong, so do not wait until then.
   if (Math.abs(Date.now() - (info.mtime?.getTime() ?? 0)) <= ABANDONED_MS) {
-    // Another user may change the file again and again.
+    // Another user may change the file repeatedly.
     return waitedMs < 2 * ABANDONED_MS ? "writing" : "stuck";
   }
   try {

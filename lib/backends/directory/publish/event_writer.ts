@@ -1,5 +1,5 @@
 /**
- * Writes events into a directory, so that they survive a power cut. The events that wait form a batch, which passes
+ * Writes events into a directory, so that they survive a power cut. Queued events form a batch, which passes
  * four steps: a group commit.
  *
  * 1. Stage each event: create `tmp/NAME`, which locks the name, and its sidecar files in `headers/` and `via/`.
@@ -33,7 +33,7 @@ import type { Origin } from "../name.ts";
 /** Maximum number of events in a batch. Each holds a file open. */
 const MAX_BATCH = 100;
 
-/** Time until an event that waits for another process is asked for a name again, in milliseconds. */
+/** Retry interval while another process holds the name of an event, in milliseconds. */
 const POLL_MS = 1;
 
 /** Age at which a temporary file without a lock counts as left by a killed process, in milliseconds. */
@@ -114,14 +114,14 @@ export class EventWriter {
     return result.promise;
   }
 
-  /** Whether an event is in the present batch, and not in `events/` yet. */
+  /** Whether an event is in the current batch, and not in `events/` yet. */
   isStaged(name: string): boolean {
     return this.#batch?.has(name) ?? false;
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    // The caller may have more events.
+    // Yield one microtask, so that the caller's next events join this batch.
     await undefined;
     while (this.#queue.size > 0) {
       const batch = this.#batch = new Batch(this.#bus, this.#checkBus, this.#freeNames);
@@ -142,7 +142,7 @@ export class EventWriter {
       try {
         // A batch must not wait: its own events may hold the lock that this one needs.
         if (write.event.ready !== undefined && staged.length === 0) await write.event.ready;
-        // An error must not come for an event that exists.
+        // Fail before the rename, so that a rejected event is not published.
         if (write.event.sync !== false && !this.#isBusSynced && staged.length === 0) this.#checkSyncable();
         const { done, value } = write.event.names.next();
         if ((name = value) === undefined) break;

@@ -73,9 +73,9 @@ export class IdempotencyKey implements Disposable {
   }
 
   /**
-   * Returns the event that was published with the deduplication id lately.
+   * Returns the event that was published with the deduplication id recently.
    *
-   * @param now the present time, in nanoseconds since 1970
+   * @param now the current time, in nanoseconds since 1970
    * @param isPublished whether an event is in the directory
    */
   published(now: bigint, isPublished: (name: string) => boolean): string | undefined {
@@ -127,7 +127,7 @@ function create(path: string): boolean {
  * Removes the files that no publisher needs any more. Of all processes, the first one in each period does so.
  *
  * @param bus the directory of the bus
- * @param window the window whose files to look at
+ * @param window selects `keys/` or `deliveries/`
  */
 export async function removeOldKeys(bus: string, window: Window = "minutes"): Promise<void> {
   const { part, period } = WINDOWS[window];
@@ -145,7 +145,7 @@ export async function removeOldKeys(bus: string, window: Window = "minutes"): Pr
  * publisher has locked stays, and so does one that this user may not remove.
  *
  * @param bus the directory of the bus
- * @param window the window whose files to look at
+ * @param window selects `keys/` or `deliveries/`
  * @param signal stops early when aborted
  * @returns the number of removed files
  * @throws {Error} If their directory cannot be read, or is a link.
@@ -192,12 +192,12 @@ function hasLostEvent(bus: string, path: string): boolean {
     const [name, ...rest] = readPlainText(path, MAX_BYTES).split("\n");
     return rest.length > 0 && isEventName(name) && readModified(`${bus}/events/${name}`) === undefined;
   } catch {
-    // It is not a key that this user may read. It goes when its window ends.
+    // It is not a key that this user may read. It is removed when its window ends.
     return false;
   }
 }
 
-/** Removes a file, unless a publisher has locked or renewed it. One that waits for the lock creates another file. */
+/** Removes a file, unless a publisher has locked or renewed it. A publisher that waits for the lock creates another file. */
 async function removeIfStale(path: string, isStale: (path: string) => boolean): Promise<boolean> {
   try {
     // Publishers lock only the keys, and other users may not open the marker of a period.

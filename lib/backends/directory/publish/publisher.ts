@@ -87,7 +87,7 @@ export class DirectoryPublisher implements Publisher {
     }
   }
 
-  /** Yields names with the present time. */
+  /** Yields names with the current time. */
   protected *freshNames(topic: string, options: PublishOptions): Generator<string, never> {
     for (;;) yield formatName(this.nextMoment(), topic, findOrigin(options));
   }
@@ -104,7 +104,7 @@ export class DirectoryPublisher implements Publisher {
     return { id: name, time: timeOf(name) };
   }
 
-  /** Adds to an error of the system what could not be done. */
+  /** Converts a system error to a `BusError` that names the bus. */
   protected wrapError(error: unknown): BusError {
     if (error instanceof BusError) return error;
     const remedy = error instanceof Deno.errors.PermissionDenied

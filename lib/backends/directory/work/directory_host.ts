@@ -5,7 +5,7 @@
  * DIR/work/groups___.db   the groups, their jobs and the history
  * DIR/work/workers/       a locked file for each process with workers
  * DIR/work/lock           is locked while the database is created
- * DIR/work/reserve        room on the disk for the database
+ * DIR/work/reserve        reserved disk space for the database
  * DIR/work/spare          an empty file, which becomes a worker's if the disk has no inode left
  * ```
  *
@@ -107,7 +107,7 @@ export class DirectoryHost extends TableHost implements GroupHost {
   }
 
   /**
-   * Asks the index. Returns `undefined` if it is being replaced. The subscriptions of the groups report the new one.
+   * Queries the index. Returns `undefined` if it is being replaced. The subscriptions of the groups report the new one.
    */
   protected ask<Result>(question: (index: EventIndex) => Result): Result | undefined {
     const follower = this.#bus.follower();

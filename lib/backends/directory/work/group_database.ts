@@ -21,8 +21,8 @@ import { checkPart } from "../layout.ts";
 const FILE = padDatabaseName("groups");
 
 /**
- * Size of `DIR/work/reserve` in bytes, and of the parts in which it gives up room. Publishers may fill the disk. If
- * workers could then not record which jobs are done, prune would keep all events, and there would never be room again.
+ * Size of `DIR/work/reserve` in bytes, and of the steps in which it shrinks. Publishers may fill the disk. If
+ * workers could then not record which jobs are done, prune would keep all events, and there would never be space again.
  */
 const RESERVE_BYTES = 1024 * 1024;
 const SLICE_BYTES = 16 * 1024;
@@ -114,7 +114,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     return this.#reserve.isLow;
   }
 
-  /** SQLite itself would block the event loop while it syncs. It holds no lock on its log, so this may open that. */
+  /** SQLite itself would block the event loop while it syncs. It holds no lock on its WAL, so opening that file is safe. */
   sync(): Promise<void> {
     return syncIfReadable(`${this.#path}-wal`);
   }
@@ -127,7 +127,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     }, true);
   }
 
-  /** Repeats a step until no other process has the lock, and the disk has room. */
+  /** Repeats a step until no other process has the lock, and the disk has space. */
   async #retried<Result>(step: () => Result, waitsForRoom: boolean): Promise<Result> {
     const began = performance.now();
     let hasWarned = false;
@@ -158,7 +158,7 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
     }
   }
 
-  /** Lets the log begin at its start again. Otherwise it would take the whole reserve. */
+  /** Checkpoints and restarts the WAL. Otherwise it would consume the whole reserve. */
   #restartLog(): void {
     if (this.sql.get<{ busy: number }>("PRAGMA wal_checkpoint(RESTART)")?.busy) throw new Deno.errors.Busy();
   }
@@ -179,19 +179,19 @@ export class DirectoryGroupDatabase implements GroupDatabase, Disposable {
   }
 }
 
-/** The file that holds room on the disk. */
+/** A file that reserves disk space for the database. */
 class Reserve {
   /** Whether less than half of it is left. */
   isLow = false;
   readonly #bus: string;
-  /** When to look at the file again, on the clock of `performance.now()`. */
+  /** Earliest time of the next refill, on the clock of `performance.now()`. */
   #lookAt = 0;
 
   constructor(bus: string) {
     this.#bus = bus;
   }
 
-  /** Gives up a little room, since publishers take all that they find. Returns whether there was any. */
+  /** Frees only one step, since publishers consume all free space. Returns `false` if the reserve was empty. */
   release(): boolean {
     this.#lookAt = performance.now() + ROOM_MS;
     try {
@@ -205,14 +205,14 @@ class Reserve {
     }
   }
 
-  /** Takes as much room as the file lacks, or as there is. */
+  /** Grows the file to its full size, as far as the disk allows. */
   fill(): void {
     if (performance.now() < this.#lookAt) return;
     this.#lookAt = performance.now() + ROOM_MS;
     try {
       using file = this.#open();
       for (let size = file.seekSync(0, Deno.SeekMode.End); size < RESERVE_BYTES; size += SLICE_BYTES) {
-        // Some file systems need no room for zeros.
+        // Random bytes, since some file systems allocate no blocks for zeros.
         writeAllSync(file, crypto.getRandomValues(new Uint8Array(SLICE_BYTES)));
       }
       this.isLow = false;

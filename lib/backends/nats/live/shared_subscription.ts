@@ -54,7 +54,7 @@ export class SharedSubscription extends LiveSource implements ConnectionListener
     this.#interest.unwant(subjectOfFilter(this.#prefix, filter));
   }
 
-  /** Checks that the server lets this client receive every event. Call it before any filter is wanted. */
+  /** Checks that the server lets this client receive every event. Call it before adding any filter. */
   override async checkAccess(): Promise<void> {
     await this.want(">");
     await this.#interest.drop(subjectOfFilter(this.#prefix, ">"));
@@ -119,7 +119,7 @@ const MAX_DRAINING = 1000;
  */
 const MAX_SUBSCRIPTIONS = 100_000;
 
-/** A subject that is wanted, or was a moment ago. */
+/** The state of a subject that has readers, or recently had some. */
 interface WantedSubject extends Wanted {
   /** Whether its events come by the queue group. */
   isMember: boolean;
@@ -135,14 +135,14 @@ export interface SubjectInterestOptions {
   readonly onMessage: (message: Msg) => void;
   /** Is called when the server has ended a subscription. */
   readonly onLost: (error: BusError) => void;
-  /** How long to keep a subject that no reader wants, in milliseconds. `@default {10_000}` */
+  /** How long to keep a subject without readers, in milliseconds. `@default {10_000}` */
   readonly unusedMs?: number;
   /** As {@linkcode MAX_SUBSCRIPTIONS}. */
   readonly maxSubscriptions?: number;
 }
 
 /**
- * The subjects that a bus without a stream wants from its server. Each has a NATS subscription of its own, so that the
+ * The subjects that a bus without a stream subscribes to. Each has a NATS subscription of its own, so that the
  * server sends no other events.
  *
  * Subjects with wildcards can overlap, as `a.*` and `*.b` do. So they are in one queue group: the server sends an event
@@ -166,12 +166,12 @@ export class SubjectInterest extends Interest<WantedSubject> {
   #draining = 0;
   /** Whether the subscription to all events stands for every other one. */
   #wantsAll = false;
-  /** The result of {@linkcode settled} for the requests of this turn. */
+  /** The result of {@linkcode settled} that all calls before the next microtask share. */
   #handled: Promise<boolean> | undefined;
 
   /**
    * @param connection the connection to the server
-   * @param options what to do with events
+   * @param options the callbacks and the limits
    */
   constructor(connection: ServerConnection, options: SubjectInterestOptions) {
     super(options.unusedMs);
@@ -181,7 +181,7 @@ export class SubjectInterest extends Interest<WantedSubject> {
   }
 
   /**
-   * Drops a subject that no reader wants. One outside the group stays while a member of the group matches it, since the
+   * Drops a subject without readers. One outside the group stays while a member of the group matches it, since the
    * events that come by this member are ignored.
    */
   protected override dropUnused(subject: string): void {
@@ -190,7 +190,7 @@ export class SubjectInterest extends Interest<WantedSubject> {
     else this.drop(subject);
   }
 
-  /** While many members are being dropped. */
+  /** Whether the limit of draining subscriptions is reached. */
   protected override get isBusy(): boolean {
     return this.#draining >= MAX_DRAINING;
   }
@@ -203,7 +203,7 @@ export class SubjectInterest extends Interest<WantedSubject> {
     this.#subscriptions--;
     if (!wanted.isMember) return wanted.subscription.unsubscribe();
     this.#draining++;
-    // The server may have chosen this member for events on their way. So read it until the server has dropped it.
+    // The server may have chosen this member for events in flight. So read it until the server has dropped it.
     await wanted.subscription.drain().catch(() => {});
     this.#draining--;
     this.#patterns.delete(subject, wanted);
@@ -311,7 +311,7 @@ export class SubjectInterest extends Interest<WantedSubject> {
   }
 
   async #flush(): Promise<boolean> {
-    // The other subjects of this turn need no ping of their own.
+    // Yield one microtask, so that subjects added together share one ping.
     await undefined;
     this.#handled = undefined;
     try {

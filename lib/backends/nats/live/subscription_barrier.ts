@@ -1,7 +1,7 @@
 /**
  * Finds out when all servers of a cluster know the subscriptions of a connection.
  *
- * A server answers a ping before the others have heard of a new subscription. That takes them some milliseconds, in
+ * A server answers a ping before the others have received a new subscription. That takes them some milliseconds, in
  * which an event that is published there is lost. But a server passes on subscriptions and events in order. So a
  * message to a second connection, at another server, shows that this server knows the earlier subscriptions.
  *
@@ -19,23 +19,23 @@ import { randomName } from "../subject.ts";
 const PATIENCE_MS = 5000;
 
 /**
- * Time until a message is sent again, in milliseconds. The servers may not know the subscription of a new witness yet.
+ * Interval between repeats of a probe message, in milliseconds. The servers may not know the subscription of a new observer yet.
  */
 const RESEND_MS = 50;
 
-/** Time until the next attempt to connect to a server that was away, in milliseconds. */
+/** Time until the next attempt to connect to a server that was unreachable, in milliseconds. */
 const RETRY_MS = 5000;
 
-/** A connection to each server of a cluster, called its witness. */
+/** A connection to each server of a cluster, called its observer. */
 export class SubscriptionBarrier {
   /** Resolves when it has connected to the servers that can be reached. */
   readonly ready: Promise<unknown>;
   readonly #subject = `_INBOX.${randomName()}`;
-  /** The connections that have received the last message. */
+  /** The connections that have received the last probe message. */
   readonly #witnesses = new Set<ServerConnection>();
   readonly #connections = new Set<ServerConnection>();
   readonly #timers = new Set<Timer>();
-  /** The witnesses that have yet to receive each message, and how to continue when all have. */
+  /** The observers that have yet to receive each message, and the callback for when all have. */
   readonly #expected = new Map<string, { readonly missing: Set<ServerConnection>; readonly resolve: () => void }>();
   #sent = 0;
   #closed = false;
@@ -55,7 +55,7 @@ export class SubscriptionBarrier {
     const id = `${++this.#sent}`;
     const { promise, resolve } = Promise.withResolvers<void>();
     const send = () => connection.nats.isClosed() ? resolve() : connection.nats.publish(this.#subject, id);
-    // Send the message even if no witness is left. A connection that receives it is a witness again.
+    // Send the message even if no observer is responsive. A connection that receives it counts as responsive again.
     send();
     if (missing.size === 0) return;
     this.#expected.set(id, { missing, resolve });

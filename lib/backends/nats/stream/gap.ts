@@ -48,7 +48,7 @@ export function insertGap(
 }
 
 /**
- * Gives offsets to the events and gaps that follow an offset.
+ * Assigns offsets to the events and gaps that follow an offset.
  *
  * @param searched the sequence up to which the stream has no other events for the reader
  */
@@ -108,7 +108,7 @@ export function replacedGap(stream: Stream, { first, firstTime }: StreamState, i
  * Whether a stream has another event than the one that a subscriber has received with the same number. After a power
  * cut, a server may have lost the last events, and gives their numbers to new ones.
  *
- * @returns `false`, too, if the event was removed, or the server does not answer the question
+ * @returns `false`, too, if the event was removed, or the server does not respond
  */
 export async function hasOtherEvent(stream: Stream, { sequence, time }: Offset): Promise<boolean> {
   if (time === undefined) return false;

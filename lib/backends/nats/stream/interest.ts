@@ -14,7 +14,7 @@ const MAX_SUBJECTS = 128;
 /** Time until unwanted subjects are dropped, in milliseconds. A client that reconnects often finds its subject there. */
 const LINGER_MS = 1000;
 
-/** The events that the subscribers of one tail want. They add and delete filters, and the tail applies the changes. */
+/** The combined filters of one tail's subscribers. They add and delete filters, and the tail applies the changes. */
 export class StreamInterest {
   /** Whether the tail should replace its consumer. */
   hasChanged = false;
@@ -103,7 +103,7 @@ export class StreamInterest {
     return this.#subjects = this.listSubjects();
   }
 
-  /** Whether a topic was wanted before the change. Stored events of other topics are older than their subscribers. */
+  /** Whether the previous consumer covered a topic. Stored events of other topics are older than their subscribers. */
   wasWanted(topic: string): boolean {
     return this.#confirmed === undefined || includes(this.#confirmed, subjectOf(this.#stream.prefix, topic));
   }
@@ -115,7 +115,7 @@ export class StreamInterest {
     for (const coarse of this.#pending.keys()) if (this.#isDelivered(coarse)) this.#resolve(coarse);
   }
 
-  /** Subscribers do not wait for a server that is away. They receive all events of the next consumer. */
+  /** Subscribers do not wait for a server that is unreachable. They receive all events of the next consumer. */
   readonly #stopWaiting = () => {
     this.#confirmed = undefined;
     for (const coarse of this.#pending.keys()) this.#resolve(coarse);

@@ -62,7 +62,7 @@ export async function findLatest(
 }
 
 /**
- * Asks for the last event of one topic. In a stream of 1,000,000 events, this takes 2 ms, and a consumer 100 ms.
+ * Fetches the last event of one topic. In a stream of 1,000,000 events, this takes 2 ms, and a consumer 100 ms.
  *
  * @returns the event, or none; `undefined` if the server does not answer, or does not permit the request
  */

@@ -3,7 +3,7 @@
  *
  * A stream has its events in the order in which NATS stored them, and NATS can search it for the time when it stored an
  * event. The event has the time of its publisher, which may differ: the publisher's clock may be ahead, or the event may
- * have been queued while NATS was away.
+ * have been queued while NATS was unreachable.
  *
  * @module
  */
@@ -35,7 +35,7 @@ const FIRST_WINDOW = 256;
 const WINDOW_GROWTH = 4;
 
 /**
- * A search for a time begins this many events before the place that NATS finds for it: a publisher may have dated its
+ * A search for a time begins this many events before the sequence that NATS finds for it: a publisher may have dated its
  * events later than NATS stored them. NATS sends the headers of these events in some 10 ms.
  */
 const NEAR_EVENTS = 1000;
@@ -137,7 +137,7 @@ export class NatsLog implements Log<Offset> {
       const after = offsetAt(stream.id, isOurs ? Math.min(sequence, state.last) : removed);
       return resume(after, replacedGap(stream, state, formatEventId(position)));
     }
-    // Read passed events again while they are there. After a power cut, others may have their numbers.
+    // Scan skipped events again while they are stored. After a power cut, others may have their numbers.
     if (sequence >= removed) return resume({ ...position, passed: sequence });
     if (passed >= removed && passed <= state.last) return resume(position);
     const gap = removedGap(stream, { after: sequence, until: removed, time: state.firstTime });
@@ -145,7 +145,7 @@ export class NatsLog implements Log<Offset> {
   }
 
   /**
-   * Returns the sequence before the last few events that match. JetStream cannot be asked for them. So this reads a
+   * Returns the sequence before the last few events that match. JetStream has no such query. So this reads a
    * growing window at the end of the stream, without payloads.
    */
   async #findSequenceBeforeLast(count: number): Promise<number> {

@@ -21,7 +21,7 @@ const BATCH_BYTES = 1024 * 1024;
 const FIRST_BATCH = 64;
 /** Maximum number of new consumers in a row that check whether the stream has no more events. */
 const MAX_RECOUNTS = 3;
-/** Time between two questions whether an unanswered request has any events left, in milliseconds. */
+/** Interval between checks whether an unanswered request has any events left, in milliseconds. */
 const RECOUNT_MS = 100;
 /** Maximum time without an event in a batch, in milliseconds. The check may take twice as long. */
 const STALL_MS = 2500;
@@ -115,7 +115,7 @@ export class StreamReplay implements Disposable {
   }
 
   /**
-   * Reads the next batch. While the server is away, it retries.
+   * Reads the next batch. While the server is unreachable, it retries.
    *
    * @param until the sequence of the last event to read; there is no batch after it
    * @throws {BusError} If the stream is gone, or the replay was closed.
@@ -308,7 +308,7 @@ function findJumps(sequences: readonly number[], start: number) {
 }
 
 /**
- * Returns why a batch has ended: no more events, or no more room. Returns `"none"` if it has not ended, and an error if
+ * Returns why a batch has ended: no more events, or the byte limit. Returns `"none"` if it has not ended, and an error if
  * the request failed.
  */
 function parseStatus({ headers }: Msg): "end" | "full" | "none" | Error {

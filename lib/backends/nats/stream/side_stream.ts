@@ -79,7 +79,7 @@ export class SideStream {
     }
   }
 
-  /** Whether an operator has removed the stream. While the server is away, this returns false. */
+  /** Whether an operator has removed the stream. While the server is unreachable, this returns false. */
   async #isRemoved(stream: Stream): Promise<boolean> {
     if (!this.#bus.connection.isUp) return false;
     return await stream.info().then(() => false, isMissing);

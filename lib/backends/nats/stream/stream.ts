@@ -277,11 +277,11 @@ export class Stream {
   }
 
   /**
-   * Sends a request, and retries it while the server is away or not ready.
+   * Sends a request, and retries it while the server is unreachable or not ready.
    *
    * @param ask sends the request
    * @param isWanted whether to retry
-   * @throws {BusError} If the server refuses the request, or it is not wanted any more.
+   * @throws {BusError} If the server refuses the request, or the caller stops the retries.
    */
   async insist<Answer>(ask: () => Promise<Answer>, isWanted: () => boolean): Promise<Answer> {
     for (;;) {
@@ -409,7 +409,7 @@ export function isFinal(error: unknown): boolean {
   return error instanceof JetStreamApiError && error.status < 500 && error.code !== CONSUMER_NOT_FOUND;
 }
 
-/** Whether an error says that there is no such stream. */
+/** Whether an error means that there is no such stream. */
 export function isMissing(error: unknown): boolean {
   return error instanceof JetStreamApiError && error.code === STREAM_NOT_FOUND;
 }

@@ -1,5 +1,5 @@
 /**
- * Follows a stream with a push consumer. Its heartbeats say how far the server has searched for a filter. Without them,
+ * Follows a stream with a push consumer. Its heartbeats report how far the server has scanned for a filter. Without them,
  * removed events of other topics would count as a gap.
  *
  * @see https://docs.nats.io/nats-concepts/jetstream/consumers
@@ -23,7 +23,7 @@ import type { Stream } from "./stream.ts";
 const HEARTBEAT_MS = 2000;
 
 /**
- * The same for changing filters, and the least that a server accepts. Only heartbeats move the tail past unwanted
+ * The same for changing filters, and the minimum that a server accepts. Only heartbeats move the tail past unwanted
  * events. A replay that is ahead waits for that, and a consumer with a new subject reads its events from there.
  */
 const SELECTIVE_HEARTBEAT_MS = 100;
@@ -66,7 +66,7 @@ export async function followStream(
         interest.confirm();
       }
       while (!interest?.hasChanged) offset = append(await consumer.readPage(offset));
-      // The next consumer could not tell whether removed events were wanted, so this one passes them first.
+      // The next consumer cannot determine whether removed events matched, so this one advances past them first.
       const { first } = await consumer.ask(() => stream.info());
       while (offset.passed < first - 1) offset = append(await consumer.readPage(offset));
       offset = skipPassed(offset);
@@ -77,7 +77,7 @@ export async function followStream(
 }
 
 /**
- * Returns an offset from which a reader does not search the passed events again. With other subjects, it would find
+ * Returns an offset from which a reader does not scan the skipped events again. With other subjects, it would find
  * events there that are older than its subscription.
  */
 function skipPassed(offset: Offset): Offset {
@@ -109,7 +109,7 @@ class ConsumerLostError extends Error {}
 /** The messages that a consumer has received. */
 interface Received {
   readonly events: BusEvent[];
-  /** The places among them where the stream may have removed events. */
+  /** The positions among them where the stream may have removed events. */
   readonly jumps: Jump[];
   /** The sequence up to which the server has searched. */
   searched: number;

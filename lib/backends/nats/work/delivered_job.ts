@@ -1,8 +1,8 @@
 /**
  * One delivery of a job to a worker: keeps the job while the worker handles it, and passes the answer on to JetStream.
  *
- * JetStream gives a job to another worker if it hears nothing for the group's ack-wait. So a worker that cannot reach
- * the server gives the job up before then, early enough to stop it.
+ * JetStream redelivers a job if the group's ack-wait passes without an acknowledgement. So a worker that cannot reach
+ * the server abandons the job before then, early enough to stop it.
  *
  * @module
  */
@@ -21,7 +21,7 @@ const RETURN_MS = 10_000;
 export interface Workplace {
   /** The consumer that delivers the jobs. */
   readonly consumer: GroupConsumer;
-  /** The records of the jobs that workers have tried in vain. */
+  /** The records of the jobs with unsuccessful attempts. */
   readonly records: JobRecords;
 }
 
@@ -44,7 +44,7 @@ export interface Delivery {
 /** The parts of a worker that its jobs need. */
 export interface JobHolder {
   readonly options: WorkOptions;
-  /** The jobs that it has. */
+  /** The jobs that it is handling. */
   readonly held: Set<DeliveredJob>;
 }
 
@@ -54,7 +54,7 @@ export class DeliveredJob implements JobOwner {
   readonly attempt: number;
   readonly #lost = new AbortController();
   readonly signal = this.#lost.signal;
-  /** Since when the worker has it, in milliseconds since 1970. */
+  /** When the worker received it, in milliseconds since 1970. */
   readonly #since = Date.now();
   readonly #delivery: Delivery;
   readonly #job: AttemptedJob;
@@ -65,7 +65,7 @@ export class DeliveredJob implements JobOwner {
   /** An answer is repeated at least until then, in milliseconds since 1970. */
   #patience = 0;
   #answering: Promise<void> | undefined;
-  /** Whether it was given back. An extension would then replace the time until its next attempt. */
+  /** Whether it was negatively acknowledged. An extension would then replace the time until its next attempt. */
   #isBack = false;
 
   constructor(place: Workplace, delivery: Delivery, worker: JobHolder) {
@@ -121,7 +121,7 @@ export class DeliveredJob implements JobOwner {
   }
 
   /**
-   * Takes the job from the worker, and gives it back unless the worker is answering it. Resolves even if that fails.
+   * Takes the job from the worker, and requeues it unless the worker is answering it. Resolves even if that fails.
    *
    * @param delayMs time until another worker may have it, in milliseconds
    */
@@ -134,14 +134,14 @@ export class DeliveredJob implements JobOwner {
   async #acknowledge(): Promise<void> {
     const { subject, sequence, record } = this.#delivery;
     const { consumer, records } = this.#place;
-    // The record goes first. If the worker were killed between the two steps, it would show an open job for good.
+    // The record goes first. If the worker were killed between the two steps, it would show an open job permanently.
     const removeRecord = () => records.remove(this.group, sequence).then(() => true, () => false);
     const isRemoved = record === undefined || await removeRecord();
     await consumer.acknowledge(subject, { sequence, since: this.#since }, () => this.#isAnswerable());
     if (!isRemoved) await removeRecord();
   }
 
-  /** Writes a record, then gives the job back until it is due. */
+  /** Writes a record, then sends a negative acknowledgement that delays redelivery until the job is due. */
   async putBack(record: JobRecord): Promise<void> {
     const waitMs = record.due - (record.lease?.since ?? record.since);
     const { consumer, records } = this.#place;
@@ -154,7 +154,7 @@ export class DeliveredJob implements JobOwner {
     await consumer.answer(this.#delivery.subject, notNow(waitMs)).catch(() => {});
   }
 
-  /** Whether the server may still confirm that the event is handled. This stays true while the server is away. */
+  /** Whether the server may still confirm that the event is handled. This stays true while the server is unreachable. */
   #isAnswerable(): boolean {
     const now = Date.now();
     if (!this.#place.consumer.stream.connection.isUp) this.#patience = now + RETURN_MS;
@@ -168,7 +168,7 @@ export class DeliveredJob implements JobOwner {
 }
 
 /**
- * Returns JetStream's answer for a job that has not been handled.
+ * Formats a negative acknowledgement, which requests redelivery.
  *
  * @param delayMs time until a worker may have it again, in milliseconds
  */

@@ -1,7 +1,6 @@
 /**
  * The JetStream consumer that hands out the jobs of a work group. All workers of the group share it, on all machines.
- * It remembers which events have been handled, and gives a job to another worker if its worker has been silent for a
- * while.
+ * It remembers which events have been handled, and redelivers a job when its ack-wait expires.
  *
  * @module
  */
@@ -21,12 +20,12 @@ import { CONSUMER_NOT_FOUND, isFinal, isMissing, type Stream } from "../stream/s
 export const CONSUMER_PREFIX = "work-";
 
 /**
- * Time without a sign of a worker after which another one receives its jobs, in milliseconds. It is longer than a
+ * Time without an acknowledgement after which JetStream redelivers a job, in milliseconds. It is longer than a
  * server takes to restart, and longer than a worker should run without a pause.
  */
 const ACK_WAIT_MS = 30_000;
 
-/** Maximum number of requests for jobs that wait at the server. Each worker has one or a few. */
+/** Maximum number of pull requests that wait at the server. Each worker has one or a few. */
 const MAX_REQUESTS = 8192;
 
 /** Maximum time for the server's confirmation of an answer, in milliseconds. */
@@ -56,7 +55,7 @@ export class GroupConsumer {
   /** Whether a topic matches one of the filters. */
   readonly matches: (topic: string) => boolean;
   /**
-   * Time without a sign of a worker after which another one receives its jobs, in milliseconds. An operator may have
+   * Time without an acknowledgement after which JetStream redelivers a job, in milliseconds. An operator may have
    * changed it.
    */
   readonly ackWaitMs: number;
@@ -111,17 +110,17 @@ export class GroupConsumer {
       );
     }
     checkGroupFilters(group, filters, found.filters);
-    // The ack-wait holds the time to stop, and before that as much time to renew a job, up to the usual ack-wait.
+    // The ack-wait must cover the grace period and an equal renewal window, which is capped at the default ack-wait.
     const neededMs = Math.ceil(graceMs + Math.min(graceMs, ACK_WAIT_MS));
     if (found.ackWaitMs >= neededMs) return found;
     const updated = await stream.manager.consumers.update(stream.name, info.name, { ack_wait: neededMs * 1e6 });
     return new GroupConsumer(stream, group, found.filters, updated);
   }
 
-  /** Returns the present state of the consumer; `undefined` if it was deleted. */
+  /** Returns the current state of the consumer; `undefined` if it was deleted. */
   async info(): Promise<ConsumerInfo | undefined> {
     const info = await consumerInfo(this.stream, this.group);
-    // A node that is starting denies the consumers that it has yet to load.
+    // A node that is starting reports a consumer as missing until it has loaded it.
     if (info === undefined && this.stream.connection.isClustered && await this.#isAssigned()) {
       throw new Error("the group has no leader");
     }
@@ -161,8 +160,8 @@ export class GroupConsumer {
   /**
    * Answers a delivery, and waits for the server's confirmation.
    *
-   * @param subject where the delivery is answered
-   * @param text one of JetStream's answers
+   * @param subject the reply subject of the delivery
+   * @param text `+ACK`, `-NAK`, `+WPI` or `+TERM`
    * @throws {BusError} If the server has not confirmed it.
    */
   async answer(subject: string, text: string): Promise<void> {
@@ -177,7 +176,7 @@ export class GroupConsumer {
    * Acknowledges a job, and waits for the server's confirmation. While the server does not answer, the message is sent
    * again.
    *
-   * @param subject where the delivery is answered
+   * @param subject the reply subject of the delivery
    * @param job the number of the event in the stream, and when it was delivered, in milliseconds since 1970
    * @param isWanted whether to send it again
    * @throws {BusError} If the server has not confirmed it.
@@ -201,7 +200,7 @@ export class GroupConsumer {
   }
 
   async #hasForgotten(sequence: number): Promise<boolean> {
-    // The client would keep the request, and wait for its answer in vain.
+    // The client would buffer the request until it times out.
     if (!this.stream.connection.isUp) throw new Error(DOWN);
     if (await this.hasLostStream()) return true;
     const info = await this.info();
@@ -262,7 +261,7 @@ async function create(
       deliver_policy: from === "now" ? DeliverPolicy.New : DeliverPolicy.All,
       // Jobs that wait for their next attempt count, too, and must not stop the others.
       max_ack_pending: -1,
-      // JetStream would drop a job after its last attempt without a word.
+      // JetStream would silently drop a job after its last attempt.
       max_deliver: -1,
       max_waiting: MAX_REQUESTS,
       ...subjects.length > 1 ? { filter_subjects: subjects } : { filter_subject: subjects[0] },

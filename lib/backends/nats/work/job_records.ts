@@ -1,5 +1,5 @@
 /**
- * The records of the jobs that workers have tried in vain: how often, why, and which are dead. JetStream counts
+ * The records of the jobs with unsuccessful attempts: how often, why, and which are dead. JetStream counts
  * deliveries, but not whether they failed.
  *
  * The records of a bus are in a separate stream, with one message for each job. A group whose jobs succeed needs none.
@@ -191,7 +191,7 @@ export class JobRecords {
     }).catch(() => {});
   }
 
-  /** Releases what the records hold. */
+  /** Closes the publisher of the records. */
   close(): void {
     this.#side.close();
   }

@@ -33,7 +33,7 @@ import { askWorkers } from "./worker_reports.ts";
 export interface GroupSource {
   /** The stream of the bus. */
   readonly stream: Stream;
-  /** The records of the jobs that workers have tried in vain. */
+  /** The records of the jobs with unsuccessful attempts. */
   readonly records: JobRecords;
 }
 
@@ -48,7 +48,7 @@ interface TriedJobs {
   readonly workers: number;
   /** Number of jobs under a lease. */
   readonly leased: number;
-  /** The jobs that workers have, and those that they have given back, by id. */
+  /** The jobs that workers have, and those that they have requeued, by id. */
   readonly jobs: ReadonlyMap<string, JobStatus>;
   /** The records of the jobs that no worker has. */
   readonly idle: readonly JobRecord[];
@@ -258,7 +258,7 @@ function chooseRecords(records: readonly JobRecord[], ids: readonly string[] | u
   return records.filter(({ id, state }) => ids === undefined ? state === "dead" : named.has(id));
 }
 
-/** Answers the last delivery of a job in place of the worker that has given it back. */
+/** Answers the last delivery of a job in place of the worker that has requeued it. */
 async function answer({ consumer, info }: Group, sequence: number, text: string): Promise<void> {
   // JetStream accepts the number of any later delivery.
   const subject = `$JS.ACK.${consumer.stream.name}.${consumer.name}.1.${sequence}.${info.delivered.consumer_seq}.0.0`;

@@ -1,5 +1,5 @@
 /**
- * A worker of a group on NATS. It asks the server for as many jobs as its caller waits for, and keeps them until they
+ * A worker of a group on NATS. It pulls as many jobs as its caller waits for, and keeps them until they
  * are answered.
  *
  * @module
@@ -22,13 +22,13 @@ import { findLease, type JobRecord, toRecord } from "./job_records.ts";
 import type { GroupSource } from "./nats_groups.ts";
 import { reportWorker } from "./worker_reports.ts";
 
-/** Number of times that a worker renews its jobs within the group's ack-wait, less its time to stop. */
+/** Number of times that a worker renews its jobs within the group's ack-wait, less its grace period. */
 const RENEWALS = 6;
-/** Time until a worker looks for its group again after an interruption, in milliseconds. */
+/** Delay before a worker rejoins its group after an interruption, in milliseconds. */
 const RETRY_MS = 250;
 /** Time until the server ends a request, in milliseconds. The worker then sends another one. */
 const EXPIRES_MS = 60_000;
-/** Time between two signs of the server while there are no jobs, in milliseconds. */
+/** Interval between the server's heartbeats while there are no jobs, in milliseconds. */
 const HEARTBEAT_MS = 5000;
 
 /**
@@ -101,7 +101,7 @@ interface JobRequest {
   readonly inbox: Subscription;
   /** Number of jobs that have not come yet. */
   rest: number;
-  /** When the server last gave a sign, in milliseconds since 1970. */
+  /** When the last job or heartbeat arrived, in milliseconds since 1970. */
   heard: number;
 }
 
@@ -161,7 +161,7 @@ class NatsWorker implements ConnectionListener, JobHolder {
     this.#dropRequests();
   }
 
-  /** Gives back all jobs, also those in flight. */
+  /** Releases all jobs, also those in flight. */
   async #giveBack(): Promise<void> {
     await Promise.allSettled([
       ...Array.from(this.held, (job) => job.giveBack(this.options.graceMs)),
@@ -171,7 +171,7 @@ class NatsWorker implements ConnectionListener, JobHolder {
     await Promise.all(Array.from(this.held, (job) => job.giveBack()));
   }
 
-  /** Asks for as many jobs as the caller waits for, until the worker leaves. */
+  /** Pulls as many jobs as the caller waits for, until the worker leaves. */
   async #run(): Promise<void> {
     const { signal } = this.#jobs;
     while (!signal.aborted) {
@@ -229,7 +229,7 @@ class NatsWorker implements ConnectionListener, JobHolder {
     this.#renewals = this.#startRenewals();
   }
 
-  /** Tells the server at intervals that the worker still handles its jobs, and finds out which ones it has lost. */
+  /** Periodically extends the ack deadline of each job, and abandons those about to expire. */
   #startRenewals(): Timer {
     const renewalMs = (this.#place.consumer.ackWaitMs - (this.options.graceMs ?? 0)) / RENEWALS;
     this.#heard = Date.now();
@@ -332,11 +332,11 @@ class NatsWorker implements ConnectionListener, JobHolder {
     }
     const bury = (dead: JobRecord) =>
       new DeliveredJob(place, delivery, this).putBack(toRecord({ ...dead, deliveries }, undefined));
-    // Its last worker or the server has stopped before the job could be put aside.
+    // Its last worker or the server has stopped before the job could be parked as dead.
     if (record?.state === "dead") return await bury(record);
     const vanished = deliveries - 1 - (record?.deliveries ?? 0);
     if (vanished > 0) {
-      // JetStream does not tell which worker has vanished. A hub assumes that it was a hub, which no job can kill.
+      // JetStream does not report which worker has vanished. A hub assumes that it was a hub, which no job can kill.
       const failures = (record?.failures ?? 0) + (this.options.proxy ? 0 : vanished);
       record = toRecord({ id, time, topic, deliveries: deliveries - 1, failures, reason: VANISHED }, 0);
       await Promise.all([records.write(group, record, delivery.expires), records.addUnhandled(group, vanished)]);

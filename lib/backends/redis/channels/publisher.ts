@@ -1,5 +1,5 @@
 /**
- * Publishes events on the channels of Redis. While the server is away, events are queued, and sent again if their
+ * Publishes events on the channels of Redis. While the server is unreachable, events are queued, and sent again if their
  * acknowledgement was lost.
  *
  * @module
@@ -37,8 +37,7 @@ export class ChannelPublisher {
    * @param topic a valid topic
    * @param payload the payload
    * @param options of the event
-   * @throws {RefusedEventError} If the event has headers or a binary payload, or has been on another bus: a message has
-   * no place for them.
+   * @throws {RefusedEventError} If the event has headers or a binary payload, or has been on another bus: a message cannot carry them.
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
   publish(topic: string, payload: Uint8Array, { headers, via }: PublishOptions = {}): Promise<Published> {
@@ -63,7 +62,7 @@ export class ChannelPublisher {
     return this.#events.settled();
   }
 
-  /** Sends an event, again and again while the server is away. */
+  /** Sends an event, and retries while the server is unreachable. */
   async #send(event: UnacknowledgedEvent, channel: string, message: string): Promise<void> {
     try {
       await this.#server.run(

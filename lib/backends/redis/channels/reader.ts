@@ -24,13 +24,13 @@ const NAME_BYTES = 1000;
 
 const clock = increasing(systemClock);
 
-/** Receives the messages of the channels that some subscriptions want, on a connection of its own. */
+/** Receives the messages of the channels that match some subscriptions, on a connection of its own. */
 export class ChannelReader extends LiveSource {
   readonly #server: RedisServer;
   readonly #interest: ChannelInterest;
   /** The channel of the last message. */
   #channel: string | undefined;
-  /** The names by which the last event has come. */
+  /** The channel and pattern subscriptions that have delivered the last event. */
   readonly #sources = new Set<string>();
   /** The connection, unless a gap has yet to be reported. */
   #connection: RedisConnection | undefined;
@@ -38,7 +38,7 @@ export class ChannelReader extends LiveSource {
   /**
    * @param server the server, for this reader alone
    * @param onEnd is called once when it has ended
-   * @param unusedMs how long to receive a channel that no subscription wants any more, in milliseconds
+   * @param unusedMs how long to receive a channel after its last subscription has ended, in milliseconds
    */
   constructor(server: RedisServer, onEnd: () => void, unusedMs?: number) {
     super(server.address.shown, onEnd);
@@ -110,7 +110,7 @@ export class ChannelReader extends LiveSource {
   }
 
   /**
-   * Whether a message is a copy of the last event. Redis sends an event once for its channel, if that is wanted, and
+   * Whether a message is a copy of the last event. Redis sends an event once for its channel, if that is subscribed, and
    * once for each matching pattern. These copies come in a row. So a second copy from the same pattern is the next
    * event of the channel. So is any message after the end of a subscription that has brought a copy.
    */
@@ -154,14 +154,14 @@ const MAX = { channels: 100_000, patterns: 20 };
 /** Receives a message, with the name of the channel or pattern that has brought it. */
 type Receiver = (source: string, channel: Uint8Array, message: Uint8Array) => void;
 
-/** A channel or pattern that is wanted, or was a moment ago. */
+/** The state of a channel or pattern that has readers, or recently had some. */
 interface WantedChannel extends Wanted {
-  /** What the server is asked for: the channel or pattern itself, or {@linkcode ALL} if there were too many. */
+  /** The subscription at the server: the channel or pattern itself, or {@linkcode ALL} if there were too many. */
   readonly source: string;
 }
 
 /**
- * The channels and patterns that a bus wants from Redis. The server sends no other events.
+ * The channels and patterns that a bus subscribes to. The server sends no other events.
  */
 class ChannelInterest extends Interest<WantedChannel> {
   readonly #address: string;
@@ -176,7 +176,7 @@ class ChannelInterest extends Interest<WantedChannel> {
   /**
    * @param address the address of the bus, for messages
    * @param receive receives the messages
-   * @param unusedMs how long to keep a channel that no reader wants, in milliseconds
+   * @param unusedMs how long to keep a channel without readers, in milliseconds
    */
   constructor(address: string, receive: Receiver, unusedMs?: number) {
     super(unusedMs);
@@ -190,12 +190,12 @@ class ChannelInterest extends Interest<WantedChannel> {
     return this.#first.promise;
   }
 
-  /** Subscribes to all that has been wanted before the first connection. */
+  /** Sends the subscriptions that were queued before the first connection. */
   begin(connection: RedisConnection): void {
     this.#first.resolve(connection);
   }
 
-  /** Gives up the wait for the first connection. */
+  /** Rejects the subscriptions that wait for the first connection. */
   fail(error: unknown): void {
     this.#first.reject(error);
   }
@@ -204,7 +204,7 @@ class ChannelInterest extends Interest<WantedChannel> {
    * Subscribes again, on another connection.
    *
    * @throws {ConnectionLostError} If it is lost, too.
-   * @throws {BusError} If the server refuses what it has accepted before.
+   * @throws {BusError} If the server refuses a subscription that it has accepted before.
    */
   async renew(connection: RedisConnection): Promise<void> {
     this.#connection = Promise.resolve(connection);

@@ -17,7 +17,7 @@ import { canonicalTime } from "../../../time/parse.ts";
 import { itemsOf, plainBytes, type Reply, textOf } from "../reply.ts";
 import { readId, timeOfId } from "./id.ts";
 
-/** Returns the fields of an entry besides the topic and the payload: names and values in turn. */
+/** Returns the fields of an entry besides the topic and the payload: alternating names and values. */
 export function extraFields({ headers, via, time }: PublishOptions): string[] {
   const fields: string[] = [];
   if (headers !== undefined) fields.push("headers", JSON.stringify(headers));
@@ -119,7 +119,7 @@ function isSame(bytes: Uint8Array, reply: Reply): boolean {
   return true;
 }
 
-/** Other programs may write anything. */
+/** Returns `undefined` for invalid headers, which other programs may write. */
 function parseHeaders(text: string): EventHeaders | undefined {
   const headers: unknown = unlessThrown(() => JSON.parse(text));
   return isHeaders(headers) ? headers : undefined;

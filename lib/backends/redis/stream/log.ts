@@ -30,7 +30,7 @@ export class RedisLog implements Log<string> {
   readonly #query: LogQuery;
   readonly #options: RedisLogOptions;
   readonly #reader: StreamReader;
-  /** The id from which on the subscriber wants no events. Ids are in the order of their times. */
+  /** The exclusive upper bound of the query. Ids are in the order of their times. */
   readonly #endId: string | undefined;
   /** Whether the next scan begins with whatever is stored, so that the entries removed before it are not a gap. */
   #beginsAnew = false;

@@ -26,8 +26,8 @@ import { RETAIN_FUNCTION } from "./snapshots.ts";
 // batch was this one. If so, it only returns the ids again. It adds no earlier batch either. The network may deliver
 // such a batch late, when the publisher has already sent it again on another connection.
 //
-// An event in a script of its own costs a server twice as much as a bare `XADD`. In a script of 100 events, each costs
-// hardly more than a bare `XADD`.
+// An event in a script of its own costs a server twice as much as a plain `XADD`. In a script of 100 events, each costs
+// hardly more than a plain `XADD`.
 //
 // An error would end the script in the middle of the batch. The ACL of a user may refuse single channels, so the script
 // continues after such an error, and marks the id of the event.
@@ -123,7 +123,7 @@ export class RedisPublisher {
 
   /**
    * @param server the server
-   * @param keys the stream, and what belongs to it
+   * @param keys the keys of the bus
    * @param options of the publisher
    */
   constructor(server: RedisServer, keys: StreamKeys, options: PublisherOptions) {
@@ -173,7 +173,7 @@ export class RedisPublisher {
     await this.#running;
   }
 
-  /** Lets the server forget the last batch. */
+  /** Deletes the key that deduplicates the last batch. */
   async close(): Promise<void> {
     if (this.#batches > 0) {
       await this.#server.run((connection) => connection.send(["DEL", this.#batchKey]), () => false);
@@ -225,7 +225,7 @@ export class RedisPublisher {
     );
   }
 
-  /** Sends a batch, again and again while the server is away. Returns the ids of its events. */
+  /** Sends a batch, and retries while the server is unreachable. Returns the ids of its events. */
   async #send(batch: readonly Waiting[]): Promise<string[]> {
     const { stream, latest, names, retained } = this.#keys;
     const { channels, retention } = this.#options;

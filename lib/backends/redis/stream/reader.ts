@@ -43,7 +43,7 @@ const FIRST_COUNT = 32;
 const MAX_COUNT = 1000;
 const PAGE_BYTES = 1024 * 1024;
 
-/** Maximum time that the server waits for an entry, in milliseconds. Then it answers, which shows that it is there. */
+/** Maximum time that the server waits for an entry, in milliseconds. Its empty reply then serves as a heartbeat. */
 const BLOCK_MS = 2000;
 
 /** The state of a stream. */
@@ -67,7 +67,7 @@ export interface StreamPage {
   readonly isLast: boolean;
 }
 
-/** Reads one stream. Its methods retry while the server is away, and throw a `BusError` if it refuses. */
+/** Reads one stream. Its methods retry while the server is unreachable, and throw a `BusError` if it refuses. */
 export class StreamReader {
   readonly #server: RedisServer;
   readonly #key: string;

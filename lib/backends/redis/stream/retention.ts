@@ -20,7 +20,7 @@ const PAUSE_MS = 1000;
  * Keys: the stream, and the last event of each topic. Arguments: the number of events to keep, or else their age in
  * milliseconds.
  *
- * A few topics are looked at each time, so that those without events do not remain for good.
+ * Each run samples a few topics, and removes those without events from the hash.
  */
 const TRIM_SCRIPT = `
 local last
@@ -51,7 +51,7 @@ export class Retention {
   #trimmedAt = 0;
 
   /**
-   * @param keys the stream, and what belongs to it
+   * @param keys the keys of the bus
    * @param limit a number of events, or an age with its unit
    * @throws {BusError} If it is neither.
    */
@@ -81,7 +81,7 @@ export class Retention {
     this.#published = 0;
     this.#trimmedAt = Date.now();
     const { stream, latest } = this.#keys;
-    // The next events bring another attempt.
+    // A later publish retries.
     connection.send(["EVAL", TRIM_SCRIPT, 2, stream, latest, ...this.#arguments]).catch(() => {});
   }
 }
