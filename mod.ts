@@ -46,6 +46,7 @@ export type { BusOptions } from "./lib/backends/registry.ts";
 export { type Link, link, type LinkEnd, type LinkOptions } from "./lib/link/link.ts";
 export { MemoryBus, type MemoryBusOptions } from "./lib/backends/memory/memory_bus.ts";
 export type { Bus, Published, PublishOptions, RequestOptions, SubscribeOptions, Subscription } from "./lib/bus/bus.ts";
+export type { Capabilities } from "./lib/bus/capabilities.ts";
 export type { DelayedEvent } from "./lib/bus/delayed.ts";
 export type { CursorStore } from "./lib/bus/position/cursor_store.ts";
 export { BusEvent, type EventHeaders, MAX_PAYLOAD_BYTES } from "./lib/event/event.ts";

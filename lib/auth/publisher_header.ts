@@ -23,9 +23,9 @@ import type { Access } from "./access.ts";
 export function withPublisher(
   headers: EventHeaders | undefined,
   access: Access | undefined,
-  bus: Pick<Bus, "keepsPublisher">,
+  bus: Pick<Bus, "capabilities">,
 ): EventHeaders | undefined {
-  const name = bus.keepsPublisher === false ? undefined : access?.name;
+  const name = bus.capabilities.publishedBy ? access?.name : undefined;
   if (headers === undefined && name === undefined) return undefined;
   const entries = Object.entries(headers ?? {}).filter(([header]) => header.toLowerCase() !== PUBLISHED_BY);
   if (name !== undefined) entries.push([PUBLISHED_BY, name]);

@@ -9,7 +9,16 @@ import { filterList } from "../filter/filter.ts";
 import { canonicalTime } from "../time/parse.ts";
 import { NO_WORK_GROUPS } from "../work/errors.ts";
 import { checkGroupName, checkGroupSettings, type Jobs, type WorkOptions } from "../work/work.ts";
-import type { Bus, Published, PublishOptions, RequestOptions, SubscribeOptions, Subscription } from "./bus.ts";
+import type {
+  Bus,
+  Published,
+  PublishOptions,
+  RequestOptions,
+  Selection,
+  SubscribeOptions,
+  Subscription,
+} from "./bus.ts";
+import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
 import { request } from "./request.ts";
 import { DurableSubscription } from "./subscription/durable.ts";
 
@@ -54,6 +63,11 @@ const MAX_GROUP_FILTERS = 100;
 export abstract class AbstractBus implements Bus {
   /** The subscriptions whose cursors are open. */
   readonly #durable = new Set<DurableSubscription>();
+
+  /** None by default. A bus with optional features overrides it. */
+  get capabilities(): Capabilities {
+    return NO_CAPABILITIES;
+  }
 
   abstract publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
 
@@ -100,6 +114,14 @@ export abstract class AbstractBus implements Bus {
     this.#durable.add(durable);
     durable.closed.then(() => this.#durable.delete(durable));
     return durable;
+  }
+
+  /** Throws. A bus with the capability `select` overrides it. */
+  select(_options?: SubscribeOptions): Selection {
+    throw new BusError(
+      "unsupported",
+      "cannot select events: the bus cannot change the filters of a subscription; use subscribe",
+    );
   }
 
   request(topic: string, payload: Uint8Array | string, options: RequestOptions = {}): Promise<BusEvent> {

@@ -6,6 +6,7 @@
 import type { GapError, UnreadableEventError } from "../event/errors.ts";
 import type { BusEvent, EventHeaders, EventKey } from "../event/event.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../work/work.ts";
+import type { Capabilities } from "./capabilities.ts";
 import type { BusSummary, EventCatalog } from "./catalog.ts";
 import type { DelayedEvents } from "./delayed.ts";
 import type { CursorStore } from "./position/cursor_store.ts";
@@ -57,18 +58,12 @@ export interface Bus extends Publisher {
   summary?(): Promise<BusSummary>;
 
   /**
-   * Whether events keep the header `published-by`, in which a server names the token of their publisher. A server adds
-   * none if this is `false`. A bus that refuses headers needs that.
+   * The optional features that this bus has. `publish` refuses an option that needs another one.
    *
-   * @default {true}
+   * Where they depend on a server, await {@linkcode Bus.ping} or {@linkcode Bus.identity} first. Until then, the value
+   * has each feature that the server may have.
    */
-  readonly keepsPublisher?: boolean;
-
-  /**
-   * A warning with its remedy, if the bus is on NATS or Redis and has found no stream. Then only its present
-   * subscribers receive an event. The first word is the address of the bus.
-   */
-  readonly noStream?: string;
+  readonly capabilities: Capabilities;
 
   /**
    * Publishes a value as JSON. {@linkcode BusEvent.json} reads it.
@@ -93,13 +88,14 @@ export interface Bus extends Publisher {
   subscribe(filter: string | readonly string[], options?: SubscribeOptions): Subscription;
 
   /**
-   * Subscribes to live events by filters that change while the subscription runs. `undefined` if the bus cannot do
-   * that. A hub uses it to read only what its clients want. If the bus keeps events, a selection has positions. It then
+   * Subscribes to live events by filters that change while the subscription runs. It needs the capability
+   * `select`. A hub uses it to read only what its clients want. If the bus keeps events, a selection has positions. It then
    * also returns the live events of the bus's later subscriptions, so that it can take over their filters.
    *
    * @param options of the subscription, which begins now
+   * @throws {BusError} If the bus lacks the capability.
    */
-  readonly select?: (options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable">) => Selection;
+  select(options?: Pick<SubscribeOptions, "signal" | "onGap" | "onUnreadable">): Selection;
 
   /**
    * Handles events as a member of a work group. Each event is a job for one worker of each group. A job that fails, or
@@ -157,7 +153,7 @@ export interface PublishOptions {
    * Whether a directory or a database waits until the event would survive a power cut. With `false`, a cut in the next
    * half minute can remove the event. In a directory, it can also empty it, or strip its headers.
    *
-   * Other backends ignore it: their server decides.
+   * Other backends refuse `true`: their server decides.
    *
    * @default {true}
    */
@@ -169,21 +165,21 @@ export interface PublishOptions {
   /**
    * When the event was published first, if it is a copy from another bus: ISO 8601, UTC. A directory or a database
    * gives the copy this time. If it has an event of the same time, topic and payload, it returns that one's id and
-   * writes nothing. Other backends date the copy when they receive it.
+   * writes nothing. Other backends date the copy when they receive it, and keep this time as its `originalTime`.
    */
   readonly time?: string;
   /**
    * A name for the event that stays the same when it is published again. Only the first event of that name is
    * published: in a directory, in a database or on Redis within two minutes, and in a JetStream stream for as long as
-   * the stream remembers names. Later calls return the id of the first event. A bus that keeps no events ignores the
-   * name, and so does a directory for an event with a `time`. A hub and a 9P server pass it on to their bus, and take
+   * the stream remembers names. Later calls return the id of the first event. A bus that keeps no events refuses the
+   * name. In a directory or a database, `time` replaces it. A hub and a 9P server pass it on to their bus, and take
    * at most 1000 characters.
    */
   readonly deduplicationId?: string;
   /**
    * How long a directory, a database or Redis remembers the `deduplicationId`: two minutes, or four days. With
    * `"days"`, a directory forgets it sooner if its event is removed. Use the same window each time. Other backends
-   * ignore it, also the clients of a hub or a 9P server.
+   * refuse `"days"`, also the clients of a hub or a 9P server.
    *
    * @default {"minutes"}
    */

@@ -5,6 +5,7 @@ import { reply } from "../bus/request.ts";
 import { RefusedEventError } from "../errors/bus_error.ts";
 import { MAX_PAYLOAD_BYTES } from "../event/event.ts";
 import { TopicError } from "../event/topic.ts";
+import { testCapabilities } from "./capabilities.ts";
 import { within } from "./support/deadline.ts";
 import { payloadsOf, take, textsOf } from "./support/reading.ts";
 import { type Backend, testOn } from "./backend.ts";
@@ -32,6 +33,8 @@ const FILTERS = ["*", ">", "a.*", "a.>", "*.a", "a.>.b", "message.sent:*", "a:*.
 
 /** Tests the live events of a backend. */
 export function testEvents(backend: Backend): void {
+  testCapabilities(backend);
+
   testOn(backend, "each subscriber receives the events that match, once, in order", async (bus) => {
     const subscriptions = [">", ["color", "*", "c.*"], "color", ["c.*", "*.d", "message:*"]].map((filter) =>
       bus.subscribe(filter)

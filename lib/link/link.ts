@@ -11,6 +11,7 @@ import { isTurnOver, queueMacrotask, yieldToEventLoop } from "../async/event_loo
 import { retryDelay, waitAtMost } from "../async/timers.ts";
 import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import { MAX_HOPS } from "../bus/identity.ts";
+import { limitDeduplication } from "../bus/publish/options.ts";
 import { BusError, RefusedEventError } from "../errors/bus_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import { wordOfTopic } from "../event/topic.ts";
@@ -238,12 +239,12 @@ async function copy(event: BusEvent, source: LinkEnd, target: LinkEnd, checkOrde
   }
   const topic = wordOfTopic(event.topic);
   checkOrder();
-  const options = {
+  const options = limitDeduplication({
     via: [...via, from],
     headers,
     time: originalTime,
     deduplicationId: originalId(event, from),
-  };
+  }, target.bus.capabilities);
   // If an event fails, those behind it must not overtake its retry.
   await (target.bus.enqueue?.(topic, payload, options) ?? target.bus.publish(topic, payload, options));
 }

@@ -30,5 +30,7 @@ export async function capabilitiesOf(bus: Bus): Promise<Capabilities> {
   if (refusal !== undefined) throw refusal;
   const hasRetained = (await trySubscribe(bus, TOPIC, { from: "retained", until: "now" })).refusal === undefined;
   const canResume = (await trySubscribe(bus, TOPIC, { resumable: true })).position !== undefined;
-  return { hasRetained, canResume, hasHeaders: hasRetained || canResume || bus.keepsPublisher !== false };
+  // A server that is not ready reports no capabilities. Stored events show that it has headers.
+  const isReported = await bus.ping().then(() => true, () => false);
+  return { hasRetained, canResume, hasHeaders: isReported ? bus.capabilities.headers : hasRetained || canResume };
 }

@@ -7,7 +7,7 @@ for (const address of ["redis://127.0.0.1:1/app", "redis://127.0.0.1:1"]) {
     await using bus = await openBus(address);
     await assert.rejects(bus.publish("n", "", { cron: "@daily" }), {
       name: "RefusedEventError",
-      message: /^cannot publish "n" repeatedly: a bus on Redis has no recurring events; use a directory/,
+      message: /^cannot publish "n": the bus has no recurring events; use a directory/,
     });
   });
 }

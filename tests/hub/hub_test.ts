@@ -415,7 +415,10 @@ Deno.test("a replay holds no event that its client has been sent", async () => {
 Deno.test("a connection that `onSubscribe` removes leaves no filter behind", async () => {
   const wanted: string[] = [];
   class SelectingBus extends MemoryBus {
-    select = () =>
+    override get capabilities() {
+      return { ...super.capabilities, select: true };
+    }
+    override select = () =>
       Object.assign(this.subscribe(">"), {
         add: (filter: string) => void wanted.push(filter),
         delete: (filter: string) => void wanted.splice(wanted.indexOf(filter), 1),

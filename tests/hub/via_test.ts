@@ -1,6 +1,7 @@
 /** The identity of a hub's bus, and the `via` of events for clients that ask for it. */
 import assert from "node:assert/strict";
 import { DirectoryBus } from "../../lib/backends/directory/mod.ts";
+import { listCapabilities } from "../../lib/bus/capabilities.ts";
 import { newIdentity } from "../../lib/bus/identity.ts";
 import { temporaryDirectory } from "../support/temporary.ts";
 import { HubProcess } from "./hub_process.ts";
@@ -56,7 +57,12 @@ Deno.test("a hub reports the identity of its bus, or that it has none", async ()
   using peer = await RawWebSocket.connect(hub.port);
   await peer.say({ type: "__identify", payload: null, ref: "r" });
   const { type, payload } = await peer.hear();
-  assert.deepEqual([type, payload], ["__identity", { identity: await new DirectoryBus(bus).identity(), ref: "r" }]);
+  const capabilities = listCapabilities(new DirectoryBus(bus).capabilities);
+  assert.deepEqual([type, payload], ["__identity", {
+    identity: await new DirectoryBus(bus).identity(),
+    capabilities,
+    ref: "r",
+  }]);
 
   // The bus with the damaged file works, but has no identity.
   Deno.writeTextFileSync(`${bus}/id`, "");

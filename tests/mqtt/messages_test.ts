@@ -1,6 +1,7 @@
 /** The flags and properties of a message reach the subscribers, as their subscriptions ask. */
 import assert from "node:assert/strict";
 import { prune } from "../../lib/backends/directory/mod.ts";
+import { NO_CAPABILITIES } from "../../lib/bus/capabilities.ts";
 import { serveMqtt } from "../../lib/mqtt/mod.ts";
 import { MemoryBus, RefusedEventError } from "../../mod.ts";
 import { take, textsOf } from "../support/reading.ts";
@@ -95,7 +96,9 @@ Deno.test("an event has a header only for a flag that differs from the default",
 
 Deno.test("a bus that refuses headers takes messages with any flags", async () => {
   class Channels extends MemoryBus {
-    readonly keepsPublisher = false;
+    override get capabilities() {
+      return NO_CAPABILITIES;
+    }
 
     override publish(...[topic, payload, options]: Parameters<MemoryBus["publish"]>): ReturnType<MemoryBus["publish"]> {
       if (options?.headers !== undefined) throw new RefusedEventError("no headers");

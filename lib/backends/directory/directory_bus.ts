@@ -23,6 +23,7 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import { type Capabilities, FILE_CAPABILITIES } from "../../bus/capabilities.ts";
 import type { BusSummary, EventCatalog } from "../../bus/catalog.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
@@ -158,6 +159,11 @@ export class DirectoryBus extends AbstractBus {
     });
     this.#workers = new Workers(this.#host);
     this.groups = new StoredGroups(this.#host);
+  }
+
+  /** All but `select`. */
+  override get capabilities(): Capabilities {
+    return FILE_CAPABILITIES;
   }
 
   /**

@@ -16,7 +16,14 @@ import { type Received, receivedIn } from "./received.ts";
 const utf8 = new TextEncoder();
 
 /** The members of an envelope that must not be left out, with their names in errors. */
-const EXTENSIONS = { headers: "headers", due: "delayed events", cron: "recurring events", via: "links" };
+const EXTENSIONS = {
+  headers: "headers",
+  due: "delayed events",
+  cron: "recurring events",
+  via: "links",
+  time: "original times",
+  deduplication_id: "deduplication",
+};
 
 /**
  * Returns the reason and the remedy of an error about an extension.
@@ -47,7 +54,9 @@ export function filterRefusal(filter: string, isFromNow: boolean): string | unde
  */
 export function bareFrameOf(server: string, topic: string, envelope: string): string | RefusedEventError {
   const refusal = (extension: string) =>
-    new RefusedEventError(`cannot publish ${JSON.stringify(topic)} to ${server}: ${lacks(extension)}`);
+    new RefusedEventError(`cannot publish ${JSON.stringify(topic)} to ${server}: ${lacks(extension)}`, {
+      code: "unsupported",
+    });
   const members = membersOf(JSON.parse(envelope));
   for (const [member, extension] of Object.entries(EXTENSIONS)) if (member in members) return refusal(extension);
   const payload = bytesIn(envelope);

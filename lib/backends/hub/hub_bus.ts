@@ -6,9 +6,10 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import type { Position } from "../../bus/position/position.ts";
-import { dueTime } from "../../bus/publish/options.ts";
+import { checkCapabilities, dueTime } from "../../bus/publish/options.ts";
 import { recurrenceOf } from "../../bus/publish/recurrence.ts";
 import { outageGap } from "../../bus/subscription/live_source.ts";
 import { RemoteSubscription } from "../../bus/subscription/remote.ts";
@@ -33,6 +34,16 @@ import { workAtHub } from "./hub_worker.ts";
 import type { HubGap } from "./options.ts";
 import { eventPartsOf, type Received } from "./received.ts";
 import { type Transport, transportTo } from "./transport.ts";
+
+/** The features that the protocol carries. A hub replaces `published-by` with the name of the client's token. */
+const PROTOCOL_CAPABILITIES: Capabilities = {
+  ...NO_CAPABILITIES,
+  replay: true,
+  headers: true,
+  deduplication: true,
+  scheduling: true,
+  work: true,
+};
 
 /** Maximum bytes queued for a subscriber. Beyond it, the subscription disconnects until they have been read. */
 const MAX_AHEAD_BYTES = 4 * 1024 * 1024;
@@ -106,8 +117,6 @@ export class HubBus extends AbstractBus {
   readonly groups: WorkGroups;
   /** The delayed and the recurring events of the hub's bus, as far as the token may subscribe to their topics. */
   readonly later: DelayedEvents;
-  /** The hub replaces the header with the name of this bus's own token. */
-  readonly keepsPublisher = false;
   #publisher: HubClient | undefined;
   #closed = false;
 
@@ -129,6 +138,11 @@ export class HubBus extends AbstractBus {
     this.groups = new HubGroups(this.#transport);
   }
 
+  /** The features of the hub's bus that the protocol carries, as of the last `ping` or `identity`. */
+  override get capabilities(): Capabilities {
+    return intersectCapabilities(PROTOCOL_CAPABILITIES, this.#publisher?.capabilities);
+  }
+
   /**
    * Publishes one event. Resolves when the hub has acknowledged it, however long the hub is unreachable.
    *
@@ -143,6 +157,8 @@ export class HubBus extends AbstractBus {
     options: PublishOptions = {},
   ): Promise<Published> {
     checkTopic(topic);
+    // The server refuses the options that its own bus cannot honour.
+    checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const content = checkedPayload(topic, payload);
     const envelope = envelopeOf({ topic, payload: content, headers: checkedHeaders(topic, options.headers) });
     const recurrence = recurrenceOf(topic, options);

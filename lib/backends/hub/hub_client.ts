@@ -50,6 +50,7 @@ export class HubClient {
   readonly #queue: PublishQueue;
   /** The identity that the hub has reported on this connection. The next one may lead to another bus. */
   #identity: string | undefined;
+  #capabilities: readonly unknown[] | undefined;
   /** Exists while callers wait for the identity. */
   #identifying: PromiseWithResolvers<string> | undefined;
   #connection: ClientConnection | undefined;
@@ -166,6 +167,11 @@ export class HubClient {
    */
   identity(): Promise<string> {
     return this.#identity === undefined || this.isClosed ? this.#requestIdentity() : Promise.resolve(this.#identity);
+  }
+
+  /** The names of the features that the hub last reported with its identity. A bare server has none. */
+  get capabilities(): readonly unknown[] | undefined {
+    return this.isBare ? [] : this.#capabilities;
   }
 
   #requestIdentity(): Promise<string> {
@@ -383,6 +389,7 @@ export class HubClient {
       this.flush();
     } else if (type === "__identity") {
       this.#identity = answer.identity;
+      this.#capabilities = answer.capabilities;
       if (answer.identity !== undefined) this.#settleIdentity(answer.identity);
     } else if (type === "__ended") {
       this.#handlers.finished?.();

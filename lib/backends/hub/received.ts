@@ -41,6 +41,8 @@ export interface Answer {
   readonly refused: boolean;
   /** Identity of the hub's bus. */
   readonly identity: string | undefined;
+  /** Names of the features of the hub's bus. */
+  readonly capabilities: readonly unknown[] | undefined;
   /** Id of the event before a gap. */
   readonly after: string | undefined;
   /** Id of the event that was published, or of the last one in a gap. */
@@ -131,13 +133,16 @@ export function eventPartsOf(hub: string, topic: string, received: Received): Ev
  * @param payload a JSON value
  */
 export function readAnswer(payload: unknown): Answer {
-  const { topic, ref, reason, refused, identity, after, at, topics, position, end, time } = membersOf(payload);
+  const { topic, ref, reason, refused, identity, capabilities, after, at, topics, position, end, time } = membersOf(
+    payload,
+  );
   return {
     topic,
     ref,
     reason: typeof reason === "string" ? reason : "it gave no reason",
     refused: refused === true,
     identity: isIdentity(identity) ? identity : undefined,
+    capabilities: Array.isArray(capabilities) ? capabilities : undefined,
     after: typeof after === "string" ? after : undefined,
     at: typeof at === "string" ? at : undefined,
     topics: Array.isArray(topics) && topics.every((topic) => typeof topic === "string") ? topics : undefined,

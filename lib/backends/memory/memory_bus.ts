@@ -7,15 +7,15 @@
 import { notifyInTurns, yieldToEventLoop } from "../../async/event_loop.ts";
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import { type Capabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import { type DelayedEvent, type DelayedEvents, newDelayedId } from "../../bus/delayed.ts";
 import { newIdentity } from "../../bus/identity.ts";
-import { dueTime } from "../../bus/publish/options.ts";
+import { checkCapabilities, checkedPublishOptions } from "../../bus/publish/options.ts";
 import { cannotRepeat, recurrenceOf, recurringIdOf, scheduleOf } from "../../bus/publish/recurrence.ts";
 import { Backlog, QueuedEvent, QueuedSubscription } from "../../bus/subscription/queued.ts";
 import { EVENT_BYTES, queuedBytes } from "../../bus/subscription/subscription.ts";
 import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
 import { BusEvent, type EventParts } from "../../event/event.ts";
-import { checkedHeaders } from "../../event/headers.ts";
 import { checkedPayload } from "../../event/payload.ts";
 import { isRetained } from "../../event/retained.ts";
 import { checkTopic } from "../../event/topic.ts";
@@ -34,6 +34,14 @@ import { StoredGroups } from "../../work/groups.ts";
 import type { Jobs, WorkGroups, WorkOptions } from "../../work/work.ts";
 import { Workers } from "../../work/workers.ts";
 import { MemoryHost } from "./memory_host.ts";
+
+const CAPABILITIES: Capabilities = {
+  ...NO_CAPABILITIES,
+  headers: true,
+  publishedBy: true,
+  scheduling: true,
+  work: true,
+};
 
 /** Options of a {@linkcode MemoryBus}. */
 export interface MemoryBusOptions {
@@ -101,18 +109,26 @@ export class MemoryBus extends AbstractBus {
     this.later = this.#delayed = new MemoryDelayedEvents(this.#backlog.maxQueueBytes);
   }
 
+  /** The features that need no stored events. */
+  override get capabilities(): Capabilities {
+    return CAPABILITIES;
+  }
+
   /** Delivers an event to the subscribers of its topic. They share one copy of the payload. */
   override async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
     checkTopic(topic);
     const bytes = checkedPayload(topic, payload);
+    const recurrence = options && recurrenceOf(topic, options);
+    const checked = checkedPublishOptions(topic, options ?? {});
+    checkCapabilities(topic, checked, this.capabilities);
     const parts = {
       topic,
       payload: bytes === payload ? new Uint8Array(bytes) : bytes,
-      via: options?.via,
-      headers: checkedHeaders(topic, options?.headers),
+      via: checked.via,
+      headers: checked.headers,
+      originalTime: checked.time,
     };
     if (isRetained(parts.headers)) this.#checkRoomToRetain(topic, bytes.length);
-    const recurrence = options && recurrenceOf(topic, options);
     if (recurrence !== undefined) {
       const schedule = await scheduleOf(topic, recurrence);
       const next = (after: string) => timeAt(schedule.next(millisecondsOf(after)));
@@ -120,7 +136,7 @@ export class MemoryBus extends AbstractBus {
       const event = { id, time: next(formatTime(this.#clock())), topic, ...recurrence };
       return this.#delayed.add(event, parts, () => this.#deliver(parts), next);
     }
-    const due = options === undefined ? undefined : dueTime(topic, options);
+    const { due } = checked;
     if (due === undefined) {
       const published = this.#deliver(parts);
       // If a publisher never paused, the subscribers would have no time to read, and lose what they cannot queue.

@@ -83,6 +83,11 @@ export class NatsDelayedEvents implements DelayedEvents {
     this.#retained = retained;
   }
 
+  /** Whether the server is new enough to schedule events. */
+  get isSupported(): boolean {
+    return this.#bus.hasRelease(MIN_RELEASE);
+  }
+
   /**
    * Adds an event. A recurring one replaces the one with the same id.
    *
@@ -92,10 +97,11 @@ export class NatsDelayedEvents implements DelayedEvents {
    */
   async add(event: NewEvent, when: string | Recurrence): Promise<Published> {
     const action = `publish ${JSON.stringify(event.topic)} ${typeof when === "string" ? "later" : "repeatedly"}`;
-    if (!this.#bus.hasRelease(MIN_RELEASE)) {
+    if (!this.isSupported) {
       const { address, nats } = this.#bus.connection;
       throw new RefusedEventError(
         `cannot ${action}: ${address} runs NATS ${nats.info?.version}; use NATS 2.${MIN_RELEASE} or later`,
+        { code: "unsupported" },
       );
     }
     const adding = this.#bus.attempt(action, () => {

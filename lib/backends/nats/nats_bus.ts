@@ -10,9 +10,10 @@
 import { waitAtMost } from "../../async/timers.ts";
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { Capabilities } from "../../bus/capabilities.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import { identityOf } from "../../bus/identity.ts";
-import { checkedPublishOptions } from "../../bus/publish/options.ts";
+import { checkCapabilities, checkedPublishOptions } from "../../bus/publish/options.ts";
 import { recurrenceOf } from "../../bus/publish/recurrence.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
@@ -168,7 +169,7 @@ export class NatsBus extends AbstractBus {
   }
 
   /** Subscribes to live events by filters that change. With a stream, it returns all events with their first segments. */
-  select(options: SubscribeOptions = {}): Selection {
+  override select(options: SubscribeOptions = {}): Selection {
     if (!this.#hasStream) return this.#live.select(options);
     let source: SelectionSource | undefined;
     const subscription = this.#subscribeToStream(
@@ -183,10 +184,24 @@ export class NatsBus extends AbstractBus {
     });
   }
 
-  /** That the bus keeps no events, and why; `undefined` if a stream may store them, even one that it cannot use. */
-  get noStream(): string | undefined {
-    const kind = this.#noStream?.kind;
-    return kind === "missing" || kind === "disabled" ? this.#explainNoStream() : undefined;
+  /** Depends on the stream, and on the version of the server. */
+  override get capabilities(): Capabilities {
+    const hasStream = this.#hasStream;
+    const noStream = this.#noStream;
+    // In the other cases a stream may store the events, although this bus cannot use it.
+    const isMissing = noStream?.kind === "missing" || noStream?.kind === "disabled";
+    return {
+      replay: hasStream,
+      headers: true,
+      publishedBy: true,
+      deduplication: hasStream,
+      longDeduplication: false,
+      scheduling: this.#connected?.stream === undefined ? hasStream : this.#connected.delayed.isSupported,
+      sync: false,
+      work: hasStream,
+      select: true,
+      missingStream: isMissing ? { address: this.#address.shown, reason: noStream.explanation } : undefined,
+    };
   }
 
   get #hasStream(): boolean {
@@ -231,6 +246,8 @@ export class NatsBus extends AbstractBus {
     const bytes = checkedPayload(topic, payload);
     const recurrence = options && recurrenceOf(topic, options);
     const checked = options && checkedPublishOptions(topic, options);
+    // A scheduled event is refused below, where the error can name the server's version or the missing stream.
+    if (checked !== undefined) checkCapabilities(topic, checked, { ...this.capabilities, scheduling: true });
     const when = recurrence ?? checked?.due;
     if (when !== undefined) {
       return this.#connectToStream(

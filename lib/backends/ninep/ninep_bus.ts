@@ -6,8 +6,9 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import { isIdentity } from "../../bus/identity.ts";
-import { dueTime } from "../../bus/publish/options.ts";
+import { checkCapabilities, dueTime } from "../../bus/publish/options.ts";
 import { recurrenceOf } from "../../bus/publish/recurrence.ts";
 import { BusError, RefusedEventError, toUnacknowledgedError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
@@ -18,10 +19,20 @@ import { parseNinepAddress } from "../../ninep/protocol/address.ts";
 import { toBusError } from "../../ninep/protocol/bus_error.ts";
 import { NinepError, SERVER_ENDING } from "../../ninep/protocol/error.ts";
 import { isOption } from "../../ninep/protocol/request.ts";
-import type { NinepClient, RemoteFile } from "./client.ts";
+import type { NinepClient } from "./client.ts";
 import { Connections, type NinepConnection } from "./connections.ts";
 import { recordOf } from "./record.ts";
 import { NinepSubscription } from "./subscription.ts";
+
+/** The features that the protocol carries. */
+const PROTOCOL_CAPABILITIES: Capabilities = {
+  ...NO_CAPABILITIES,
+  replay: true,
+  headers: true,
+  deduplication: true,
+  scheduling: true,
+  publishedBy: true,
+};
 
 /**
  * Number of reads of a subscription that wait at the server, so that it can send the next events at once. A connection
@@ -73,6 +84,7 @@ export class NinepBus extends AbstractBus {
   #publishing: Promise<unknown> = Promise.resolve();
   /** Bytes of the queued and in-flight events. */
   #queuedBytes = 0;
+  #capabilities = PROTOCOL_CAPABILITIES;
 
   /**
    * Does not connect yet.
@@ -87,6 +99,11 @@ export class NinepBus extends AbstractBus {
     this.#connections = new Connections(address, this.#closed.signal);
   }
 
+  /** The features of the server's bus that the protocol carries, as of the last `ping` or `identity`. */
+  override get capabilities(): Capabilities {
+    return this.#capabilities;
+  }
+
   /**
    * Publishes one event. Resolves when the server has answered. If the server was reached before and is unreachable, waits for
    * it.
@@ -99,6 +116,8 @@ export class NinepBus extends AbstractBus {
    */
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<Published> {
     checkTopic(topic);
+    // The server refuses the options that its own bus cannot honour.
+    checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
     const payload_base64 = checkedPayload(topic, payload).toBase64();
     const { via, time, deduplicationId: deduplication_id } = options;
     const headers = checkedHeaders(topic, options.headers);
@@ -201,18 +220,19 @@ export class NinepBus extends AbstractBus {
     }
   }
 
+  /** Reads the identity, and updates the capabilities. */
   async #readIdentity(client: NinepClient): Promise<string> {
     const unknown = `${this.#address} does not report the identity of its bus`;
-    let file: RemoteFile | undefined;
     try {
-      file = await client.open("id", "read");
-      const identity = new TextDecoder().decode(await file.read()).trim();
-      if (isIdentity(identity)) return identity;
+      const identity = await readLine(client, "id");
+      if (isIdentity(identity)) {
+        const names = (await readLine(client, "capabilities")).split(" ");
+        this.#capabilities = intersectCapabilities(PROTOCOL_CAPABILITIES, names);
+        return identity;
+      }
     } catch (error) {
       if (!(error instanceof NinepError) || error.message === SERVER_ENDING) throw error;
       throw new BusError(toErrorCode(error), `${unknown}: ${error.message}`, { cause: error });
-    } finally {
-      await file?.[Symbol.asyncDispose]();
     }
     throw new BusError("failed", unknown);
   }
@@ -245,5 +265,15 @@ export class NinepBus extends AbstractBus {
       const isUnknown = unansweredWrites > 0 && !(error instanceof RefusedEventError);
       throw isUnknown ? toUnacknowledgedError(error) : error;
     });
+  }
+}
+
+/** Reads a file of one line. */
+async function readLine(client: NinepClient, name: string): Promise<string> {
+  const file = await client.open(name, "read");
+  try {
+    return new TextDecoder().decode(await file.read()).trim();
+  } finally {
+    await file[Symbol.asyncDispose]();
   }
 }

@@ -6,15 +6,15 @@
 import { waitAtMost } from "../../async/timers.ts";
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import { type Capabilities, formatMissingStream, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import { identityOf, newIdentity } from "../../bus/identity.ts";
-import { checkedPublishOptions } from "../../bus/publish/options.ts";
-import { cannotRepeat } from "../../bus/publish/recurrence.ts";
+import { checkCapabilities, checkedPublishOptions } from "../../bus/publish/options.ts";
 import { LiveSubscriptions } from "../../bus/subscription/live_source.ts";
 import { LogSubscription } from "../../bus/subscription/log_subscription.ts";
 import { Backlog } from "../../bus/subscription/queued.ts";
 import type { PulledSubscription } from "../../bus/subscription/subscription.ts";
 import { Tails } from "../../bus/subscription/tail.ts";
-import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { BusError } from "../../errors/bus_error.ts";
 import { checkedPayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { formOf, parseRedisAddress, type RedisAddress } from "./address.ts";
@@ -30,6 +30,15 @@ import { followStream, RedisLog } from "./stream/log.ts";
 import { RedisPublisher } from "./stream/publisher.ts";
 import { Retention } from "./stream/retention.ts";
 import { Topology } from "./topology.ts";
+
+const STREAM_CAPABILITIES: Capabilities = {
+  ...NO_CAPABILITIES,
+  replay: true,
+  headers: true,
+  publishedBy: true,
+  deduplication: true,
+  longDeduplication: true,
+};
 
 /** Maximum time for published events to arrive when the bus is closed, in milliseconds. */
 const CLOSE_MS = 5000;
@@ -64,12 +73,7 @@ interface StreamParts {
  * ```
  */
 export class RedisBus extends AbstractBus {
-  /** Subscribes to live events by filters that change; `undefined` with a stream. */
-  readonly select?: (options?: SubscribeOptions) => Selection;
-  /** Whether the bus has a stream. A channel carries no headers. */
-  readonly keepsPublisher: boolean;
-  /** That the bus keeps no events, and how to name a stream; `undefined` with a stream. */
-  readonly noStream?: string;
+  readonly #capabilities: Capabilities;
   readonly #address: RedisAddress;
   readonly #server: RedisServer;
   readonly #stream: StreamParts | undefined;
@@ -99,16 +103,16 @@ export class RedisBus extends AbstractBus {
     });
     const { key, shown } = this.#address;
     const { keepEvents, channels = false } = options;
-    this.keepsPublisher = key !== undefined;
     if (key === undefined) {
       if (keepEvents !== undefined || channels) {
         throw new BusError("invalid", `--keep-events and --channels need a stream, and ${shown} names none; add /KEY`);
       }
-      this.noStream = `${shown} has only channels, which keep no events; name a stream, as in ${formOf(this.#address)}`;
+      const reason = `it has only channels; name a stream, as in ${formOf(this.#address)}`;
+      this.#capabilities = { ...NO_CAPABILITIES, select: true, missingStream: { address: shown, reason } };
       this.#publisher = new ChannelPublisher(this.#server, backlog.maxQueueBytes);
-      this.select = this.#channels.select;
       return;
     }
+    this.#capabilities = STREAM_CAPABILITIES;
     const keys = new StreamKeys(key);
     const retention = keepEvents === undefined ? undefined : new Retention(keys, keepEvents);
     const publisher = this.#publisher = new RedisPublisher(this.#server, keys, {
@@ -118,6 +122,16 @@ export class RedisBus extends AbstractBus {
     });
     const tails = new Tails<string>((listener, signal) => followStream(this.#server.another(), keys, listener, signal));
     this.#stream = { keys, publisher, tails };
+  }
+
+  /** Depends on whether the address names a stream. */
+  override get capabilities(): Capabilities {
+    return this.#capabilities;
+  }
+
+  /** Subscribes to channels by filters that change. A bus with a stream refuses it. */
+  override select(options?: SubscribeOptions): Selection {
+    return this.#capabilities.select ? this.#channels.select(options) : super.select(options);
   }
 
   /**
@@ -150,16 +164,8 @@ export class RedisBus extends AbstractBus {
   ): Promise<Published> {
     checkTopic(topic);
     const bytes = checkedPayload(topic, payload);
-    if ((options?.cron ?? options?.timeZone) !== undefined) {
-      throw cannotRepeat(topic, "a bus on Redis has no recurring events; use a directory, or let cron run ollie pub");
-    }
     const checked = options && checkedPublishOptions(topic, options);
-    if (checked?.due !== undefined) {
-      throw new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)} later: a bus on Redis has no delayed events; ` +
-          "use a directory, or NATS with a stream",
-      );
-    }
+    if (checked !== undefined) checkCapabilities(topic, checked, this.#capabilities);
     const publish = () => this.#publisher.publish(topic, bytes, { ...checked, isChained });
     if (this.#hasConnected && !this.#isClosed) return publish();
     return this.#connect().then(() => {
@@ -175,7 +181,7 @@ export class RedisBus extends AbstractBus {
    */
   protected override subscribeTo(filters: readonly string[], options: SubscribeOptions): Subscription {
     if (this.#stream === undefined && (options.from ?? "now") !== "now") {
-      throw new BusError("unsupported", `cannot replay events: ${this.noStream}`);
+      throw new BusError("unsupported", `cannot replay events: ${formatMissingStream(this.#capabilities)}`);
     }
     const subscription = this.#stream === undefined
       ? this.#channels.subscribe(filters, options)

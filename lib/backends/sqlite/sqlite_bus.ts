@@ -6,6 +6,7 @@
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import { type Capabilities, FILE_CAPABILITIES } from "../../bus/capabilities.ts";
 import type { BusSummary, EventCatalog } from "../../bus/catalog.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import { isIdentity } from "../../bus/identity.ts";
@@ -95,6 +96,11 @@ export class SqliteBus extends AbstractBus {
     const host = new DatabaseHost(name, connect, this);
     this.#workers = new Workers(host);
     this.groups = new StoredGroups(host);
+  }
+
+  /** All but `select`. */
+  override get capabilities(): Capabilities {
+    return FILE_CAPABILITIES;
   }
 
   #connect(): Promise<Connection> {

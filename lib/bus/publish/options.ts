@@ -8,6 +8,7 @@ import { checkedHeaders } from "../../event/headers.ts";
 import { timeAt } from "../../time/clock.ts";
 import { canonicalTime } from "../../time/parse.ts";
 import type { PublishOptions } from "../bus.ts";
+import type { Capabilities } from "../capabilities.ts";
 
 /**
  * Checks headers and times.
@@ -69,4 +70,47 @@ export function dueTime(topic: string, { due, time, deduplicationId }: PublishOp
     throw refused(`${JSON.stringify(due)} is not a time; write one such as 2026-12-24T18:00Z`);
   }
   return canonical > timeAt(Date.now()) ? canonical : undefined;
+}
+
+/**
+ * Refuses the options of an event that a bus cannot honour.
+ *
+ * @param topic the event's topic, for the error
+ * @param options of the event, without a `due` that has passed
+ * @param capabilities of the bus
+ * @throws {RefusedEventError} If an option needs a capability that the bus lacks. Its code is `unsupported`.
+ */
+export function checkCapabilities(topic: string, options: PublishOptions, capabilities: Capabilities): void {
+  const refuse = (feature: string, remedy: string): never => {
+    throw new RefusedEventError(`cannot publish ${JSON.stringify(topic)}: the bus has no ${feature}; ${remedy}`, {
+      code: "unsupported",
+    });
+  };
+  const { headers, via, time, due, cron, timeZone, deduplicationId, deduplicationWindow, sync } = options;
+  if (!capabilities.headers) {
+    if (headers !== undefined) refuse("headers", "leave them out, or use a stream");
+    if ((via ?? time) !== undefined) refuse('place for the "via" or the "time" of a copy', "use a stream");
+  }
+  if (!capabilities.scheduling) {
+    if (due !== undefined) refuse("delayed events", "use a directory or a database, or NATS with a stream");
+    if ((cron ?? timeZone) !== undefined) {
+      refuse("recurring events", "use a directory or a database, or let cron run ollie pub");
+    }
+  }
+  if (!capabilities.deduplication && deduplicationId !== undefined && cron === undefined) {
+    refuse("deduplication", "leave out the id, or use a bus that stores events");
+  }
+  if (!capabilities.longDeduplication && deduplicationWindow === "days") {
+    refuse("deduplication window of days", "leave it out, or use a directory, a database or a stream on Redis");
+  }
+  if (!capabilities.sync && sync) {
+    refuse("control over syncs to disk", 'leave out "sync", or use a directory or a database');
+  }
+}
+
+/** Returns options with as much deduplication as a bus has, for a publisher that prefers a duplicate to an error. */
+export function limitDeduplication(options: PublishOptions, capabilities: Capabilities): PublishOptions {
+  if (capabilities.longDeduplication) return options;
+  const keepsId = capabilities.deduplication || options.cron !== undefined;
+  return { ...options, deduplicationId: keepsId ? options.deduplicationId : undefined, deduplicationWindow: undefined };
 }

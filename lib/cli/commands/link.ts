@@ -7,6 +7,7 @@ import { hasIdentity } from "../../backends/directory/identity.ts";
 import { isBus } from "../../backends/directory/presence.ts";
 import { openBus } from "../../backends/open.ts";
 import { findBackend, locateBus } from "../../backends/registry.ts";
+import { formatMissingStream } from "../../bus/capabilities.ts";
 import { link } from "../../link/link.ts";
 import { unlessThrown } from "../../runtime/errors.ts";
 import { UsageError } from "../errors.ts";
@@ -104,7 +105,8 @@ export async function run(args: readonly string[]): Promise<number> {
   if (!stop.signal.aborted) {
     noteMissingBus("ollie link", { path });
     logLine("ollie link", `copying from ${from} to ${to}`);
-    if (target.bus.noStream !== undefined) logLine("ollie link", target.bus.noStream);
+    const warning = formatMissingStream(target.bus.capabilities);
+    if (warning !== undefined) logLine("ollie link", warning);
   }
   await running.finished;
   return exitStatus();

@@ -7,6 +7,7 @@
 import { AbstractBus } from "../../bus/abstract_bus.ts";
 import { withoutSecrets } from "../../bus/address.ts";
 import type { Bus, Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { Capabilities } from "../../bus/capabilities.ts";
 import { trySubscribe } from "../../bus/subscription/trial.ts";
 import { BusError, toUnacknowledgedError } from "../../errors/bus_error.ts";
 import { ANSWER_TIMEOUT_MS, awaitAnswer, isTimeout, NO_ANSWER } from "../../network/answer_timeout.ts";
@@ -38,8 +39,8 @@ export class OneShotBus extends AbstractBus {
     this.groups = bus.groups;
   }
 
-  get noStream(): string | undefined {
-    return this.#bus.noStream;
+  override get capabilities(): Capabilities {
+    return { ...this.#bus.capabilities, work: false, select: false };
   }
 
   publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {

@@ -7,6 +7,7 @@
 import { findBackend } from "../../backends/registry.ts";
 import { withoutSecrets } from "../../bus/address.ts";
 import type { BusAccess } from "../../bus/backend.ts";
+import { formatMissingStream } from "../../bus/capabilities.ts";
 import { resolveParents } from "../../files/paths.ts";
 import { hostAndPort, hostOfUrl, isLoopback } from "../../network/address.ts";
 import { hostsToReach, settleProxy } from "../../network/proxy.ts";
@@ -240,9 +241,10 @@ export async function runServer(server: Server, run: RunOptions = {}): Promise<n
 }
 
 /** Returns the end of a server's first line: empty, unless its bus keeps no events. */
-function remarkOn(address: string, { keepsEvents, noStream }: Omit<Serving, "addresses">): string {
-  if (noStream !== undefined) return `, but ${noStream.replace(/^\S+/, "it")}`;
-  if (keepsEvents !== false) return "";
+function remarkOn(address: string, { capabilities }: Omit<Serving, "addresses">): string {
+  const warning = formatMissingStream(capabilities, "it");
+  if (warning !== undefined) return `, but ${warning}`;
+  if (capabilities.replay) return "";
   const remark = ", which keeps no events to replay";
   if (findBackend(address).name !== "memory") return remark;
   return `${remark}, and loses retained events and jobs at exit; name a directory to keep them`;

@@ -17,7 +17,6 @@ import { formatNinepAddress, type NinepAddress } from "../../ninep/protocol/addr
 import { listen, type Listening } from "../../ninep/server/listen.ts";
 import type { NinepServerOptions } from "../../ninep/server/server.ts";
 import type { Served } from "../../server/listening.ts";
-import { timeAt } from "../../time/clock.ts";
 import { CommandError } from "../errors.ts";
 import type { TcpAddress } from "../options/network.ts";
 import { logLine, printError } from "../output/failure.ts";
@@ -46,14 +45,12 @@ export interface ServerSettings extends TokenSettings {
 }
 
 /** The report of a server that listens. */
-export interface Serving extends Pick<Bus, "noStream"> {
+export interface Serving extends Pick<Bus, "capabilities"> {
   /** The address of each listener, as its clients write it. */
   readonly addresses: readonly string[];
-  /** Whether the bus can replay events; `undefined` if the server may not ask. */
-  readonly keepsEvents: boolean | undefined;
 }
 
-/** The topic of the probe subscriptions. They work with or without events. */
+/** The topic of the probe subscription. It works with or without events. */
 const TRIAL_TOPIC = "ollie";
 
 serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
@@ -63,25 +60,27 @@ serveSandboxed<ServerSettings, Serving>(async (settings, supervisor) => {
   const bus = await Promise.race([supervisor.openBus(), supervisor.stopped]);
   if (bus === undefined) return;
   await using interfaces = new Interfaces(who, bus, settings, { ...settings.options, tls: settings.files.tls, tokens });
-  const start = async () => ({ keepsEvents: await keepsEvents(bus), addresses: await interfaces.start() });
+  const start = async () => {
+    await connect(bus);
+    return { addresses: await interfaces.start(), capabilities: bus.capabilities };
+  };
   const serving = await Promise.race([start(), supervisor.stopped]);
   if (serving === undefined) return;
   followChanges(who, interfaces.reloadable, settings);
-  supervisor.ready({ ...serving, noStream: bus.noStream });
+  supervisor.ready(serving);
   await supervisor.stopped;
 });
 
 /**
- * Connects to a bus, and finds out whether it keeps events.
+ * Connects to a bus, so that its capabilities are known.
  *
  * @throws {BusError} If the bus cannot be reached.
  */
-async function keepsEvents(bus: Bus): Promise<boolean | undefined> {
-  if (bus.catalog !== undefined) return true;
+async function connect(bus: Bus): Promise<void> {
+  if (bus.catalog !== undefined) return;
   const { refusal } = await trySubscribe(bus, TRIAL_TOPIC);
-  if (refusal === undefined) {
-    return (await trySubscribe(bus, TRIAL_TOPIC, { from: { since: timeAt(Date.now()) } })).refusal === undefined;
-  }
+  // A server also starts on a bus that can be reached but is not ready.
+  if (refusal === undefined) return await bus.ping().catch(() => {});
   // A bus that reports its identity can be reached. The server's login there then allows only other topics.
   await bus.identity().catch(() => Promise.reject(refusal));
 }

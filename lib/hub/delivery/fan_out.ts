@@ -137,7 +137,7 @@ export class FanOut {
     const { bus } = this.#shared;
     // A closed session may cancel the filters of the last selection only later. That must not affect the new selection.
     this.#index = new SubscriptionIndex();
-    this.#selection = bus.select?.(options);
+    this.#selection = bus.capabilities.select ? bus.select(options) : undefined;
     const subscription = this.#subscription = this.#selection ?? bus.subscribe(">", { ...options, resumable: true });
     await subscription.ready;
     this.recent.reset(subscription.position);

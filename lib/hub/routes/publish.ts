@@ -8,7 +8,8 @@ import { checkMayPublish } from "../../auth/client_access.ts";
 import { tokenOf, urlTokenOf } from "../../auth/credentials.ts";
 import { deliveryIdOf, verifyWebhook, type WebhookScheme } from "../../auth/webhook_signature.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
-import { isDeduplicationId, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
+import type { Capabilities } from "../../bus/capabilities.ts";
+import { isDeduplicationId, limitDeduplication, MAX_DEDUPLICATION_CHARACTERS } from "../../bus/publish/options.ts";
 import { type Recurrence, recurrenceOf, scheduleOf } from "../../bus/publish/recurrence.ts";
 import type { EventHeaders } from "../../event/event.ts";
 import { checkedHeaders } from "../../event/headers.ts";
@@ -30,6 +31,8 @@ export interface PublishRequest {
 
 /** Options of {@linkcode readPublishRequest}. */
 export interface ReadPublishOptions extends BodyLimits {
+  /** The capabilities of the hub's bus. */
+  readonly capabilities: Capabilities;
   /** Returns the present permissions of the client, which may change while the body arrives. */
   readonly accessNow: () => Promise<Access | undefined>;
 }
@@ -85,7 +88,10 @@ export async function readPublishRequest(
     throw new HttpError(400, "cannot repeat a webhook: each delivery is published once; remove cron=");
   }
   const accepted = checkedHeaders(named, headers);
-  return { topic: named, payload, options: { headers: accepted, ...once, ...recurrence, due }, access };
+  const requested = { headers: accepted, ...once, ...recurrence, due };
+  // The sender of a webhook cannot leave out its id.
+  const supported = isWebhook ? limitDeduplication(requested, options.capabilities) : requested;
+  return { topic: named, payload, options: supported, access };
 }
 
 /** Returns the options with which a bus publishes a webhook once, however often its sender retries. */

@@ -264,7 +264,11 @@ export class HubServer {
   async #readPublish(request: Request, path: string | undefined): Promise<PublishRequest> {
     try {
       const accessNow = () => this.#access.ofPublisher(request);
-      return await readPublishRequest(request, path, { ...this.#limits, accessNow });
+      return await readPublishRequest(request, path, {
+        capabilities: this.#bus.capabilities,
+        ...this.#limits,
+        accessNow,
+      });
     } catch (error) {
       // A wrong header or cron expression is answered with 400. From a bus, the same error means too large: 413.
       if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error));

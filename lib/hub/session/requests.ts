@@ -17,6 +17,7 @@ import {
 import { Queue } from "../../async/queue.ts";
 import { type Access, ownDeduplicationId } from "../../auth/access.ts";
 import { withPublisher } from "../../auth/publisher_header.ts";
+import { listCapabilities } from "../../bus/capabilities.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
@@ -330,7 +331,9 @@ export class ClientRequests implements FilterOwner {
     const { outage } = this.#shared.monitor;
     if (outage !== undefined) return this.session.tellError(outage, undefined, ref);
     try {
-      this.session.tell("__identity", { identity: await this.#shared.bus.identity(), ref });
+      const { bus } = this.#shared;
+      const identity = await bus.identity();
+      this.session.tell("__identity", { identity, capabilities: listCapabilities(bus.capabilities), ref });
     } catch (error) {
       this.session.tellError(formatPublicError(error), undefined, ref);
     }

@@ -8,6 +8,7 @@
  * | `pub` | w | publishes each line: `topic payload` |
  * | `pub.json` | rw | the same, as JSON: `{"topic","payload"}`; read it for each event's `{"id","time"}` |
  * | `stats` | r | counters: `name value`, on a line each |
+ * | `capabilities` | r | the names of the bus's optional features, on a line |
  * | `id` | r | the bus's identity, on a line, if the bus answers a ping |
  * | `topics/` | r | the last payload of each topic |
  * | `log/` | r | the stored events, by day |
@@ -17,6 +18,7 @@
  * @module
  */
 import type { Bus, Published } from "../../bus/bus.ts";
+import { listCapabilities } from "../../bus/capabilities.ts";
 import type { Position } from "../../bus/position/position.ts";
 import type { EventLine } from "../../bus/publish/json_line.ts";
 import { concatenated } from "../../encoding/bytes.ts";
@@ -150,6 +152,11 @@ export class EventTree {
       "id": readOnly(async () => {
         await bus.ping();
         return new FixedContent(`${await bus.identity()}\n`);
+      }),
+      "capabilities": readOnly(async () => {
+        // A client of another server learns its capabilities with its identity.
+        await bus.identity();
+        return new FixedContent(`${listCapabilities(bus.capabilities).join(" ")}\n`);
       }),
       "topics": (stat) => topicsDirectory(this.#latest, catalog, stat),
       "log": (stat) => logDirectory(catalog, stat),

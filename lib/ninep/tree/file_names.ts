@@ -16,6 +16,7 @@ export const FILE_NAMES = [
   "log",
   "work",
   "error",
+  "capabilities",
 ] as const;
 
 /** The name of one of these files. */

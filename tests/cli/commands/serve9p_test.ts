@@ -51,6 +51,7 @@ Deno.test("ollie 9p read prints every event, and ls and stat describe the files"
   assert.deepEqual([event.topic, event.payload], ["color", "red"]);
   const { stdout } = await ollie(["9p", "ls", "/"], { env });
   assert.deepEqual(stdout.split("\n"), [
+    "capabilities",
     "error",
     "event",
     "event.json",

@@ -40,8 +40,7 @@ Deno.test("a NATS stream recognizes a repeated event by its deduplication id, an
   assert(told.every(({ time }) => time >= before && time <= new Date(Date.now() + 1000).toISOString()));
   // A server without a stream keeps nothing by which it could recognize an event.
   await using live = new NatsBus(server.url("live"));
-  const ids = [1, 2].map(() => live.publish("n", "1", { deduplicationId: "a" }));
-  assert.equal(new Set((await Promise.all(ids)).map(({ id }) => id)).size, 2);
+  await assert.rejects(live.publish("n", "1", { deduplicationId: "a" }), /the bus has no deduplication/);
 });
 
 Deno.test("a Redis stream has the same identity for all clients, and after a restart", async () => {

@@ -10,7 +10,7 @@ Deno.test("pub and link say once that a bus keeps no events, and how to keep the
   await using redis = await TestRedis.start();
   await using nats = await NatsServer.start({ jetStream: true });
   const buses = [
-    [redis.url("0"), "has only channels, which keep no events; name a stream, as in redis://HOST:PORT/KEY"],
+    [redis.url("0"), "keeps no events, since it has only channels; name a stream, as in redis://HOST:PORT/KEY"],
     [nats.url("a"), "keeps no events, since no stream stores a.>; create one with --create-stream"],
   ];
   for (const [bus, warning] of buses) {

@@ -68,7 +68,7 @@ Deno.test("serve9p notifies its service manager when the last of its addresses a
   for (const socket of sockets) {
     assert.equal(
       (await shell(`ollie 9p -a ${socket} ls`)).stdout,
-      "error\nevent\nevent.json\nid\nlog/\npub\npub.json\nstats\ntopics/\nwork/\n",
+      "capabilities\nerror\nevent\nevent.json\nid\nlog/\npub\npub.json\nstats\ntopics/\nwork/\n",
     );
   }
 });

@@ -51,7 +51,7 @@ Deno.test("diodls lists the files", async () => {
   await using served = await serve();
   assert.equal(
     await served.run("diodls"),
-    "event\nevent.json\npub\npub.json\nstats\nid\ntopics\nlog\nwork\nerror\n",
+    "event\nevent.json\npub\npub.json\nstats\nid\ntopics\nlog\nwork\nerror\ncapabilities\n",
   );
 });
 

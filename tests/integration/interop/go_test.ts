@@ -58,7 +58,7 @@ Deno.test("hugelgupf/p9 gets the answer or the errno of each request of 9P2000.L
     "statfs: 255",
     "truncate: <nil>",
     "fsync: <nil>",
-    "readdir: event event.json pub pub.json stats id topics log work error",
+    "readdir: event event.json pub pub.json stats id topics log work error capabilities",
     ...["create", "mkdir", "mknod", "symlink", "link"].map((request) => `${request}: permission denied`),
     ...["rename", "renameat", "unlinkat"].map((request) => `${request}: operation not permitted`),
     "readlink: invalid argument",

@@ -190,7 +190,8 @@ for (const { version, dialects, caches, invalidWrite } of GUESTS) {
 function checkFiles(sections: Record<string, string>, invalidWrite: string): void {
   assert.equal(
     sections["ls"],
-    "total 0\n-r--r--r-- error\n-rw-rw-rw- event\n-rw-rw-rw- event.json\n-r--r--r-- id\ndr-xr-xr-x log\n" +
+    "total 0\n-r--r--r-- capabilities\n" +
+      "-r--r--r-- error\n-rw-rw-rw- event\n-rw-rw-rw- event.json\n-r--r--r-- id\ndr-xr-xr-x log\n" +
       "--w--w--w- pub\n-rw-rw-rw- pub.json\n-r--r--r-- stats\ndr-xr-xr-x topics\ndr-xr-xr-x work\n",
   );
   assert.equal(sections["df"], "1021997 255\n0 /mnt\n");

@@ -54,7 +54,8 @@ for (const [kind, options] of [["with a stream", STREAM], ["without a stream", {
   test("a copy has its own time, and that of its original", async (bus) => {
     const events = bus.subscribe(">", REJECT);
     await events.ready;
-    const copy: PublishOptions = { time: "2020-01-01T00:00:00Z", deduplicationId: "x" };
+    const deduplicationId = bus.capabilities.deduplication ? "x" : undefined;
+    const copy: PublishOptions = { time: "2020-01-01T00:00:00Z", deduplicationId };
     const { time } = await bus.publish("a", "1", copy);
     const [event] = await take(events, 1);
     assert.deepEqual([event.time, event.originalTime], [time, "2020-01-01T00:00:00.000000000Z"]);

@@ -48,7 +48,7 @@ Deno.test("a hub with tokens names the publisher on a stream, and publishes with
 
 Deno.test("the first line of a server reports that the channels of Redis keep no events", async () => {
   await using server = await TestRedis.start();
-  const channels = ", but it has only channels, which keep no events; name a stream, as in redis://HOST:PORT/KEY";
+  const channels = ", but it keeps no events, since it has only channels; name a stream, as in redis://HOST:PORT/KEY";
   for (const [address, remark] of [[server.url(), ""], [server.url("0"), channels]]) {
     await using hub = new Running([...OLLIE, "hub", "--listen", "0", address]);
     assert.equal(await hub.stderr.next(), `ollie hub: serving ${address}${remark}`);

@@ -79,5 +79,5 @@ Deno.test("a selection fails to begin if Redis no longer accepts the login", asy
   await using bus = new RedisBus(server.url("", "me:x@"));
   await bus.identity();
   await server.run("ACL", "SETUSER", "me", "resetpass", ">y");
-  await assert.rejects(async () => await bus.select?.().ready, /refuses this login/);
+  await assert.rejects(async () => await bus.select().ready, /refuses this login/);
 });

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Published, PublishOptions } from "../../../bus/bus.ts";
+import type { Published } from "../../../bus/bus.ts";
 import { RefusedEventError } from "../../../errors/bus_error.ts";
 import { unmarkedId } from "../../../event/event.ts";
 import { formatTime, increasing, systemClock } from "../../../time/clock.ts";
@@ -36,22 +36,18 @@ export class ChannelPublisher {
    *
    * @param topic a valid topic
    * @param payload the payload
-   * @param options of the event
-   * @throws {RefusedEventError} If the event has headers or a binary payload, or has been on another bus: a message cannot carry them.
+   * @throws {RefusedEventError} If the payload is binary or deeply nested.
    * @throws {BusError} If the queue is full, the event is refused, or it is not acknowledged in time.
    */
-  publish(topic: string, payload: Uint8Array, { headers, via }: PublishOptions = {}): Promise<Published> {
+  publish(topic: string, payload: Uint8Array): Promise<Published> {
     const { address } = this.#server;
-    const refusal = (limit: string, options = "") =>
-      new RefusedEventError(
-        `cannot publish ${JSON.stringify(topic)} to ${address.shown}: a channel carries ${limit}; ` +
-          `use a stream, as in ${formOf(address)}${options}`,
-      );
-    if (headers !== undefined || via !== undefined) {
-      throw refusal("neither headers nor the list of buses that an event has been on", ", with --channels");
-    }
     const message = channelText(payload);
-    if (message === undefined) throw refusal("no binary or deeply nested payload");
+    if (message === undefined) {
+      throw new RefusedEventError(
+        `cannot publish ${JSON.stringify(topic)} to ${address.shown}: ` +
+          `a channel carries no binary or deeply nested payload; use a stream, as in ${formOf(address)}`,
+      );
+    }
     const event = this.#events.add(payload);
     this.#send(event, channelOf(topic), message);
     return event.result.promise;

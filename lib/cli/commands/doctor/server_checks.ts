@@ -7,6 +7,7 @@ import { parseHubAddress } from "../../../backends/hub/address.ts";
 import { requestFailureReason } from "../../../backends/hub/connect_error.ts";
 import { type HubResponse, requestTo } from "../../../backends/hub/http_request.ts";
 import type { Bus } from "../../../bus/bus.ts";
+import { listCapabilities } from "../../../bus/capabilities.ts";
 import { awaitAnswer, isTimeout } from "../../../network/answer_timeout.ts";
 import { proxyFor } from "../../../network/proxy.ts";
 import { messageOf, unlessThrown } from "../../../runtime/errors.ts";
@@ -93,7 +94,9 @@ async function checkIdentity(address: string, opened: Promise<Bus>, remedy: stri
   try {
     await using bus = await opened;
     await awaitAnswer(bus.ping());
-    return ok("bus", `${address} serves the bus ${await awaitAnswer(bus.identity())}`);
+    const identity = await awaitAnswer(bus.identity());
+    const features = listCapabilities(bus.capabilities).join(", ") || "none";
+    return ok("bus", `${address} serves the bus ${identity} (capabilities: ${features})`);
   } catch (error) {
     if (isTimeout(error)) return problem("bus", `${address} does not answer`, remedy);
     return explainError("bus", messageOf(error), remedy);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Published, Publisher } from "../../../bus/bus.ts";
+import type { Bus, Published, Publisher } from "../../../bus/bus.ts";
 import { publishInOrder, type SeriesEvent } from "../../../bus/publish/in_order.ts";
 import { EventLineError, parseEventLine } from "../../../bus/publish/json_line.ts";
 import { BusError } from "../../../errors/bus_error.ts";
@@ -57,11 +57,23 @@ function describeOtherLines(failed: number, { message }: Error): string {
 }
 
 /**
+ * Returns the parser of `--json`. Each line of `ollie sub` has a time, which is left out if the bus cannot carry it.
+ *
+ * @param bus `undefined` for a directory
+ */
+export async function createJsonParser(bus: Bus | undefined): Promise<(line: Uint8Array) => SeriesEvent> {
+  // The first line reports a bus that is unavailable.
+  await bus?.ping().catch(() => {});
+  if (bus === undefined || bus.capabilities.headers) return parseJsonLine;
+  return (line) => ({ ...parseJsonLine(line), time: undefined });
+}
+
+/**
  * Parses a line of `--json`.
  *
  * @throws {EventLineError} If it is not an event.
  */
-export function parseJsonLine(line: Uint8Array): SeriesEvent {
+function parseJsonLine(line: Uint8Array): SeriesEvent {
   let text: string;
   try {
     text = utf8.decode(line);

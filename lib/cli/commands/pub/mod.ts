@@ -128,9 +128,8 @@ export async function run(args: readonly string[]): Promise<number> {
   if (values.data === undefined) noteInput("ollie pub");
   let isFirst = true;
   const report = async (published: Published, payload: Uint8Array | string) => {
-    if (isFirst && found.path === undefined && found.bus.noStream !== undefined) {
-      await warn(`published, but ${found.bus.noStream}`);
-    }
+    const missing = isFirst && found.path === undefined ? found.bus.capabilities.missingStream : undefined;
+    if (missing !== undefined) await warn(`published, but ${missing.address} keeps no events, since ${missing.reason}`);
     isFirst = false;
     if (payload.length > MAX_PAYLOAD_BYTES) {
       const where =
@@ -148,7 +147,7 @@ export async function run(args: readonly string[]): Promise<number> {
     return 0;
   }
   const parse = values.json
-    ? lines.parseJsonLine
+    ? await lines.createJsonParser(found.path === undefined ? found.bus : undefined)
     : (payload: Uint8Array) => ({ topic, payload, headers, ...timing?.() });
   await lines.publishLines(publisher, parse, report);
   // The publisher may still hold the last events.

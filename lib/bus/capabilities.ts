@@ -1,0 +1,86 @@
+/**
+ * The features in which buses differ.
+ *
+ * @module
+ */
+
+/** The optional features of a bus. A token or a login may allow less. */
+export interface Capabilities {
+  /** Whether the bus stores events, so that a subscription can replay them and resume. */
+  readonly replay: boolean;
+  /** Whether an event carries more than its topic and payload: the options `headers`, `via` and `time`. */
+  readonly headers: boolean;
+  /** Whether events keep the header `published-by`, in which a server names the token of their publisher. */
+  readonly publishedBy: boolean;
+  /** Whether `publish` takes a `deduplicationId`. That of a recurring event needs only `scheduling`. */
+  readonly deduplication: boolean;
+  /** Whether `publish` takes `deduplicationWindow: "days"`. */
+  readonly longDeduplication: boolean;
+  /** Whether `publish` takes `cron`, and a `due` in the future. */
+  readonly scheduling: boolean;
+  /** Whether `publish` takes `sync: true`. */
+  readonly sync: boolean;
+  /** Whether the bus has work groups for `work`. */
+  readonly work: boolean;
+  /** Whether `select` can change the filters of a running subscription. */
+  readonly select: boolean;
+  /** Present if a bus on NATS or Redis would store events, but has no stream. */
+  readonly missingStream?: {
+    /** The address of the bus, without secrets. */
+    readonly address: string;
+    /** The cause and its remedy, for an operator. */
+    readonly reason: string;
+  };
+}
+
+/** The capabilities of a bus that only delivers topics and payloads to its present subscribers. */
+export const NO_CAPABILITIES: Capabilities = {
+  replay: false,
+  headers: false,
+  publishedBy: false,
+  deduplication: false,
+  longDeduplication: false,
+  scheduling: false,
+  sync: false,
+  work: false,
+  select: false,
+};
+
+/** The capabilities of a directory and of a database. */
+export const FILE_CAPABILITIES: Capabilities = {
+  replay: true,
+  headers: true,
+  publishedBy: true,
+  deduplication: true,
+  longDeduplication: true,
+  scheduling: true,
+  sync: true,
+  work: true,
+  select: false,
+};
+
+/** Returns the names of the features that a bus has, as servers report them. */
+export function listCapabilities(capabilities: Capabilities): string[] {
+  return Object.entries(capabilities).filter(([, value]) => value === true).map(([name]) => name);
+}
+
+/**
+ * Returns the capabilities of a server's client.
+ *
+ * @param protocol the features that the protocol can carry
+ * @param reported the names of the features of the server's bus; `undefined` if the server has not reported them
+ */
+export function intersectCapabilities(protocol: Capabilities, reported: readonly unknown[] | undefined): Capabilities {
+  if (reported === undefined) return protocol;
+  const shared = listCapabilities(protocol).filter((name) => reported.includes(name));
+  return { ...NO_CAPABILITIES, ...Object.fromEntries(shared.map((name) => [name, true])) };
+}
+
+/**
+ * Returns the warning that a bus has no stream; `undefined` if none is missing.
+ *
+ * @param subject the name of the bus in the warning, instead of its address
+ */
+export function formatMissingStream({ missingStream }: Capabilities, subject?: string): string | undefined {
+  return missingStream && `${subject ?? missingStream.address} keeps no events, since ${missingStream.reason}`;
+}

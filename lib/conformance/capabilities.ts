@@ -1,0 +1,53 @@
+/** The capabilities of a bus: it has each feature that it reports, and refuses the others. */
+import assert from "node:assert/strict";
+import type { PublishOptions } from "../bus/bus.ts";
+import type { Capabilities } from "../bus/capabilities.ts";
+import { trySubscribe } from "../bus/subscription/trial.ts";
+import { RefusedEventError } from "../errors/bus_error.ts";
+import { type Backend, testOn } from "./backend.ts";
+import { take } from "./support/reading.ts";
+
+/** Options of `publish`, each with the capability that it needs. */
+const OPTIONS: readonly [keyof Capabilities, PublishOptions][] = [
+  ["headers", { headers: { a: "b" } }],
+  ["headers", { via: ["0".repeat(32)] }],
+  ["headers", { time: "2026-05-08T12:34:56.123456789Z" }],
+  ["deduplication", { deduplicationId: "short" }],
+  ["longDeduplication", { deduplicationId: "long", deduplicationWindow: "days" }],
+  ["scheduling", { due: "2100-01-01T00:00:00Z" }],
+  ["scheduling", { cron: "0 3 1 1 *", timeZone: "UTC" }],
+  ["sync", { sync: true }],
+];
+
+/** Tests that the capabilities of a backend are true. */
+export function testCapabilities(backend: Backend): void {
+  testOn(backend, "publish honours the options in the capabilities, and refuses the others", async (bus) => {
+    await bus.ping();
+    await using events = bus.subscribe("n");
+    await events.ready;
+    for (const [capability, options] of OPTIONS) {
+      const payload = Object.keys(options).join();
+      const publish = () => bus.publish("n", payload, options);
+      if (!bus.capabilities[capability]) {
+        await assert.rejects(publish, RefusedEventError, payload);
+        continue;
+      }
+      const published = await publish();
+      if (capability === "scheduling") continue;
+      const [event] = await take(events, 1);
+      assert.deepEqual([event.text(), event.headers, event.via], [payload, options.headers, options.via]);
+      if (options.time !== undefined) assert.equal(event.originalTime ?? event.time, options.time);
+      if (options.deduplicationId !== undefined) assert.deepEqual(await publish(), published);
+    }
+    // A refused, repeated or scheduled event would come before this one.
+    await bus.publish("n", "last");
+    assert.equal((await take(events, 1))[0].text(), "last");
+  });
+
+  testOn(backend, "a bus replays events if its capabilities say so", async (bus) => {
+    await bus.publish("n", "1");
+    await bus.ping();
+    const { refusal } = await trySubscribe(bus, "n", { from: "start", until: "now" });
+    assert.equal(refusal === undefined, bus.capabilities.replay);
+  });
+}
