@@ -21,8 +21,8 @@ export function isPath(address: string): boolean {
  */
 export function withoutSecrets(text: string): string {
   return text.replace(/\S+/g, (word) => {
-    // A WebSocket's URL is valid without its slashes, too.
-    const scheme = /.:\/\/|\bwss?:\/{0,2}/i.exec(word);
+    // A hub's URL is valid without its slashes, too.
+    const scheme = /.:\/\/|\b(?:ws|http)s?:\/{0,2}/i.exec(word);
     if (scheme === null) return word;
     const start = scheme.index + scheme[0].length;
     // The punctuation of the sentence is not a part of the address.

@@ -25,7 +25,7 @@ async function checkDelay(publisher: Bus, subscriber: Bus): Promise<void> {
 async function checkBus(bus: Bus): Promise<void> {
   await using hub = await serveHub(bus, { port: 0, dashboard: false });
   await using ninep = await serveNinep(bus, { listen: "tcp:127.0.0.1:0" });
-  await using hubClient = new HubBus(hub.url.replace("http", "ws"));
+  await using hubClient = new HubBus(hub.url);
   await using ninepClient = new NinepBus(ninep.addresses[0]);
   for (const publisher of [bus, hubClient, ninepClient]) await checkDelay(publisher, bus);
 

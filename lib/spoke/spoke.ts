@@ -42,7 +42,7 @@ import { QueuedEvents, type SpokeSubscribeOptions, type SpokeSubscription } from
  *
  * | transport | what has to be at its other end | when it closes |
  * | --- | --- | --- |
- * | a URL, `ws://` or `wss://` | `ollie hub`, or another server with a `Hub` | the `Spoke` reconnects |
+ * | a URL, or in a page a path | `ollie hub`, or another server with a `Hub` | the `Spoke` reconnects |
  * | a {@linkcode Transport}, such as that of `irohTransport` | the same | the `Spoke` reconnects, if the transport can |
  * | a `WebSocket` | the same | the `Spoke` is closed |
  * | a `MessagePort` or a `Worker` | a `Hub` or a {@linkcode SpokeRelay} to which it was added | the `Spoke` is closed |

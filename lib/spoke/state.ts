@@ -46,7 +46,7 @@ export interface SpokeStateOptions {
  * for (const color of ["red", "green"]) await bus.publish("light.north", color);
  * const hub = await serveHub(bus, { port: 0 });
  *
- * const lights = new SpokeState<string>(hub.url.replace("http", "ws"), "light.>");
+ * const lights = new SpokeState<string>(hub.url, "light.>");
  * await lights.ready;
  * assert.equal(lights.get("light.north")?.detail, "green");
  *

@@ -114,11 +114,6 @@ Deno.test("a failure is reported in one line, with status 1", async () => {
     [["pub", file], `ollie pub: cannot publish to ${file}: it is not a directory\n`],
     [["sub", file], `ollie sub: cannot subscribe to ${file}: it is not a directory\n`],
     [["pub", "kafka:x"], 'ollie pub: "kafka:x" is not the address of a bus'],
-    [
-      ["pub", "http://127.0.0.1:1"],
-      `ollie pub: "http://127.0.0.1:1" is not the address of a hub: write ws://127.0.0.1:1\n`,
-    ],
-    [["sub", "https://x"], `ollie sub: "https://x" is not the address of a hub: write wss://x\n`],
     [["pub", "ws:"], 'ollie pub: "ws:" is not a hub\'s address: it is not a URL'],
     [["sub", "ws:"], 'ollie sub: "ws:" is not a hub\'s address: it is not a URL'],
     [["hub", "-l", "0", "ws:"], 'ollie hub: "ws:" is not a hub\'s address: it is not a URL'],

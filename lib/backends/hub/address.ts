@@ -27,7 +27,8 @@ const SUBPROTOCOL = /^[\w!#$%&'*+.^`|~-]+$/;
 /**
  * Parses a hub's address.
  *
- * @param address `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`
+ * @param address `ws://HOST:PORT/` or `wss://HOST/`, with a token as in `ws://:TOKEN@HOST/`. `http:` stands for `ws:`,
+ * and `https:` for `wss:`. In a browser, a path that begins with `/`, `./` or `../` is relative to the page
  * @param token the token, if the address has none
  * @param ca further certificates to trust, PEM
  * @throws {BusError} If it is not such an address, the token cannot be sent, or the certificates cannot be used.
@@ -41,10 +42,13 @@ const SUBPROTOCOL = /^[\w!#$%&'*+.^`|~-]+$/;
  * ```
  */
 export function parseHubAddress(address: string | URL, token?: string, ca?: string): HubAddress {
-  const url = unlessThrown(() => new URL(address));
+  // Only a path is relative to the page. Otherwise a host without its scheme would be taken for one.
+  const base = /^\.{0,2}\//.test(`${address}`) ? globalThis.location?.href : undefined;
+  const url = unlessThrown(() => new URL(address, base));
   if (url === undefined) throw notAnAddress(address, "it is not a URL");
+  url.protocol = url.protocol.replace(/^http/, "ws");
   if (url.protocol !== "ws:" && url.protocol !== "wss:") {
-    throw notAnAddress(address, "its scheme is neither ws: nor wss:");
+    throw notAnAddress(address, "its scheme is not ws:, wss:, http: or https:");
   }
   if (url.hash !== "") throw notAnAddress(address, "a WebSocket's URL cannot have a #");
   // The error does not show the user name: it may be the token.

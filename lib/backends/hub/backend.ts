@@ -3,10 +3,8 @@
  *
  * @module
  */
-import { quoteAddress, withoutSecrets } from "../../bus/address.ts";
 import type { Backend } from "../../bus/backend.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
-import { BusError } from "../../errors/bus_error.ts";
 import { hostsToReach, proxyFor } from "../../network/proxy.ts";
 
 /** A hub as a bus, over WebSocket. */
@@ -16,7 +14,7 @@ export const hub: Backend<{ readonly ca?: string }> = {
   addresses: ["ws://HOST:PORT", "wss://HOST"],
   pattern: /^(ws|http)s?:/i,
   description: `wss:// is for a hub that speaks TLS. Where the hub asks for a token, write it before the host, as in
-ws://:TOKEN@HOST:PORT.
+ws://:TOKEN@HOST:PORT. http:// stands for ws://, and https:// for wss://.
 
 ws:// goes through the proxy in $HTTP_PROXY, and wss:// through that in $HTTPS_PROXY; without it, through that in $ALL_PROXY. This
 machine and the hosts in $NO_PROXY are reached directly.`,
@@ -28,12 +26,10 @@ machine and the hosts in $NO_PROXY are reached directly.`,
     ["ollie pub -d red ws://127.0.0.1:8080 color", "publish an event there"],
   ],
   async access(address) {
-    checkScheme(address);
     const { parseHubAddress } = await import("./address.ts");
     return { hosts: hostsToReach(new URL(parseHubAddress(address).url)) };
   },
   async open(address, { ca }) {
-    checkScheme(address);
     const { HubBus } = await import("./hub_bus.ts");
     const parsed = (await import("./address.ts")).parseHubAddress(address, undefined, ca);
     const proxy = tunnelProxyOf(parsed.url);
@@ -47,12 +43,6 @@ machine and the hosts in $NO_PROXY are reached directly.`,
 
 /** Returns the URL of the proxy through which only `tunnel.ts` can reach an address, if there is one. */
 export function tunnelProxyOf(address: string): URL | undefined {
-  const url = /^ws:/i.test(address) && URL.canParse(address) ? proxyFor(new URL(address))?.url : undefined;
+  const url = /^(ws|http):/i.test(address) && URL.canParse(address) ? proxyFor(new URL(address))?.url : undefined;
   return url?.protocol.startsWith("http") ? url : undefined;
-}
-
-function checkScheme(address: string): void {
-  if (!/^http/i.test(address)) return;
-  const meant = withoutSecrets(address).replace(/^http/i, "ws");
-  throw new BusError("invalid", `${quoteAddress(address)} is not the address of a hub: write ${meant}`);
 }

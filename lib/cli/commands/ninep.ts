@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { ninep } from "../../backends/ninep/backend.ts";
 import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
 import { printable, printablePieces } from "../../encoding/printable.ts";
 import { BusError } from "../../errors/bus_error.ts";
@@ -15,7 +16,9 @@ import { reasonOf } from "../../runtime/errors.ts";
 import { CommandError, UsageError } from "../errors.ts";
 import { inputLines, inputPieces, readInput } from "../input.ts";
 import { checkOperands, HELP_OPTION, listed, parseArgs, parseWord } from "../options/args.ts";
+import { BUS_VARIABLE } from "../options/bus.ts";
 import type { Command } from "../options/command.ts";
+import { optionalVariable } from "../options/environment.ts";
 import { wildcardHint } from "../options/filters.ts";
 import { parseServerAddress } from "../options/network.ts";
 import { logLine } from "../output/failure.ts";
@@ -29,7 +32,7 @@ const options = {
     short: "a",
     value: "ADDRESS",
     backends: ["9p"],
-    help: "connect to ADDRESS (default: $OLLIE_9P); it is unix:PATH or tcp:[HOST:]PORT",
+    help: "connect to ADDRESS (default: $OLLIE_9P, or $OLLIE_BUS); it is unix:PATH or tcp:[HOST:]PORT",
   },
   ...HELP_OPTION,
 } as const;
@@ -134,7 +137,7 @@ export async function run(args: readonly string[]): Promise<number> {
   const action = parseWord(ACTION_WORDS, operands[0], "ACTION");
   const path = operands[1] ?? (action === "ls" ? "/" : undefined);
   if (path === undefined) throw new UsageError(`name the file: ollie 9p ${action} PATH`);
-  const address = values.address ?? addressInEnvironment();
+  const address = values.address ?? (addressInEnvironment() || readBusAddress());
   if (address === undefined || address === "") {
     throw new UsageError("name the server: --address unix:PATH or tcp:HOST:PORT, or set OLLIE_9P");
   }
@@ -160,6 +163,12 @@ export async function run(args: readonly string[]): Promise<number> {
     const remedy = path === "groups" ? "; to manage work groups, use ollie jobs with the directory or a hub" : "";
     throw new BusError(toErrorCode(error), `${path}: ${error.message}${remedy}`, { cause: error });
   }
+}
+
+/** Returns `$OLLIE_BUS`, if that bus is a 9P server. */
+function readBusAddress(): string | undefined {
+  const address = optionalVariable(BUS_VARIABLE);
+  return address !== undefined && ninep.pattern.test(address) ? address : undefined;
 }
 
 function addressInEnvironment(): string | undefined {

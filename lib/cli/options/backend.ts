@@ -149,7 +149,7 @@ async function readOptions(
   given: GivenOptions,
   flagOf: (option: BackendOption) => string | undefined,
 ): Promise<BusOptions> {
-  if (/^wss?:/i.test(address) && URL.canParse(address)) settleProxy(new URL(address));
+  if (findBackend(address).name === "hub" && URL.canParse(address)) settleProxy(new URL(address));
   const options: Record<string, unknown> = {};
   for (const [name, option] of Object.entries(findBackend(address).options)) {
     options[name] = await readOption(option, given, flagOf(option));

@@ -161,7 +161,7 @@ function isAddressOf(bus: string, listener: Listener): boolean {
   if (findBackend(bus).name === "9p") {
     return formatNinepAddress(parseNinepAddress(bus)) === formatNinepAddress(listener);
   }
-  if (!/^wss?:/i.test(bus) || !URL.canParse(bus) || listener.transport === "unix") return false;
+  if (findBackend(bus).name !== "hub" || !URL.canParse(bus) || listener.transport === "unix") return false;
   const url = new URL(bus);
   return isLoopback(url.hostname) && hostOfUrl(url).endsWith(`:${listener.port}`);
 }

@@ -231,5 +231,5 @@ export async function ownAccess(): Promise<OwnAccess> {
 
 /** Returns the address of the hub that serves this page, which a proxy may serve under a path of its own. */
 function addressWith(token?: string): HubAddress {
-  return parseHubAddress(new URL("./", location.href).href.replace(/^http/, "ws"), token);
+  return parseHubAddress("./", token);
 }

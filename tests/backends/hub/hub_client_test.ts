@@ -61,7 +61,8 @@ Deno.test("a client offers the batch protocol in second place, and its token", a
 Deno.test("parseHubAddress rejects an invalid address with a reason that hides the token", () => {
   for (
     const [address, message] of [
-      ["http://a", /"http:\/\/a" is not a hub's address: its scheme is neither ws: nor wss:; use ws:/],
+      ["/ollie/", /it is not a URL/],
+      ["ftp://a", /"ftp:\/\/a" is not a hub's address: its scheme is not ws:, wss:, http: or https:; use ws:/],
       ["ws://a:99999", /it is not a URL/],
       ["ws://:secret@a:99999", /"ws:\/\/a:99999" is not/],
       ["ws://", /it is not a URL/],

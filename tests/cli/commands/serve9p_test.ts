@@ -39,6 +39,14 @@ Deno.test("a client writes a filter and reads the events that match", async () =
   await until("its end", async () => await stat(address, "subscriptions") === 0);
 });
 
+Deno.test("ollie 9p uses OLLIE_BUS when OLLIE_9P is empty and the bus is a 9P server", async () => {
+  const run = async (OLLIE_9P: string, OLLIE_BUS: string) =>
+    (await ollie(["9p", "ls"], { env: { OLLIE_9P, OLLIE_BUS } })).stderr;
+  assert.match(await run("", "unix:/missing/bus"), /unix:\/missing\/bus/);
+  assert.match(await run("unix:/missing/9p", "unix:/missing/bus"), /unix:\/missing\/9p/);
+  assert.match(await run("", "/missing/bus"), /name the server/);
+});
+
 Deno.test("ollie 9p read prints every event, and ls and stat describe the files", async () => {
   using directory = temporaryDirectory();
   const { running, address } = await startServer("-l", `unix:${directory.path}/s`, `${directory.path}/bus`);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { locateBus } from "../../../backends/registry.ts";
+import { findBackend, locateBus } from "../../../backends/registry.ts";
 import { CA_VARIABLE } from "../../../bus/ca_option.ts";
 import type { EventHeaders } from "../../../event/event.ts";
 import { wordOfTopic } from "../../../event/topic.ts";
@@ -37,7 +37,7 @@ function publicAddress(address: string): string {
   if (path !== undefined) return absolute(path);
   const [, socket] = /^unix[:!](.+)$/s.exec(address) ?? [];
   if (socket !== undefined) return `unix:${absolute(socket)}`;
-  if (!/^wss?:/i.test(address)) return address.replace(/(?<=:\/\/).*@/s, "");
+  if (findBackend(address).name !== "hub") return address.replace(/(?<=:\/\/).*@/s, "");
   // A proxy may take a secret in the query.
   return URL.canParse(address) ? Object.assign(new URL(address), { username: "", password: "", search: "" }).href : "";
 }
