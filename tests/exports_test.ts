@@ -75,7 +75,9 @@ for (const [name, file] of Object.entries(exports)) {
       const folder = folderOf(path);
       // A spoke and Iroh speak the protocol of a hub.
       const usesHub = ["./spoke", "./iroh"].includes(name) && (folder === "hub" || folder === "backends/hub");
-      const isOwn = own?.includes(folder) || usesHub;
+      // The conformance suite also tests a backend through a hub and a 9P server.
+      const isTested = name === "./conformance" && /^(backends\/)?(hub|ninep)$/.test(folder ?? "");
+      const isOwn = own?.includes(folder) || usesHub || isTested;
       return folder !== undefined && !SHARED.includes(folder) && !isOwn;
     });
     assert.deepEqual(foreign, []);

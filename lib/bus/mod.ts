@@ -26,3 +26,7 @@ export type {
 } from "../work/work.ts";
 export { type Clock, formatTime, systemClock } from "../time/clock.ts";
 export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX } from "../event/topic.ts";
+export { LogBus } from "./log_bus.ts";
+export type { Log, LogQuery, Snapshot, Start } from "./subscription/log.ts";
+export type { Entry, EventReference, Page } from "./subscription/page.ts";
+export type { OffsetOrder, TailListener } from "./subscription/tail.ts";

@@ -46,6 +46,7 @@ export const ninep: Access = {
 
 /** A backend under test. */
 export interface Backend {
+  /** The prefix of the names of its tests. */
   readonly name: string;
   /** Starts its server, if it has one, until the end of the test. Returns a bus without events. */
   open(stack: AsyncDisposableStack): Promise<Bus>;

@@ -6,13 +6,15 @@
 import type { BusEvent } from "../../event/event.ts";
 import type { Position, StartPosition } from "../position/position.ts";
 import type { EventReference, Page } from "./page.ts";
-import type { OffsetOrder, Tails } from "./tail.ts";
+import type { OffsetOrder } from "./tail.ts";
 
 /** The events that one subscription wants. */
 export interface LogQuery {
+  /** The filters, which are valid. */
   readonly filters: readonly string[];
   /** Whether a topic matches one of the filters. */
   readonly matches: (topic: string) => boolean;
+  /** The first event that it wants. */
   readonly from: StartPosition;
   /** The time from which on it wants no events, in the form of `formatTime`. */
   readonly before: string | undefined;
@@ -31,8 +33,6 @@ export interface LogQuery {
 export interface Log<Offset> extends OffsetOrder<Offset> {
   /** The address of the bus, for errors. */
   readonly name: string;
-  /** The source of live events, which all subscriptions of the bus share. */
-  readonly tails: Tails<Offset>;
 
   /** Returns the position at which a subscriber can resume; `undefined` if this subscriber cannot. */
   format(offset: Offset): Position | undefined;
@@ -78,5 +78,6 @@ export interface Start<Offset> {
 export interface Snapshot<Offset> {
   /** The offset before the first of them. */
   readonly before?: Offset;
+  /** The events, in the order of delivery. */
   readonly pages: Iterable<Page<Offset | undefined>> | AsyncIterable<Page<Offset | undefined>>;
 }

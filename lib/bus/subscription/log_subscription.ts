@@ -16,7 +16,10 @@ import type { Position } from "../position/position.ts";
 import type { Log, LogQuery, Snapshot } from "./log.ts";
 import type { EventReference, Page } from "./page.ts";
 import { type Arrival, PulledSubscription } from "./subscription.ts";
-import type { QueuedEntry, TailReader } from "./tail.ts";
+import type { QueuedEntry, TailReader, Tails } from "./tail.ts";
+
+/** A log with its source of live events, which all subscriptions of the bus share. */
+type TailedLog<Offset> = Log<Offset> & { readonly tails: Tails<Offset> };
 
 /** Options of a {@linkcode LogSubscription}. */
 export interface LogSubscriptionOptions<Offset> {
@@ -24,7 +27,7 @@ export interface LogSubscriptionOptions<Offset> {
   readonly filters: readonly string[];
   readonly options: SubscribeOptions;
   /** Opens the log. If it returns no promise, the subscription begins before the caller can publish an event. */
-  open(query: LogQuery): Log<Offset> | Promise<Log<Offset>>;
+  open(query: LogQuery): TailedLog<Offset> | Promise<TailedLog<Offset>>;
   /** Is called once when the subscription ends. */
   onEnd(query: LogQuery): void;
 }

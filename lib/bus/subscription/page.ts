@@ -8,6 +8,7 @@ import type { BusEvent, EventKey } from "../../event/event.ts";
 
 /** Consecutive entries of a log. */
 export interface Page<Offset> {
+  /** The entries, in the order of the log. */
   readonly entries: readonly Entry<Offset>[];
   /** The offset up to which the log has been searched. */
   readonly reached: Offset;
@@ -25,5 +26,6 @@ export interface Entry<Offset> {
 export interface EventReference extends EventKey {
   /** `undefined` for a tombstone that stands for all topics. */
   readonly topic: string | undefined;
+  /** Whether it is a tombstone. */
   readonly isRemoved: boolean;
 }

@@ -1,0 +1,61 @@
+/**
+ * The conformance suite: the tests that Ollie's backends pass, for a backend of your own. `docs/guides/backend.md` shows
+ * how to run it.
+ *
+ * @module
+ */
+import { type Backend, storing, type StoringBackend } from "./backend.ts";
+import { testDelayedEvents } from "./delayed.ts";
+import { testEvents } from "./events.ts";
+import { testGaps } from "./gaps.ts";
+import { testPeriods } from "./periods.ts";
+import { testRetained, testRetainedAfterRemoval } from "./retained.ts";
+import { testOrderedWork, testWork } from "./work.ts";
+
+export type { Backend, Store, StoringBackend } from "./backend.ts";
+
+/** Options of {@linkcode testBackend}. */
+export interface ConformanceOptions {
+  /**
+   * The optional features that the backend lacks.
+   *
+   * @default {[]}
+   */
+  readonly skip?: readonly ("retained" | "delayed" | "work" | "ordered-work")[];
+}
+
+/**
+ * Registers the suite with `Deno.test`. Call it at the top level of a test file. The tests listen on loopback ports, and
+ * write temporary files.
+ *
+ * @param subject a backend with `open` if it has only live events, and with `start` if it stores events
+ * @param options of the suite
+ *
+ * @example
+ * ```ts
+ * import { MemoryBus } from "@ollie/ollie";
+ * import { testBackend } from "@ollie/ollie/conformance";
+ *
+ * function registerTests() {
+ *   testBackend({ name: "memory", open: (stack) => Promise.resolve(stack.use(new MemoryBus())) });
+ * }
+ * ```
+ */
+export function testBackend(subject: Backend | Omit<StoringBackend, "open">, options: ConformanceOptions = {}): void {
+  const { skip = [] } = options;
+  if (!("start" in subject)) return testLiveFeatures(subject, options);
+  const backend = storing(subject.name, (stack) => subject.start(stack));
+  testLiveFeatures(backend, options);
+  testPeriods(backend);
+  testGaps(backend);
+  if (!skip.includes("retained")) testRetainedAfterRemoval(backend, { hasDelayedEvents: !skip.includes("delayed") });
+}
+
+function testLiveFeatures(backend: Backend, { skip = [] }: ConformanceOptions): void {
+  testEvents(backend);
+  if (!skip.includes("retained")) testRetained(backend);
+  if (!skip.includes("delayed")) testDelayedEvents(backend);
+  if (skip.includes("work")) return;
+  testWork(backend);
+  if (!skip.includes("ordered-work")) testOrderedWork(backend);
+}
