@@ -13,7 +13,7 @@ export type { BusSummary, CatalogEntry, EventCatalog, TopicCount } from "./catal
 export type { EventHead, EventKey, EventParts } from "../event/event.ts";
 export { OversizedEventError } from "../event/errors.ts";
 export { REPLY_ERROR, REPLY_TO } from "./request.ts";
-export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner, JobStanding, LeaseAction } from "../work/job.ts";
+export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner, LeaseAction, SettleResult } from "../work/job.ts";
 export type {
   Attempt,
   GroupSettings,
@@ -27,6 +27,6 @@ export type {
 export { type Clock, formatTime, systemClock } from "../time/clock.ts";
 export { checkTopic, MAX_TOPIC_BYTES, RESERVED_PREFIX } from "../event/topic.ts";
 export { LogBus } from "./log_bus.ts";
-export type { Log, LogQuery, Snapshot, Start } from "./subscription/log.ts";
+export type { Log, LogQuery, LogStart, Snapshot } from "./subscription/log.ts";
 export type { Entry, EventReference, Page } from "./subscription/page.ts";
 export type { OffsetOrder, TailListener } from "./subscription/tail.ts";

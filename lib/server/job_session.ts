@@ -16,7 +16,7 @@ import type { Access } from "../auth/access.ts";
 import { nameOf } from "../auth/client_access.ts";
 import type { Bus } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
-import { isAnswer, isLost, type Job, type JobAction, type JobLease, type JobStanding } from "../work/job.ts";
+import { isAnswer, isLost, type Job, type JobAction, type JobLease, type SettleResult } from "../work/job.ts";
 import { VANISHED } from "../work/outcomes.ts";
 import type { Jobs, WorkRequest } from "../work/work.ts";
 
@@ -147,7 +147,7 @@ export class JobSession {
    *
    * @throws {BusError} If the group could not record the action. The client still has the job, and can try again.
    */
-  async settle(name: string, action: JobAction): Promise<JobStanding> {
+  async settle(name: string, action: JobAction): Promise<SettleResult> {
     const job = this.#held.get(name);
     if (job === undefined) return "lost";
     try {

@@ -6,7 +6,7 @@
  */
 import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import type { Position } from "../bus/position/position.ts";
-import type { Log, LogQuery, Start } from "../bus/subscription/log.ts";
+import type { Log, LogQuery, LogStart } from "../bus/subscription/log.ts";
 import type { Entry, EventReference, Page } from "../bus/subscription/page.ts";
 import type { Tails } from "../bus/subscription/tail.ts";
 import { GapError } from "../event/errors.ts";
@@ -107,7 +107,7 @@ export class TableLog implements Log<Offset> {
 
   // Where a subscription begins.
 
-  async locate(head: Offset): Promise<Start<Offset>> {
+  async locate(head: Offset): Promise<LogStart<Offset>> {
     // Thousands of subscriptions may have waited for the same update.
     if (isTurnOver()) await yieldToEventLoop();
     const { from } = this.#query;
@@ -117,7 +117,7 @@ export class TableLog implements Log<Offset> {
     return { ...start ?? { after: head }, afterEventId: after };
   }
 
-  async #findStart(table: EventTable, head: Offset): Promise<Start<Offset>> {
+  async #findStart(table: EventTable, head: Offset): Promise<LogStart<Offset>> {
     const { from } = this.#query;
     const { epoch, seq: upTo } = head;
     const startAt = (seq = upTo + 1, selection?: Selection) => ({ after: { epoch, seq: seq - 1, selection } });
@@ -154,7 +154,7 @@ export class TableLog implements Log<Offset> {
   }
 
   /** Begins with the stored events from a date on, or with all. */
-  #startAtDate(table: EventTable, head: Offset, floor: Selection["floor"]): Start<Offset> {
+  #startAtDate(table: EventTable, head: Offset, floor: Selection["floor"]): LogStart<Offset> {
     const selection = { upTo: head.seq, floor };
     if (!this.#options.isResumable) return { after: head, snapshot: { pages: this.#readByDate(head, selection) } };
     const first = floor === undefined ? 1 : table.firstAfter(floor.time) ?? head.seq + 1;

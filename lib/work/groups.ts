@@ -11,7 +11,7 @@ import type { EventHead } from "../event/event.ts";
 import { timeAt } from "../time/clock.ts";
 import { groupInUse, missingGroup } from "./errors.ts";
 import { type GroupHost, toGroupError } from "./group_host.ts";
-import { isAnswer, type JobLease, type JobStanding, type LeaseAction } from "./job.ts";
+import { isAnswer, type JobLease, type LeaseAction, type SettleResult } from "./job.ts";
 import { type Group, type JobRow, JobStore, type StoredState, toJobStatus, toPublicState } from "./job_store.ts";
 import {
   type Attempt,
@@ -172,7 +172,7 @@ export class StoredGroups implements WorkGroups {
     return await this.job(name, id) && this.#host.read(name, id)?.payload;
   }
 
-  settle(name: string, lease: JobLease, action: LeaseAction): Promise<JobStanding> {
+  settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
     return this.#useGroup(name, async (store) => {
       const { standing, syncs } = await store.write(() => store.settle(name, lease, action));
       if (syncs) await store.database.sync?.();

@@ -61,7 +61,7 @@ export type LeaseAction = Exclude<JobAction, { readonly type: "abandon" | "lease
  * The result of an action. A `cancelled` job is still the worker's, which should stop it and then answer. A `lost` one
  * is not, and the action has had no effect.
  */
-export type JobStanding = "ok" | "cancelled" | "lost";
+export type SettleResult = "ok" | "cancelled" | "lost";
 
 /** Whether an action takes the job from its worker. */
 export function isAnswer<Action extends JobAction>(action: Action): action is Action & JobAnswer {

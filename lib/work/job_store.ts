@@ -30,10 +30,10 @@ import {
   type JobLease,
   type JobOutcome,
   type JobOutput,
-  type JobStanding,
   joinOutput,
   type LeaseAction,
   NO_OUTPUT,
+  type SettleResult,
 } from "./job.ts";
 import { findDelay, formatFiniteJson, toExpiry, VANISHED } from "./outcomes.ts";
 import {
@@ -327,7 +327,7 @@ export class JobStore {
   }
 
   /** Performs an action on a job under a lease. `syncs` is whether its worker wants to wait for the disk. */
-  settle(name: string, lease: JobLease, action: LeaseAction): { standing: JobStanding; syncs?: boolean } {
+  settle(name: string, lease: JobLease, action: LeaseAction): { standing: SettleResult; syncs?: boolean } {
     // Reading the group corrects the expiry first, if the clock has been set back.
     this.group(name);
     const job = this.#sql.get<JobRow & { options: string; duration: number }>(

@@ -5,7 +5,7 @@
  */
 import { BusError } from "../errors/bus_error.ts";
 import type { EventHead } from "../event/event.ts";
-import type { Job, JobLease, JobStanding, LeaseAction } from "./job.ts";
+import type { Job, JobLease, LeaseAction, SettleResult } from "./job.ts";
 
 /** Maximum characters of a worker's name that a group keeps. */
 export const MAX_WORKER_NAME = 1000;
@@ -260,7 +260,7 @@ export interface WorkGroups {
    * @param action the action; `extend` begins the lease again
    * @throws {BusError} If there is no such group.
    */
-  settle(group: string, lease: JobLease, action: LeaseAction): Promise<JobStanding>;
+  settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult>;
   /**
    * Cancels jobs that are waiting, running or retrying. A running job's `signal` is aborted. That job is cancelled once
    * its worker answers or vanishes, unless the worker acknowledges it.

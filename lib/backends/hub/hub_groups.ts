@@ -5,7 +5,7 @@
  */
 import { formatLeaseToken } from "../../hub/protocol/lease_token.ts";
 import { formatJobAction } from "../../work/fields.ts";
-import type { JobLease, JobStanding, LeaseAction } from "../../work/job.ts";
+import type { JobLease, LeaseAction, SettleResult } from "../../work/job.ts";
 import {
   checkGroupName,
   type GroupStatus,
@@ -56,7 +56,7 @@ export class HubGroups implements WorkGroups {
     return (await this.#find(group, "payload", id))?.bytes;
   }
 
-  async settle(group: string, lease: JobLease, action: LeaseAction): Promise<JobStanding> {
+  async settle(group: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
     const { text, reason, ...parameters } = formatJobAction(action);
     const query = new URLSearchParams(parameters);
     const path = `${formatGroupPath(group)}/${formatLeaseToken(lease)}/${action.type}?${query}`;

@@ -45,7 +45,7 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
    *
    * @param head the offset after the stored events
    */
-  locate(head: Offset): Promise<Start<Offset>>;
+  locate(head: Offset): Promise<LogStart<Offset>>;
 
   /**
    * Reads the entries between two offsets. It may return entries that the query does not want. It reports a gap for
@@ -65,7 +65,7 @@ export interface Log<Offset> extends OffsetOrder<Offset> {
 }
 
 /** Where a subscription begins. */
-export interface Start<Offset> {
+export interface LogStart<Offset> {
   /** The offset after which it reads the log. */
   readonly after: Offset;
   /** The id of the event before that offset, if the subscriber has named one. A gap names it, too. */

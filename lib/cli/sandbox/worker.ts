@@ -20,7 +20,7 @@ import { type LogFormat, useLogFormat } from "../output/log.ts";
 export type Report<Ready> = { readonly ready: Ready } | { readonly ended: number };
 
 /** The first message to the worker. */
-type Start<Settings> = [string, ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?];
+type LogStart<Settings> = [string, ServedBus, Settings, ProxyVariables, LogFormat?, MessagePort?];
 
 /** The bus that a server serves. */
 export interface ServedBus {
@@ -65,7 +65,7 @@ export function serveSandboxed<Settings, Ready = void>(
   globalThis.addEventListener("message", async (event) => {
     if (!(event instanceof MessageEvent)) return;
     const [port] = event.ports;
-    const [who, served, settings, proxies, log, shutDown]: Start<Settings> = event.data;
+    const [who, served, settings, proxies, log, shutDown]: LogStart<Settings> = event.data;
     if (shutDown !== undefined) delegateShutDown(shutDown);
     keepProxyVariables(proxies);
     useLogFormat(log);

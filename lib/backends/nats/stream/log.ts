@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { Log, LogQuery, Start } from "../../../bus/subscription/log.ts";
+import type { Log, LogQuery, LogStart } from "../../../bus/subscription/log.ts";
 import type { Page } from "../../../bus/subscription/page.ts";
 import type { Tails } from "../../../bus/subscription/tail.ts";
 import type { GapError } from "../../../event/errors.ts";
@@ -101,7 +101,7 @@ export class NatsLog implements Log<Offset> {
 
   // Where a subscription begins.
 
-  async locate(head: Offset): Promise<Start<Offset>> {
+  async locate(head: Offset): Promise<LogStart<Offset>> {
     const { from, isLive } = this.#query;
     const { published, retained } = this.#options;
     const { id } = this.#stream;
@@ -123,7 +123,7 @@ export class NatsLog implements Log<Offset> {
     return { after: from.last === 0 ? now : offsetAt(id, await this.#findSequenceBeforeLast(from.last)) };
   }
 
-  async #resumeAt(position: Offset): Promise<Start<Offset>> {
+  async #resumeAt(position: Offset): Promise<LogStart<Offset>> {
     const stream = this.#stream;
     const { sequence, streamId, passed } = position;
     const resume = (after: Offset, gap?: GapError) => {

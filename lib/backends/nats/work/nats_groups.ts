@@ -9,7 +9,7 @@ import type { BusEvent } from "../../../event/event.ts";
 import { timeAt } from "../../../time/clock.ts";
 import { groupInUse, missingGroup } from "../../../work/errors.ts";
 import { RECENT_STATES } from "../../../work/format.ts";
-import type { JobLease, JobStanding, LeaseAction } from "../../../work/job.ts";
+import type { JobLease, LeaseAction, SettleResult } from "../../../work/job.ts";
 import {
   compareJobs,
   type GroupStatus,
@@ -95,7 +95,7 @@ export class NatsGroups implements WorkGroups {
     return await findJob(group, id) && (await readEvent(group, id))?.payload;
   }
 
-  async settle(name: string, lease: JobLease, action: LeaseAction): Promise<JobStanding> {
+  async settle(name: string, lease: JobLease, action: LeaseAction): Promise<SettleResult> {
     const group = await this.#find(name);
     const { records } = group;
     const sequence = findSequence(group, lease.id);

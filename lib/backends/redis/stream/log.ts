@@ -5,7 +5,7 @@
  * @module
  */
 import type { Position } from "../../../bus/position/position.ts";
-import type { Log, LogQuery, Start } from "../../../bus/subscription/log.ts";
+import type { Log, LogQuery, LogStart } from "../../../bus/subscription/log.ts";
 import type { Entry, Page } from "../../../bus/subscription/page.ts";
 import type { TailListener, Tails } from "../../../bus/subscription/tail.ts";
 import type { RedisServer } from "../redis_server.ts";
@@ -56,7 +56,7 @@ export class RedisLog implements Log<string> {
     return (await this.#reader.state()).last;
   }
 
-  async locate(head: string): Promise<Start<string>> {
+  async locate(head: string): Promise<LogStart<string>> {
     const { from, isLive } = this.#query;
     if (from === "latest" || from === "retained") {
       // A topic may get a newer event meanwhile. A live subscription delivers it later, and any other one here.
