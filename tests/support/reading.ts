@@ -1,2 +1,11 @@
-/** Reading subscriptions. The code is in lib, since the package exports the conformance suite. */
+/** Reading subscriptions. Most of the code is in lib, since the package exports the conformance suite. */
+import type { Bus } from "../../mod.ts";
+
 export * from "../../lib/conformance/support/reading.ts";
+
+/** The payloads of all events on a bus, sorted. */
+export async function storedTexts(bus: Bus): Promise<string[]> {
+  const texts = [];
+  for await (const event of bus.subscribe(">", { from: "start", until: "now" })) texts.push(event.text());
+  return texts.sort();
+}

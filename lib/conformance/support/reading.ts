@@ -1,9 +1,9 @@
 /** Reading subscriptions in tests. */
 import assert from "node:assert/strict";
+import type { Subscription } from "../../bus/bus.ts";
+import type { BusEvent } from "../../event/event.ts";
 import type { Job } from "../../work/job.ts";
 import type { Jobs } from "../../work/work.ts";
-import type { Bus, Subscription } from "../../bus/bus.ts";
-import type { BusEvent } from "../../event/event.ts";
 import { within } from "./deadline.ts";
 
 /** Returns the payloads of events, as text. */
@@ -25,13 +25,6 @@ export async function take(subscription: Subscription, count: number): Promise<B
 /** Returns the payloads of the next few events, as text. */
 export async function textsOf(subscription: Subscription, count: number): Promise<(string | undefined)[]> {
   return payloadsOf(await take(subscription, count));
-}
-
-/** The payloads of all events on a bus, sorted. */
-export async function storedTexts(bus: Bus): Promise<string[]> {
-  const texts = [];
-  for await (const event of bus.subscribe(">", { from: "start", until: "now" })) texts.push(event.text());
-  return texts.sort();
 }
 
 /** Returns the next job. */

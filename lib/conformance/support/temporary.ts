@@ -11,13 +11,3 @@ export function temporaryDirectory(): TemporaryDirectory {
   const path = Deno.makeTempDirSync({ prefix: "ollie-" });
   return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
 }
-
-/** Returns whether a file exists. */
-export function exists(path: string): boolean {
-  try {
-    Deno.statSync(path);
-    return true;
-  } catch {
-    return false;
-  }
-}
