@@ -9,7 +9,8 @@ import { checkTopic } from "../event/topic.ts";
 import { formatTime, increasing, systemClock } from "../time/clock.ts";
 import { AbstractBus } from "./abstract_bus.ts";
 import type { Published, PublishOptions, SubscribeOptions, Subscription } from "./bus.ts";
-import { checkedPublishOptions } from "./publish/options.ts";
+import { type Capabilities, NO_CAPABILITIES } from "./capabilities.ts";
+import { checkCapabilities, checkedPublishOptions } from "./publish/options.ts";
 import type { Log, LogQuery } from "./subscription/log.ts";
 import { LogSubscription } from "./subscription/log_subscription.ts";
 import { type TailListener, Tails } from "./subscription/tail.ts";
@@ -42,6 +43,11 @@ export abstract class LogBus<Offset> extends AbstractBus {
   readonly #tails = new Tails<Offset>((listener, signal) => this.followLog(listener, signal));
   readonly #subscriptions = new Set<LogSubscription<Offset>>();
 
+  /** Only `replay`. A subclass adds its other features, or `publish` refuses their options. */
+  override get capabilities(): Capabilities {
+    return { ...NO_CAPABILITIES, replay: true };
+  }
+
   /**
    * Stores one event. Events must keep the order of the calls, which may overlap.
    *
@@ -68,6 +74,7 @@ export abstract class LogBus<Offset> extends AbstractBus {
     checkTopic(topic);
     const bytes = checkedPayload(topic, payload);
     const checked = checkedPublishOptions(topic, options);
+    checkCapabilities(topic, checked, this.capabilities);
     const { headers, via, time: originalTime } = checked;
     const copy = bytes === payload ? new Uint8Array(bytes) : bytes;
     return await this.append({ time: formatTime(clock()), originalTime, topic, payload: copy, headers, via }, checked);
