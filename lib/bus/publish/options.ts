@@ -79,6 +79,14 @@ export function dueTime(topic: string, { due, time, deduplicationId }: PublishOp
  * @param options of the event, without a `due` that has passed
  * @param capabilities of the bus
  * @throws {RefusedEventError} If an option needs a capability that the bus lacks. Its code is `unsupported`.
+ *
+ * @example
+ * ```ts
+ * import { checkCapabilities, NO_CAPABILITIES } from "@ollie/ollie/backend";
+ * import assert from "node:assert/strict";
+ *
+ * assert.throws(() => checkCapabilities("color", { sync: true }, NO_CAPABILITIES), { name: "RefusedEventError" });
+ * ```
  */
 export function checkCapabilities(topic: string, options: PublishOptions, capabilities: Capabilities): void {
   const refuse = (feature: string, remedy: string): never => {
