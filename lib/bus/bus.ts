@@ -38,6 +38,12 @@ export interface Publisher extends AsyncDisposable {
    */
   enqueue?(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published>;
 
+  /**
+   * As `enqueue`, where a server decides: a refusal can come later, and then fails the events behind it, too.
+   * `undefined` if the bus has `enqueue`, or cannot promise that.
+   */
+  readonly pipeline?: Publisher["publish"];
+
   /** Releases what the publisher holds. Published events stay. */
   close(): Promise<void>;
 }

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { Bus, Published, PublishOptions } from "../bus/bus.ts";
+import type { Bus, Published, Publisher, PublishOptions } from "../bus/bus.ts";
 import { BusError } from "../errors/bus_error.ts";
 import { formatPublicError } from "../errors/public_error.ts";
 import { PUBLISH_TIMEOUT_MS } from "../network/answer_timeout.ts";
@@ -86,9 +86,15 @@ export class BusMonitor {
   /**
    * Publishes an event. It waits through a short outage, such as a failover.
    *
+   * @param submit replaces the `publish` of the bus
    * @throws {BusError} If the time is up; at once, if an earlier event has timed out and the outage lasts.
    */
-  publish(topic: string, payload: Uint8Array, options?: PublishOptions): Promise<Published> {
+  publish(
+    topic: string,
+    payload: Uint8Array,
+    options?: PublishOptions,
+    submit?: Publisher["publish"],
+  ): Promise<Published> {
     return new Promise((resolve, reject) => {
       if (this.#overdue > 0 && this.#failures.size > 0) {
         throw new BusError(
@@ -98,7 +104,7 @@ export class BusMonitor {
           }: the hub cannot reach its bus, so the event is not stored; retry later`,
         );
       }
-      const publishing = this.#bus.publish(topic, payload, options);
+      const publishing = submit?.(topic, payload, options) ?? this.#bus.publish(topic, payload, options);
       const event = { topic, deadline: this.#ticks + Math.ceil(this.#publishTimeoutMs / TICK_MS), reject };
       this.#inFlight.add(event);
       publishing.then(resolve, reject).then(() => {

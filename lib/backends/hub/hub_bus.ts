@@ -5,7 +5,7 @@
  * @module
  */
 import { AbstractBus } from "../../bus/abstract_bus.ts";
-import type { Published, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { Published, Publisher, PublishOptions, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import { type Capabilities, intersectCapabilities, NO_CAPABILITIES } from "../../bus/capabilities.ts";
 import type { DelayedEvents } from "../../bus/delayed.ts";
 import type { Position } from "../../bus/position/position.ts";
@@ -156,6 +156,24 @@ export class HubBus extends AbstractBus {
     payload: Uint8Array | string,
     options: PublishOptions = {},
   ): Promise<Published> {
+    return await this.#submit(topic, payload, options, false);
+  }
+
+  /**
+   * Publishes an event that fails if an earlier one in flight does. If the connection closes with several in flight,
+   * they fail with `unknown-outcome`. `undefined` unless the bus is connected to a server with the extensions.
+   */
+  get pipeline(): Publisher["pipeline"] {
+    if (!this.#publisher?.isOpen || this.#publisher.isBare) return undefined;
+    return (topic, payload, options = {}) => this.#submit(topic, payload, options, true);
+  }
+
+  #submit(
+    topic: string,
+    payload: Uint8Array | string,
+    options: PublishOptions,
+    isChained: boolean,
+  ): Promise<Published> {
     checkTopic(topic);
     // The server refuses the options that its own bus cannot honour.
     checkCapabilities(topic, options, PROTOCOL_CAPABILITIES);
@@ -163,7 +181,11 @@ export class HubBus extends AbstractBus {
     const envelope = envelopeOf({ topic, payload: content, headers: checkedHeaders(topic, options.headers) });
     const recurrence = recurrenceOf(topic, options);
     const due = dueTime(topic, options);
-    return await this.#connectedPublisher().publish(topic, withOptions(envelope, { ...options, ...recurrence, due }));
+    return this.#connectedPublisher().publish(
+      topic,
+      withOptions(envelope, { ...options, ...recurrence, due }),
+      isChained,
+    );
   }
 
   /**

@@ -139,12 +139,13 @@ export class HubClient {
    *
    * @param topic topic of the event
    * @param envelope envelope of the event, without a `ref`
+   * @param isChained whether it fails if an earlier chained event does
    * @returns id and time of the event, once the hub has acknowledged it
    * @throws {BusError} At once, if the queue is full or the client is closed.
    */
-  publish(topic: string, envelope: string): Promise<Published> {
+  publish(topic: string, envelope: string, isChained = false): Promise<Published> {
     if (this.#closing !== undefined) throw this.#closedError();
-    const published = this.#queue.add(topic, envelope);
+    const published = this.#queue.add(topic, envelope, isChained);
     this.flush();
     return published;
   }

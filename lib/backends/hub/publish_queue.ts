@@ -17,6 +17,7 @@ interface Unacknowledged {
   readonly topic: string;
   readonly frame: string;
   readonly bytes: number;
+  readonly isChained: boolean;
   resolve(published: Published): void;
   reject(error: BusError): void;
 }
@@ -32,6 +33,8 @@ export class PublishQueue {
   #unsent = 1;
   /** Number of the last event that has been sent on any connection. */
   #lastSent = 0;
+  /** Number of the last chained event that has been sent on this connection. */
+  #lastChained = 0;
   #bytes = 0;
   #sentBytes = 0;
   #oneByOne = false;
@@ -63,10 +66,11 @@ export class PublishQueue {
    *
    * @param topic topic of the event, for errors
    * @param envelope envelope of the event
+   * @param isChained whether it fails if an earlier chained event does
    * @returns id and time of the event, once the hub has acknowledged it
    * @throws {BusError} If the queue is full.
    */
-  add(topic: string, envelope: string): Promise<Published> {
+  add(topic: string, envelope: string, isChained = false): Promise<Published> {
     const ref = this.#last + 1;
     // The `ref` comes last. There a hub finds it even in an envelope that is too large to parse.
     const frame = `${envelope.slice(0, -1)},"ref":${ref}}`;
@@ -86,7 +90,7 @@ export class PublishQueue {
     this.#last = ref;
     this.#bytes += bytes;
     const { promise, resolve, reject } = Promise.withResolvers<Published>();
-    this.#events.set(ref, { topic, frame, bytes, resolve, reject });
+    this.#events.set(ref, { topic, frame, bytes, isChained, resolve, reject });
     return promise;
   }
 
@@ -98,7 +102,7 @@ export class PublishQueue {
       if (this.#sentBytes > 0 && (this.#oneByOne || this.#sentBytes + event.bytes > WINDOW_BYTES)) return;
       this.#sentBytes += event.bytes;
       this.#lastSent = Math.max(this.#lastSent, this.#unsent);
-      send(event.frame, event.topic, this.#unsent);
+      send(event.isChained ? this.#chainFrame(event.frame) : event.frame, event.topic, this.#unsent);
     }
   }
 
@@ -115,7 +119,7 @@ export class PublishQueue {
     if (event === undefined) return false;
     this.#sentBytes -= event.bytes;
     this.#remove(ref, event);
-    if (answer instanceof BusError) event.reject(answer);
+    if (answer instanceof BusError) this.#reject(ref, event, answer);
     else event.resolve(answer);
     return true;
   }
@@ -132,8 +136,9 @@ export class PublishQueue {
     if (event !== undefined && wasTooLarge && this.#sentBytes === event.bytes) {
       this.#remove(first, event);
       const reason = `its ${event.bytes} bytes are more than the hub accepts`;
-      event.reject(new RefusedEventError(`${this.#failureOf(event.topic)}: ${reason}`));
+      this.#reject(first, event, new RefusedEventError(`${this.#failureOf(event.topic)}: ${reason}`));
     }
+    this.#abandonChain();
     this.#oneByOne ||= wasTooLarge;
     this.#sentBytes = 0;
     const [next = this.#last + 1] = this.#events.keys();
@@ -158,6 +163,36 @@ export class PublishQueue {
     for (const [ref, event] of this.#events) {
       this.#remove(ref, event);
       event.reject(ref <= this.#lastSent ? toUnacknowledgedError(error) : error);
+    }
+  }
+
+  /** Adds `follows` to the frame that is sent next. */
+  #chainFrame(frame: string): string {
+    const follows = this.#events.has(this.#lastChained) ? this.#lastChained : null;
+    this.#lastChained = this.#unsent;
+    return `{"follows":${follows},${frame.slice(1)}`;
+  }
+
+  /** Rejects the chained events if several were in flight, since a retransmission could store each of them twice. */
+  #abandonChain(): void {
+    this.#lastChained = 0;
+    const sent = [...this.#events].filter(([ref, event]) => event.isChained && ref < this.#unsent);
+    if (sent.length <= 1) return;
+    const [[ref, { topic }]] = sent;
+    const reason = `the connection closed, and this event and the next ${sent.length - 1} may or may not be stored; ` +
+      "continue after the last one that is on the bus";
+    this.answered(ref, new BusError("unknown-outcome", `${this.#failureOf(topic)}: ${reason}`));
+  }
+
+  /** Rejects an event that has been removed, and the events that are chained to it. */
+  #reject(failedRef: number, failed: Unacknowledged, error: BusError): void {
+    failed.reject(error);
+    if (!failed.isChained) return;
+    for (const [ref, event] of this.#events) {
+      if (ref < failedRef || !event.isChained) continue;
+      if (ref < this.#unsent) this.#sentBytes -= event.bytes;
+      this.#remove(ref, event);
+      event.reject(error);
     }
   }
 

@@ -7,7 +7,7 @@
  * @module
  */
 import { isTurnOver, LONG_BYTES, queueMacrotask } from "../../async/event_loop.ts";
-import type { Published, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
+import type { Published, Publisher, PublishOptions, Selection, SubscribeOptions, Subscription } from "../../bus/bus.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import type { BusEvent } from "../../event/event.ts";
@@ -259,15 +259,22 @@ export class FanOut {
   /**
    * Publishes an event, as {@linkcode Hub.publish} does. Without {@linkcode room}, the bus has the event when the
    * call returns its promise.
+   *
+   * @param submit replaces the `publish` of the bus
    */
-  async publish(topic: string, payload: Uint8Array | string, options?: PublishOptions): Promise<Published> {
+  async publish(
+    topic: string,
+    payload: Uint8Array | string,
+    options?: PublishOptions,
+    submit?: Publisher["publish"],
+  ): Promise<Published> {
     const content = checkedPayload(topic, payload);
     const bytes = content.length + EVENT_BYTES;
     for (let room; (room = this.room) !== undefined;) await room;
     this.#aheadBytes += bytes;
     this.#untakenBytes += bytes;
     try {
-      const published = await this.#shared.monitor.publish(topic, content, options);
+      const published = await this.#shared.monitor.publish(topic, content, options, submit);
       this.#shared.counters.published++;
       return published;
     } catch (error) {

@@ -61,6 +61,8 @@ export interface Envelope {
   readonly cron?: string;
   /** The time zone of that expression. */
   readonly tz?: string;
+  /** `ref` of the event without which this one must not be published; `null` starts such a chain. */
+  readonly follows?: number | null;
   /** Asks for an answer, which repeats the value. */
   readonly ref?: unknown;
   /** Whether this is a control message with just `type`, `"id": ""` and `payload`, as in the founding protocol. */
@@ -109,7 +111,7 @@ export function parseEnvelope(text: string): Envelope {
     throw new EnvelopeError('this is not an envelope; an envelope is {"type": ..., "id": ..., "payload": ...}');
   }
   const members = said as Readonly<Record<string, unknown>>;
-  const { type, id = "", payload_base64, via, headers, at, time, deduplication_id, due, ref } = members;
+  const { type, id = "", payload_base64, via, headers, at, time, deduplication_id, due, follows, ref } = members;
   if (typeof type !== "string" || type === "") throw new EnvelopeError('an envelope needs a "type", which is a string');
   if (typeof id !== "string") throw new EnvelopeError('"id" takes a string');
   if (payload_base64 === undefined && !("payload" in said)) {
@@ -146,6 +148,8 @@ export function parseEnvelope(text: string): Envelope {
   if (dueTime !== undefined) envelope.due = dueTime;
   if (members.cron !== undefined) envelope.cron = textIn("cron", members.cron);
   if (members.tz !== undefined) envelope.tz = textIn("tz", members.tz);
+  if (follows === null || typeof follows === "number") envelope.follows = follows;
+  else if (follows !== undefined) throw new EnvelopeError('"follows" takes a number or null');
   if (ref !== undefined) envelope.ref = refIn(json.exact(ref, "ref"));
   if (isRead && members.id === "" && Object.keys(members).length === 3) envelope.isFounding = true;
   return envelope;

@@ -13,6 +13,7 @@ import { RefusedEventError } from "../../errors/bus_error.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
+import { EventChain } from "./chain.ts";
 import type { ClientSession } from "./session.ts";
 
 /** Beyond so many bytes, the transport `ws` reads no further event from the client. */
@@ -25,6 +26,8 @@ export interface ClientEvent {
   readonly options: PublishOptions;
   /** The reference that the answer repeats. Without it, the client gets no answer. */
   readonly ref: unknown;
+  /** The member of the envelope that chains the event to an earlier one. */
+  readonly follows?: number | null;
   /** The size of the event for the limits, in bytes. */
   readonly bytes: number;
 }
@@ -34,6 +37,7 @@ export class ClientPublisher {
   readonly #session: ClientSession;
   readonly #fanOut: FanOut;
   readonly #shared: HubContext;
+  readonly #chain: EventChain;
   readonly #waiting = new Queue<ClientEvent>();
   #bytes = 0;
   /** Number of events that the bus has not answered. */
@@ -51,6 +55,7 @@ export class ClientPublisher {
     this.#session = session;
     this.#fanOut = fanOut;
     this.#shared = shared;
+    this.#chain = new EventChain(shared.bus);
   }
 
   /** Bytes of events that the bus has not answered. */
@@ -104,10 +109,11 @@ export class ClientPublisher {
   }
 
   async #give(event: ClientEvent): Promise<void> {
-    const { topic, payload, options, ref, bytes } = event;
+    const { topic, payload, options, ref, follows, bytes } = event;
+    const submit = follows === undefined ? undefined : this.#chain.publish.bind(this.#chain, ref, follows);
     this.#unanswered++;
     try {
-      const { id, time } = await this.#fanOut.publish(topic, payload, options);
+      const { id, time } = await this.#fanOut.publish(topic, payload, options, submit);
       if (ref !== undefined) this.#session.tell("__published", { ref, at: id, time });
     } catch (error) {
       // Do not count this error against the client: the bus has failed, or does not store such an event.

@@ -363,6 +363,7 @@ export class ClientRequests implements FilterOwner {
       topic,
       payload,
       options: { via, headers, time: copied, deduplicationId, due, cron, timeZone: tz },
+      follows: envelope.follows,
       ref,
       bytes,
     });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../lib/async/event_loop.ts";
 import { DirectoryBus } from "../../../lib/backends/directory/mod.ts";
+import { publishInOrder } from "../../../lib/bus/publish/in_order.ts";
 import { Hub, HubBus, serveHub } from "../../../lib/hub/mod.ts";
 import { MemoryBus, type Published, type PublishOptions, type Subscription } from "../../../mod.ts";
 import { until, within } from "../../support/deadline.ts";
@@ -26,6 +27,27 @@ class LateBus extends MemoryBus {
     await this.#complete.promise;
     return published;
   }
+}
+
+for (const kind of ["memory", "directory"]) {
+  Deno.test(`a hub publishes no pipelined event after one that it refuses: ${kind}`, async () => {
+    await using directory = await temporaryDirectory();
+    await using bus = kind === "memory" ? new MemoryBus() : new DirectoryBus(directory.path);
+    await using hub = await serveHub(bus, { port: 0, dashboard: false });
+    await using client = new HubBus(hub.url.replace("http", "ws"));
+    await using events = bus.subscribe("n");
+    await events.ready;
+    await client.ping();
+    const series = ["a", "b", "bad", "c"].map((payload) => ({
+      topic: "n",
+      payload,
+      via: payload === "bad" ? [""] : undefined,
+    }));
+    await assert.rejects(Array.fromAsync(publishInOrder(client, series)), /"via" takes/);
+    assert.ok(client.pipeline);
+    await client.pipeline("n", "end");
+    assert.deepEqual((await take(events, 3)).map((event) => event.text()), ["a", "b", "end"]);
+  });
 }
 
 Deno.test("a hub publishes a client's next event before its bus has answered the last one", async () => {
