@@ -38,5 +38,8 @@ async function readableEvents(context: RequestContext): Promise<DelayedEvent[]> 
 
 function delayedOf({ bus }: RequestContext): DelayedEvents {
   if (bus.later !== undefined) return bus.later;
-  throw new HttpError(501, "the bus of this hub cannot list delayed events; serve a directory, or NATS with a stream");
+  throw new HttpError(
+    501,
+    "the bus of this hub cannot list delayed events; serve a directory, a database, or NATS with a stream",
+  );
 }

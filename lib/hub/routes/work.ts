@@ -213,7 +213,10 @@ async function changeGroup(context: GroupRequest, action: "pause" | "resume" | "
 
 function findGroups({ bus }: RequestContext): WorkGroups {
   if (bus.groups !== undefined) return bus.groups;
-  throw new HttpError(409, "the bus of this hub has no work groups; serve a directory, or NATS with a stream");
+  throw new HttpError(
+    409,
+    "the bus of this hub has no work groups; serve a directory, a database, or NATS with a stream",
+  );
 }
 
 function json(value: unknown): Response {
