@@ -44,21 +44,26 @@ export const ERROR_CODES = {
   "invalid": { retryable: false, http: 400, errno: "EINVAL", mqtt: "implementationSpecificError", exit: 1 },
   "unsupported": { retryable: false, http: 501, errno: "EOPNOTSUPP", mqtt: "implementationSpecificError", exit: 1 },
   "forbidden": { retryable: false, http: 403, errno: "EACCES", mqtt: "notAuthorized", exit: 1 },
-  "not-found": { retryable: false, http: 404, errno: "ENOENT", mqtt: "serverUnavailable", exit: 1 },
+  // 404 means that a lookup has found nothing. A client must not take a missing group or stream for that.
+  "not-found": { retryable: false, http: 409, errno: "ENOENT", mqtt: "serverUnavailable", exit: 1 },
   "conflict": { retryable: false, http: 409, errno: "EINVAL", mqtt: "implementationSpecificError", exit: 1 },
   "refused": { retryable: false, http: 413, errno: "EINVAL", mqtt: "implementationSpecificError", exit: 1 },
   "gap": { retryable: false, http: 410, errno: "EPIPE", mqtt: "serverUnavailable", exit: 1 },
   "unreadable": { retryable: false, http: 500, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
   "overloaded": { retryable: true, http: 503, errno: "ENOBUFS", mqtt: "serverUnavailable", exit: 1 },
   "unavailable": { retryable: true, http: 503, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
-  "timeout": { retryable: true, http: 504, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
+  "timeout": { retryable: true, http: 504, errno: "EIO", mqtt: "serverUnavailable", exit: 124 },
   "unknown-outcome": { retryable: false, http: 503, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
   "closed": { retryable: false, http: 503, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
   "failed": { retryable: false, http: 503, errno: "EIO", mqtt: "serverUnavailable", exit: 1 },
 } as const satisfies Record<ErrorCode, unknown>;
 
-/** Whether a value, such as one from the network, is a code that this version knows. */
-export function isErrorCode(value: unknown): value is ErrorCode {
+/** Parses a code from the network. Returns `undefined` unless this version knows it. */
+export function parseErrorCode(value: unknown): ErrorCode | undefined {
+  return isErrorCode(value) ? value : undefined;
+}
+
+function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === "string" && Object.hasOwn(ERROR_CODES, value);
 }
 
@@ -75,12 +80,24 @@ export function toErrorCode(error: unknown, fallback: ErrorCode = "failed"): Err
   return isOutOfFiles(error) ? "overloaded" : fallback;
 }
 
+/** The header of an HTTP response that has the code of its error. */
+export const ERROR_CODE_HEADER = "ollie-error-code";
+
+const STATUS_CODES: Readonly<Record<number, ErrorCode | undefined>> = {
+  401: "forbidden",
+  403: "forbidden",
+  404: "not-found",
+  408: "timeout",
+  409: "conflict",
+  413: "refused",
+  429: "overloaded",
+  501: "unsupported",
+  502: "unavailable",
+  503: "unavailable",
+  504: "unavailable",
+};
+
 /** Infers the code from the status of an HTTP response that names none, such as that of a proxy. */
 export function classifyHttpStatus(status: number): ErrorCode {
-  if (status === 401) return "forbidden";
-  if (status === 429) return "overloaded";
-  if (status === 408 || (status >= 502 && status <= 504)) return "unavailable";
-  if (status === 500) return "failed";
-  const code = Object.keys(ERROR_CODES).filter(isErrorCode).find((code) => ERROR_CODES[code].http === status);
-  return code ?? (status >= 400 && status < 500 ? "invalid" : "failed");
+  return STATUS_CODES[status] ?? (status >= 400 && status < 500 ? "invalid" : "failed");
 }

@@ -4,9 +4,9 @@
  * @module
  */
 import type { OriginPolicy } from "../auth/origin_policy.ts";
-import { BusError, RefusedEventError } from "../errors/bus_error.ts";
+import { BusError } from "../errors/bus_error.ts";
+import { ERROR_CODE_HEADER, ERROR_CODES } from "../errors/error_code.ts";
 import { formatPublicError } from "../errors/public_error.ts";
-import { UnreadableEventError } from "../event/errors.ts";
 import { TopicError } from "../event/topic.ts";
 import { FilterError } from "../filter/filter.ts";
 import { HttpError } from "../network/http_error.ts";
@@ -47,7 +47,12 @@ export function createApp<Socket>(options: AppOptions): App<Socket> {
   // Hono's own `getPath` decodes some characters, and `param` would then decode them a second time.
   const getPath = (request: Request) => urlOf(request)?.pathname.slice(prefix.length) || "/";
   const app = new Hono<{ Bindings: Peer<Socket> }>({ getPath });
-  app.onError((error) => format(toHttpError(error, log)));
+  app.onError((error) => {
+    const failure = toHttpError(error, log);
+    const response = format(failure);
+    response.headers.set(ERROR_CODE_HEADER, failure.code);
+    return response;
+  });
   app.use(async (context, next) => {
     const request = context.req.raw;
     const url = urlOf(request);
@@ -109,10 +114,12 @@ function urlOf({ url, headers }: Request): URL | undefined {
 
 function toHttpError(error: Error, log: (message: string) => void): HttpError {
   if (error instanceof HttpError) return error;
-  if (error instanceof TopicError || error instanceof FilterError) return new HttpError(400, error.message);
-  if (error instanceof RefusedEventError) return new HttpError(413, formatPublicError(error));
-  if (error instanceof UnreadableEventError) return new HttpError(500, formatPublicError(error));
-  if (error instanceof BusError) return new HttpError(503, formatPublicError(error));
+  if (error instanceof TopicError || error instanceof FilterError) {
+    return new HttpError(ERROR_CODES[error.code].http, error.message);
+  }
+  if (error instanceof BusError) {
+    return new HttpError(ERROR_CODES[error.code].http, formatPublicError(error), {}, { cause: error });
+  }
   log(`internal error: ${stackOf(error)}`);
   return new HttpError(500, "internal error");
 }

@@ -10,6 +10,7 @@ import type { Bus, SubscribeOptions, Subscription } from "../bus/bus.ts";
 import type { Position, StartPosition } from "../bus/position/position.ts";
 import { REJECT } from "../bus/subscription/subscription.ts";
 import { concatenated } from "../encoding/bytes.ts";
+import { type ErrorCode, toErrorCode } from "../errors/error_code.ts";
 import { formatPublicError } from "../errors/public_error.ts";
 import { GapError, UnreadableEventError } from "../event/errors.ts";
 import type { BusEvent, EventKey } from "../event/event.ts";
@@ -138,7 +139,7 @@ export class EventStream {
   }
 
   #close(reason?: string): void {
-    if (reason !== undefined) this.#controller?.enqueue(this.#options.format.error(reason));
+    if (reason !== undefined) this.#controller?.enqueue(this.#options.format.error("forbidden", reason));
     this.#controller?.close();
     this.#controller = undefined;
   }
@@ -148,7 +149,7 @@ export class EventStream {
     const { format, warning } = this.#options;
     this.#heartbeat = setInterval(() => this.#sendHeartbeat(controller), HEARTBEAT_MS);
     const position = await this.#texts.ready();
-    const first = [format.begin(position), ...warning === undefined ? [] : [format.error(warning)]];
+    const first = [format.begin(position), ...warning === undefined ? [] : [format.error("gap", warning)]];
     this.#controller?.enqueue(concatenated(first));
     return position;
   }
@@ -247,7 +248,7 @@ export interface StreamFormat {
   /** Formats a gap. A private one has no ids. */
   gap(gap: GapError, position: Position | undefined, isPrivate: boolean): Uint8Array;
   /** Formats an error: of one event, if it is given, else of the stream. */
-  error(reason: string, event?: EventKey, position?: Position): Uint8Array;
+  error(code: ErrorCode, reason: string, event?: EventKey, position?: Position): Uint8Array;
 }
 
 /** Options of {@linkcode EventTexts}. */
@@ -390,9 +391,9 @@ class EventTexts {
     if (error instanceof GapError) return format.gap(error, this.#takePosition(), isPrivate);
     if (!(error instanceof UnreadableEventError)) {
       this.end();
-      return format.error(formatPublicError(error));
+      return format.error(toErrorCode(error), formatPublicError(error));
     }
     const reason = isPrivate && error.event === undefined ? UNREADABLE : formatPublicError(error);
-    return format.error(reason, error.event, this.#takePosition());
+    return format.error(error.code, reason, error.event, this.#takePosition());
   }
 }

@@ -9,6 +9,7 @@ import type { Duplex } from "node:stream";
 import { refusalReason } from "../backends/hub/connect_error.ts";
 import type { HubResponse } from "../backends/hub/http_request.ts";
 import type { OtherWebSocket, Transport } from "../backends/hub/transport.ts";
+import { ERROR_CODE_HEADER, parseErrorCode } from "../errors/error_code.ts";
 import { BATCH_PROTOCOL } from "../hub/protocol/subprotocols.ts";
 import { awaitAnswer, readAnswer } from "../network/answer_timeout.ts";
 import type { DuplexStream } from "../network/input.ts";
@@ -94,7 +95,14 @@ async function ask(address: IrohAddress, method: string, path: string, body: str
   try {
     response = await awaitAnswer(head);
     const bytes = await readAnswer(ReadableStream.from<Uint8Array>(response));
-    return { status: response.statusCode ?? 0, bytes, text: new TextDecoder().decode(bytes) };
+    const code = parseErrorCode(response.headers[ERROR_CODE_HEADER]);
+    return {
+      status: response.statusCode ?? 0,
+      code,
+      isAnonymous: address.token === undefined,
+      bytes,
+      text: new TextDecoder().decode(bytes),
+    };
   } finally {
     response?.socket?.destroy();
     done.abort();

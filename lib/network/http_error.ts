@@ -3,11 +3,14 @@
  *
  * @module
  */
+import { classifyHttpStatus, type ErrorCode, toErrorCode } from "../errors/error_code.ts";
 
 /** A request is refused with a status. */
 export class HttpError extends Error {
   /** The status of the response. */
   readonly status: number;
+  /** The code of the cause, or else the one that the status implies. */
+  readonly code: ErrorCode;
   /** Further headers of the response. */
   readonly headers: Readonly<Record<string, string>>;
 
@@ -15,9 +18,11 @@ export class HttpError extends Error {
    * @param status of the response
    * @param message its body
    * @param headers further headers
+   * @param options the cause
    */
-  constructor(status: number, message: string, headers: Readonly<Record<string, string>> = {}) {
-    super(message);
+  constructor(status: number, message: string, headers: Readonly<Record<string, string>> = {}, options?: ErrorOptions) {
+    super(message, options);
+    this.code = toErrorCode(options?.cause, classifyHttpStatus(status));
     this.status = status;
     this.headers = headers;
   }

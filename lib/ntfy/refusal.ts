@@ -27,7 +27,7 @@ const CODES = {
 /** An error for which ntfy has a code of its own. */
 export class Refusal extends HttpError {
   /** The code in the body of the response. */
-  readonly code: number;
+  readonly ntfyCode: number;
 
   /**
    * @param part of the request that is refused
@@ -35,13 +35,13 @@ export class Refusal extends HttpError {
    */
   constructor(part: keyof typeof CODES, message: string) {
     super(400, message);
-    this.code = CODES[part];
+    this.ntfyCode = CODES[part];
   }
 }
 
 /** Returns the code of any error. ntfy's general code ends in 00 for a bad request, and in 01 for other statuses. */
 export function codeOf(error: HttpError): number {
-  if (error instanceof Refusal) return error.code;
+  if (error instanceof Refusal) return error.ntfyCode;
   return error.status * 100 + (error.status === 400 ? 0 : 1);
 }
 

@@ -173,7 +173,7 @@ export function formatNamed(
     heartbeat: () => utf8.encode(write(controlMessage("keepalive", topics))),
     event: (event) => utf8.encode(write(messageOf(event))),
     gap: ({ message }) => missed("gap", message),
-    error: (reason) => missed("error", reason),
+    error: (_code, reason) => missed("error", reason),
   };
 }
 

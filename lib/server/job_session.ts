@@ -40,16 +40,6 @@ export interface TakenJob {
   readonly job: Job;
 }
 
-/** The error for a client that may not join a group. */
-export class JoinRefusedError extends BusError {
-  override name = "JoinRefusedError";
-
-  /** Makes an error with the code `forbidden`. */
-  constructor(message: string, options?: ErrorOptions) {
-    super("forbidden", message, options);
-  }
-}
-
 /** The jobs of one client in one group. */
 export class JobSession {
   readonly request: WorkRequest;
@@ -65,7 +55,7 @@ export class JobSession {
    * Joins the group.
    *
    * @param client the client `@default this process runs the jobs`
-   * @throws {JoinRefusedError} If the client may not join.
+   * @throws {BusError} If the client may not join.
    * @throws {BusError} If the bus refuses the worker.
    */
   constructor(bus: Bus, request: WorkRequest, client?: JobClient) {
@@ -97,11 +87,11 @@ export class JobSession {
     return this.#held.has(name);
   }
 
-  /** @throws {JoinRefusedError} If the client's present permissions do not allow this session. */
+  /** @throws {BusError} If the client's present permissions do not allow this session. */
   checkAccess(): void {
     const access = this.#client?.access?.();
     const refusal = access && findRefusal(access, this.request);
-    if (access && refusal) throw new JoinRefusedError(`${nameOf(access)} ${refusal}`);
+    if (access && refusal) throw new BusError("forbidden", `${nameOf(access)} ${refusal}`);
   }
 
   /**

@@ -14,6 +14,7 @@
  */
 export type { Published } from "../bus/bus.ts";
 export { BusError, RefusedEventError, SlowConsumerError } from "../errors/bus_error.ts";
+export type { ErrorCode } from "../errors/error_code.ts";
 export { BusEvent, type EventHeaders, type EventParts } from "../event/event.ts";
 export { Job, JobCancelledError } from "../work/job.ts";
 export type { JobAction, JobAnswer, JobLease, JobOutput, JobOwner } from "../work/job.ts";

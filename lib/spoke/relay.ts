@@ -7,6 +7,7 @@
 import type { HubClient } from "../backends/hub/hub_client.ts";
 import { readReceived, type Received } from "../backends/hub/received.ts";
 import { RefusedEventError } from "../errors/bus_error.ts";
+import { toErrorCode } from "../errors/error_code.ts";
 import { topicOf } from "../event/type_and_id.ts";
 import { checkFilter, FilterTree } from "../filter/filter.ts";
 import { EnvelopeError, isControl, membersOf, withMembers } from "../hub/protocol/envelope.ts";
@@ -80,18 +81,21 @@ export class SpokeRelay {
         for (const port of this.#subscribers.match(topic)) port.postMessage(live);
       },
       ended: ({ reason }) =>
-        this.#tellAll("__error", { reason: `the connection to ${transport.name} ended: ${reason}` }),
+        this.#tellAll("__error", {
+          code: "unavailable",
+          reason: `the connection to ${transport.name} ended: ${reason}`,
+        }),
       missed: (reason) => this.#tellAll("__gap", { after: null, at: "", time: new Date().toISOString(), reason }),
       gap: ({ after, until: { id, time }, topics, reason }) => {
         const ports = topics?.flatMap((topic) => [...this.#subscribers.match(topic)]) ?? this.#ports.keys();
         for (const port of new Set(ports)) tell(port, "__gap", { after, at: id, time, topics, reason });
       },
-      error: (reason) => this.#tellAll("__error", { reason }),
-      refused: (filters, reason) => {
+      error: (reason, _ref, _isRefused, code) => this.#tellAll("__error", { code, reason }),
+      refused: (filters, reason, code) => {
         // Only filters that had been accepted before. For a new one, the client gets the refusal as the answer to its
         // `__subscribe`.
         for (const filter of filters) {
-          if (this.#accepted.delete(filter)) this.#tellAll("__error", { reason: `${filter}: ${reason}` });
+          if (this.#accepted.delete(filter)) this.#tellAll("__error", { code, reason: `${filter}: ${reason}` });
         }
       },
     }, { maxQueueBytes: options.maxQueueBytes });
@@ -123,7 +127,7 @@ export class SpokeRelay {
   #receive(port: MessagePort, data: unknown): void {
     const received = typeof data === "string" ? readReceived(data, JSON.parse) : undefined;
     if (typeof data !== "string" || received === undefined) {
-      return tell(port, "__error", { reason: "the frame is not an envelope" });
+      return tell(port, "__error", { code: "invalid", reason: "the frame is not an envelope" });
     }
     const { type, payload, ref } = received;
     try {
@@ -135,7 +139,7 @@ export class SpokeRelay {
       else throw new EnvelopeError(`a relay does not support ${type}`);
     } catch (error) {
       const topic = type === "__subscribe" ? membersOf(payload).topic : undefined;
-      tell(port, "__error", { reason: messageOf(error), topic, ref });
+      tell(port, "__error", { code: toErrorCode(error), reason: messageOf(error), topic, ref });
     }
   }
 
@@ -146,7 +150,12 @@ export class SpokeRelay {
       const { id, time } = await this.#client.publish(topicOf(received), text.trimEnd());
       if (ref !== undefined) tell(port, "__published", { ref, at: id, time });
     } catch (error) {
-      tell(port, "__error", { reason: messageOf(error), ref, refused: error instanceof RefusedEventError });
+      tell(port, "__error", {
+        code: toErrorCode(error),
+        reason: messageOf(error),
+        ref,
+        refused: error instanceof RefusedEventError,
+      });
     }
   }
 
@@ -171,7 +180,7 @@ export class SpokeRelay {
       this.#unsubscribe(port, refused);
       // The client asks again for all but the one that is named.
       const [culprit] = refused.length < filters.length ? refused : [];
-      tell(port, "__error", { reason: messageOf(error), topic: culprit ?? topic, ref });
+      tell(port, "__error", { code: toErrorCode(error), reason: messageOf(error), topic: culprit ?? topic, ref });
     });
   }
 

@@ -7,6 +7,7 @@
 import { isTurnOver, yieldToEventLoop } from "../async/event_loop.ts";
 import { sleep, waitAtMost, Wakeup } from "../async/timers.ts";
 import { BusError } from "../errors/bus_error.ts";
+import { toErrorCode } from "../errors/error_code.ts";
 import { formatPublicError } from "../errors/public_error.ts";
 import type { BusEvent } from "../event/event.ts";
 import { isLocked } from "../files/sqlite.ts";
@@ -242,8 +243,8 @@ export class Workers {
           const result = apply(store);
           return () => resolve(result);
         } catch (error) {
-          // An error of the system has a cause, and must undo the transaction.
-          if (!(error instanceof BusError) || error.cause !== undefined) throw error;
+          // Any other failure may come after a change, and must undo the transaction.
+          if (!["invalid", "not-found", "conflict"].includes(toErrorCode(error))) throw error;
           return () => reject(error);
         }
       };

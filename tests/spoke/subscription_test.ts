@@ -291,7 +291,7 @@ Deno.test("a wrong token rejects ready, publish, subscriptions and states", asyn
   waiting.push(spoke.subscribe("n", { from: "start" }).next());
   const message = `cannot connect to ${spoke.url}: the hub does not accept the token (401)`;
   await within(
-    Promise.all(waiting.map((promise) => assert.rejects(promise, new BusError("failed", message)))),
+    Promise.all(waiting.map((promise) => assert.rejects(promise, new BusError("forbidden", message)))),
     "the errors",
   );
 });

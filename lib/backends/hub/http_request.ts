@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { ERROR_CODE_HEADER, type ErrorCode, parseErrorCode } from "../../errors/error_code.ts";
 import { awaitAnswer, readAnswer } from "../../network/answer_timeout.ts";
 import type { HubAddress } from "./address.ts";
 import { denoNetwork } from "./deno_network.ts";
@@ -11,6 +12,10 @@ import { denoNetwork } from "./deno_network.ts";
 export interface HubResponse {
   /** The HTTP status. */
   readonly status: number;
+  /** The code of the error, if the hub has named one. */
+  readonly code?: ErrorCode;
+  /** Whether the request had no token. */
+  readonly isAnonymous?: boolean;
   /** The body. */
   readonly bytes: Uint8Array;
   /** The body as text. */
@@ -21,8 +26,9 @@ export interface HubResponse {
 export const TOKEN_REMEDY = "in the address, write :TOKEN@ before the host";
 
 /** Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets. */
-export function refusalOf({ status, text }: HubResponse): string {
-  return text.trimEnd().replace(/(?<=; )send it as Authorization.*/, TOKEN_REMEDY) || `the answer was ${status}`;
+export function refusalOf({ status, text, isAnonymous }: HubResponse): string {
+  if (status === 401 && isAnonymous) return `the token is missing; ${TOKEN_REMEDY}`;
+  return text.trimEnd() || `the answer was ${status}`;
 }
 
 /**
@@ -55,7 +61,14 @@ export async function requestTo(
       signal: abandon.signal,
     }, ca));
     const bytes = await readAnswer(response.body);
-    return { status: response.status, bytes, text: new TextDecoder().decode(bytes) };
+    const code = parseErrorCode(response.headers.get(ERROR_CODE_HEADER));
+    return {
+      status: response.status,
+      code,
+      isAnonymous: token === undefined,
+      bytes,
+      text: new TextDecoder().decode(bytes),
+    };
   } catch (error) {
     abandon.abort();
     throw error;

@@ -67,6 +67,9 @@ export class HubApi {
 
   #checked(response: HubResponse): HubResponse {
     if (response.status >= 200 && response.status <= 299) return response;
-    throw new BusError(classifyHttpStatus(response.status), `${this.#transport.name}: ${refusalOf(response)}`);
+    throw new BusError(
+      response.code ?? classifyHttpStatus(response.status),
+      `${this.#transport.name}: ${refusalOf(response)}`,
+    );
   }
 }

@@ -286,7 +286,7 @@ class HubSubscription extends RemoteSubscription {
       moved: (position) => this.putPosition(position),
       finished: () => this.#finish(),
       ended: (ending) => this.#disconnected(ending),
-      refused: (_filters, reason) => this.fail(new BusError("gap", `${transport.name}: ${reason}`)),
+      refused: (_filters, reason, code) => this.fail(new BusError(code, `${transport.name}: ${reason}`)),
       missed: (reason) => this.#missed(reason),
       gap: (gap) => this.put(gapErrorOf(transport.name, gap), gap.position),
       error: (reason) => this.put(new UnreadableEventError(`${transport.name}: ${reason}`)),

@@ -412,10 +412,10 @@ export class HubClient {
   }
 
   #error(answer: Answer): void {
-    const { ref, topic, reason, refused } = answer;
+    const { ref, topic, code, reason, refused } = answer;
     const failure = refused
-      ? new RefusedEventError(`${this.name}: ${reason}`)
-      : new BusError("failed", `${this.name}: ${reason}`);
+      ? new RefusedEventError(`${this.name}: ${reason}`, { code })
+      : new BusError(code, `${this.name}: ${reason}`);
     if (this.#queue.answered(ref, failure)) return this.flush();
     if (ref === IDENTIFY_REF) return this.#settleIdentity(failure);
     if (topic !== undefined && String(ref).startsWith(SUBSCRIBE_REF)) {
@@ -425,7 +425,7 @@ export class HubClient {
     }
     // A hub reports an event that it cannot read. A relay also reports each reconnect, after which it resumes.
     if (this.#transport.canReconnect || ref !== undefined) this.#subscriptions.reportGap(answer);
-    this.#handlers.error?.(reason, ref, refused);
+    this.#handlers.error?.(reason, ref, refused, code);
   }
 
   #event(received: Received, text: string): void {

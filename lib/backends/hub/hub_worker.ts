@@ -7,7 +7,7 @@
 import { waitAtMost } from "../../async/timers.ts";
 import { ExactJson } from "../../encoding/json.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
+import { type ErrorCode, toErrorCode } from "../../errors/error_code.ts";
 import { TopicError } from "../../event/topic.ts";
 import { topicOf } from "../../event/type_and_id.ts";
 import { membersOf } from "../../hub/protocol/envelope.ts";
@@ -100,7 +100,7 @@ class HubWorker {
     this.#client = new HubClient(target.transport, {
       opened: () => this.#join(),
       control: (type, payload) => this.#receive(type, payload),
-      error: (reason, ref, isRefused) => this.#receiveError(reason, ref, isRefused),
+      error: (reason, ref, isRefused, code) => this.#receiveError(reason, ref, isRefused, code),
       ended: (ending) => this.#disconnected(ending),
     }, { parse: parseExactly, timing });
     this.#pings = setInterval(() => this.#client.tell("__ping", null), SILENCE.ping * silenceMs);
@@ -280,8 +280,8 @@ class HubWorker {
     return request.promise.finally(() => this.#requests.delete(ref));
   }
 
-  #receiveError(reason: string, ref: unknown, isRefused: boolean | undefined): void {
-    const error = new BusError("failed", `${this.#url}: ${reason}`);
+  #receiveError(reason: string, ref: unknown, isRefused: boolean | undefined, code: ErrorCode = "failed"): void {
+    const error = new BusError(code, `${this.#url}: ${reason}`);
     if (ref === JOIN) return this.#fail(error);
     const pending = this.#requests.get(ref);
     if (isRefused && pending?.job !== undefined) this.#lose(pending.job, error);

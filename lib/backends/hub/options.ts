@@ -7,6 +7,7 @@ import { MAX_RETRY_MS, RETRY_MS } from "../../async/timers.ts";
 import type { SubscribeOptions } from "../../bus/bus.ts";
 import type { Position } from "../../bus/position/position.ts";
 import type { BusError } from "../../errors/bus_error.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
 import type { GapError } from "../../event/errors.ts";
 import { ANSWER_TIMEOUT_MS } from "../../network/answer_timeout.ts";
 import type { ConnectionTiming, Ending } from "./connection.ts";
@@ -54,7 +55,7 @@ export interface HubClientHandlers {
    */
   ended?(ending: Ending, retryMs?: number): unknown;
   /** The hub refused some filters. The client asks for them again on the next connection. */
-  refused?(filters: readonly string[], reason: string): void;
+  refused?(filters: readonly string[], reason: string, code: ErrorCode): void;
   /** The client could not resume, so it may have missed events. */
   missed?(reason: string): void;
   /** Events that the client should have received had been removed. */
@@ -68,7 +69,7 @@ export interface HubClientHandlers {
    * @param ref `ref` of the request that it answers, if there is one
    * @param isRefused whether the same request would fail again
    */
-  error?(reason: string, ref?: unknown, isRefused?: boolean): void;
+  error?(reason: string, ref?: unknown, isRefused?: boolean, code?: ErrorCode): void;
   /** The hub sent a control message that the client itself does not read. */
   control?(type: string, payload: unknown): void;
 }

@@ -6,6 +6,7 @@
 import { isIdentity, isVia } from "../../bus/identity.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { type ErrorCode, parseErrorCode } from "../../errors/error_code.ts";
 import type { EventParts } from "../../event/event.ts";
 import { isHeaders } from "../../event/headers.ts";
 import { type Envelope, EnvelopeError, membersOf, payloadOf } from "../../hub/protocol/envelope.ts";
@@ -39,6 +40,8 @@ export interface Answer {
   readonly reason: string;
   /** Whether the hub would refuse the same request again. */
   readonly refused: boolean;
+  /** The code of an error. */
+  readonly code: ErrorCode;
   /** Identity of the hub's bus. */
   readonly identity: string | undefined;
   /** Names of the features of the hub's bus. */
@@ -133,14 +136,16 @@ export function eventPartsOf(hub: string, topic: string, received: Received): Ev
  * @param payload a JSON value
  */
 export function readAnswer(payload: unknown): Answer {
-  const { topic, ref, reason, refused, identity, capabilities, after, at, topics, position, end, time } = membersOf(
-    payload,
-  );
+  const { topic, ref, code, reason, refused, identity, capabilities, after, at, topics, position, end, time } =
+    membersOf(
+      payload,
+    );
   return {
     topic,
     ref,
     reason: typeof reason === "string" ? reason : "it gave no reason",
     refused: refused === true,
+    code: parseErrorCode(code) ?? (refused === true ? "refused" : "failed"),
     identity: isIdentity(identity) ? identity : undefined,
     capabilities: Array.isArray(capabilities) ? capabilities : undefined,
     after: typeof after === "string" ? after : undefined,

@@ -15,6 +15,7 @@
 import type { Position, StartPosition } from "../../bus/position/position.ts";
 import { formatStart } from "../../bus/subscription/period.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
 import { FilterTree, isLiteral } from "../../filter/filter.ts";
 import { joinedOf } from "../../hub/protocol/founding.ts";
 import { filterRefusal } from "./bare_server.ts";
@@ -54,6 +55,8 @@ interface Track {
   retained?: Set<string>;
   /** Why it could not resume, or why the hub has refused it. */
   readonly reason?: string;
+  /** The error of a refused track. */
+  readonly error?: BusError;
 }
 
 /** A `__subscribe` whose filters are not live yet. */
@@ -318,7 +321,7 @@ export class ClientSubscriptions {
   #requestAtBareServer(track: Track, filters: ReadonlySet<string>): void {
     for (const filter of filters) {
       const reason = filterRefusal(filter, this.#isFromNow(track));
-      if (reason !== undefined) this.#refuse(track, [filter], reason);
+      if (reason !== undefined) this.#refuse(track, [filter], reason, "unsupported");
       else this.#client.tell("__subscribe", { topic: joinedOf(filter) });
     }
     if (this.#listMembers(track).length === 0) return;
@@ -331,7 +334,7 @@ export class ClientSubscriptions {
     for (const waiter of this.#waiters) {
       const tracks = waiter.members.flatMap((member) => this.#tracks.get(member) ?? []);
       const refused = tracks.find(({ state }) => state === "refused");
-      if (refused !== undefined) waiter.reject(new BusError("failed", `${this.#client.name}: ${refused.reason}`));
+      if (refused?.error !== undefined) waiter.reject(refused.error);
       else if (tracks.every(isInForce)) waiter.resolve();
       else continue;
       this.#waiters.delete(waiter);
@@ -421,7 +424,7 @@ export class ClientSubscriptions {
    *
    * @returns whether the hub had accepted the request before, so that a replay has failed
    */
-  rejected({ ref, topic, reason }: Answer): boolean {
+  rejected({ ref, topic, reason, code }: Answer): boolean {
     const request = this.#requests.get(ref);
     if (request?.track.state !== "sent") return request !== undefined;
     const { track, filters, isResumed } = request;
@@ -429,22 +432,22 @@ export class ClientSubscriptions {
     track.state = "unsent";
     for (const filter of filters) if (!this.#requested.get(filter)) this.#requested.delete(filter);
     const culprits = filters.length > 1 ? filters.filter((filter) => filter === topic) : [];
-    if (culprits.length > 0) this.#refuse(track, culprits, reason);
+    if (culprits.length > 0) this.#refuse(track, culprits, reason, code);
     else if (isResumed) this.#move(this.#listMembers(track), { state: "unsent", from: "now", reason });
-    else this.#refuse(track, filters, reason);
+    else this.#refuse(track, filters, reason, code);
     this.sync();
     return false;
   }
 
-  #refuse(track: Track, filters: readonly string[], reason: string): void {
+  #refuse(track: Track, filters: readonly string[], reason: string, code: ErrorCode): void {
     const refused = new Set(filters);
     const members = this.#listMembers(track).filter((member) => refused.has(toFilter(member)));
-    this.#move(members, { state: "refused", from: "now", reason });
+    const error = new BusError(code, `${this.#client.name}: ${reason}`);
+    this.#move(members, { state: "refused", from: "now", reason, error });
     // The callbacks may remove the members, after which their callers would wait for nothing.
     this.#answerWaiters();
-    const error = new BusError("failed", `${this.#client.name}: ${reason}`);
     for (const member of members) if (typeof member !== "string") member.fail?.(error);
-    this.#handlers.refused?.(filters, reason);
+    this.#handlers.refused?.(filters, reason, code);
   }
 
   #reportMissed(track: Track, reason: string): void {

@@ -14,7 +14,7 @@ import {
   parseNinepAddress,
 } from "../../ninep/protocol/address.ts";
 import { decodeMessage, decodeStats } from "../../ninep/protocol/codec.ts";
-import { NinepError, refusal } from "../../ninep/protocol/error.ts";
+import { CODES_ANAME, NinepError, parseRerror, refusal } from "../../ninep/protocol/error.ts";
 import { FrameReader, FrameWriter } from "../../ninep/protocol/frames.ts";
 import {
   type Fields,
@@ -140,7 +140,9 @@ export class NinepClient implements AsyncDisposable {
         );
       }
       client.#iounit = msize - IOHDRSZ;
-      await client.#call("Tattach", { fid: ROOT, afid: NOFID, uname: "ollie", aname: "" });
+      const attach = (aname: string) => client.#call("Tattach", { fid: ROOT, afid: NOFID, uname: "ollie", aname });
+      // The server of another program has no such tree.
+      await attach(CODES_ANAME).catch((error) => error instanceof NinepError ? attach("") : Promise.reject(error));
       return client;
     } catch (error) {
       await client[Symbol.asyncDispose]();
@@ -273,7 +275,7 @@ export class NinepClient implements AsyncDisposable {
     signal?.addEventListener("abort", abort);
     try {
       const reply = await replied;
-      if (reply.type === "Rerror") throw new NinepError(reply.ename, reply.errno ?? 0);
+      if (reply.type === "Rerror") throw parseRerror(reply.ename, reply.errno);
       if (reply.type !== `R${type.slice(1)}`) throw this.#end(`it answered ${type} with ${reply.type}`);
       // The line before has checked the type.
       return reply as ReplyTo<Name>;

@@ -5,7 +5,7 @@
  */
 import { retryDelay, sleep } from "../../async/timers.ts";
 import { ConnectionLostError } from "../../ninep/protocol/address.ts";
-import { NinepError, SERVER_ENDING } from "../../ninep/protocol/error.ts";
+import { ServerEndingError } from "../../ninep/protocol/error.ts";
 import { NinepClient, type RemoteFile } from "./client.ts";
 
 /** A connection, with the open `pub.json` and the identity of the bus, once they are requested. */
@@ -71,7 +71,7 @@ export class Connections {
    * @param connection the connection that it failed on; `undefined` if there was none
    */
   isLost(error: unknown, connection: NinepConnection | undefined): boolean {
-    const isEnding = error instanceof NinepError && error.message === SERVER_ENDING;
+    const isEnding = error instanceof ServerEndingError;
     if (!isEnding && !(error instanceof ConnectionLostError)) return false;
     if (connection !== undefined) this.#forget(connection);
     return this.#isKnown && !this.#signal.aborted;

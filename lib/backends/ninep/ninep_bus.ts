@@ -17,7 +17,7 @@ import { checkedPayload } from "../../event/payload.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { parseNinepAddress } from "../../ninep/protocol/address.ts";
 import { toBusError } from "../../ninep/protocol/bus_error.ts";
-import { NinepError, SERVER_ENDING } from "../../ninep/protocol/error.ts";
+import { NinepError, ServerEndingError } from "../../ninep/protocol/error.ts";
 import { isOption } from "../../ninep/protocol/request.ts";
 import type { NinepClient } from "./client.ts";
 import { Connections, type NinepConnection } from "./connections.ts";
@@ -231,7 +231,7 @@ export class NinepBus extends AbstractBus {
         return identity;
       }
     } catch (error) {
-      if (!(error instanceof NinepError) || error.message === SERVER_ENDING) throw error;
+      if (!(error instanceof NinepError) || error instanceof ServerEndingError) throw error;
       throw new BusError(toErrorCode(error), `${unknown}: ${error.message}`, { cause: error });
     }
     throw new BusError("failed", unknown);

@@ -11,6 +11,7 @@
 import { SingleFlight } from "../../async/single_flight.ts";
 import { sleep } from "../../async/timers.ts";
 import { writeAllSync } from "../../encoding/bytes.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
 import { isSame, openPlain } from "../../files/plain_file.ts";
 import { isCorrupt, isLocked, lacksRoom, Sqlite } from "../../files/sqlite.ts";
 import { hasCode, reasonOf, unlessThrown, warn } from "../../runtime/errors.ts";
@@ -218,7 +219,9 @@ export class Connection implements GroupDatabase, Disposable {
       await this.#sideFiles.wal.syncData().catch((cause) => {
         // The system may have dropped a part of the WAL. No later commit could then be recovered.
         const reason = `the disk has failed to sync (${reasonOf(cause)}), so the last events may or may not be stored`;
-        throw this.#writeAccess = new Error(`${reason}; check the disk, and start this program again`, { cause });
+        this.#writeAccess = new Error(`${reason}; check the disk, and start this program again`, { cause });
+        // The caller wraps it in a `BusError`, which names the database and keeps this code.
+        throw Object.assign(this.#writeAccess, { code: "unknown-outcome" satisfies ErrorCode });
       });
     });
   }

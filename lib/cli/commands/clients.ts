@@ -11,7 +11,7 @@ import { withoutSecrets } from "../../bus/address.ts";
 import { CA_OPTION } from "../../bus/ca_option.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
+import { classifyHttpStatus, type ErrorCode } from "../../errors/error_code.ts";
 import type { ConnectionStatus } from "../../server/connection_status.ts";
 import { formatDuration } from "../../time/duration.ts";
 import { UsageError } from "../errors.ts";
@@ -93,19 +93,19 @@ export async function run(args: readonly string[]): Promise<number> {
 
 /** Asks a hub for its clients. */
 async function clientsOf(hub: HubAddress): Promise<readonly ConnectionStatus[]> {
-  const refusal = (reason: string, cause?: unknown) =>
-    new BusError(toErrorCode(cause), `cannot list the clients of ${hub.url}: ${reason}`, { cause });
+  const refusal = (code: ErrorCode, reason: string, cause?: unknown) =>
+    new BusError(code, `cannot list the clients of ${hub.url}: ${reason}`, { cause });
   let answer: HubResponse;
   try {
     answer = await requestTo(hub, "GET", "connections", undefined);
   } catch (error) {
-    throw refusal(await requestFailureReason(hub, error), error);
+    throw refusal("unavailable", await requestFailureReason(hub, error), error);
   }
-  if (answer.status !== 200) throw refusal(refusalOf(answer));
+  if (answer.status !== 200) throw refusal(answer.code ?? classifyHttpStatus(answer.status), refusalOf(answer));
   try {
     return JSON.parse(answer.text);
   } catch (error) {
-    throw refusal("the answer is not JSON, so this is not a hub", error);
+    throw refusal("failed", "the answer is not JSON, so this is not a hub", error);
   }
 }
 

@@ -8,7 +8,7 @@ import { NinepClient, type RemoteFile } from "../../backends/ninep/client.ts";
 import { printable, printablePieces } from "../../encoding/printable.ts";
 import { BusError } from "../../errors/bus_error.ts";
 import { toErrorCode } from "../../errors/error_code.ts";
-import { parseGap, UNREADABLE } from "../../ninep/protocol/bus_error.ts";
+import { parseGap } from "../../ninep/protocol/bus_error.ts";
 import { NinepError } from "../../ninep/protocol/error.ts";
 import { DMDIR, type Stat } from "../../ninep/protocol/message.ts";
 import { FILE_NAMES } from "../../ninep/tree/file_names.ts";
@@ -234,7 +234,7 @@ async function printAll(file: RemoteFile, onMissed: OnMissed): Promise<void> {
 
 function isMissed(error: unknown): error is NinepError {
   return error instanceof NinepError &&
-    (error.message.startsWith(UNREADABLE) || parseGap(error.message, "") !== undefined);
+    (error.code === "unreadable" || parseGap(error.message, "") !== undefined);
 }
 
 /** Returns a function that escapes control characters in the pieces of a file, if they go to a terminal. */

@@ -5,6 +5,7 @@
  */
 import { DirectoryBus } from "../../backends/directory/directory_bus.ts";
 import { RequestError } from "../../bus/request.ts";
+import { ERROR_CODES } from "../../errors/error_code.ts";
 import { checkTopic } from "../../event/topic.ts";
 import { UsageError } from "../errors.ts";
 import { readInput } from "../input.ts";
@@ -50,9 +51,6 @@ with status 1.`,
   ],
 };
 
-/** The exit status if there was no answer in time, as that of `ollie sub`. */
-const TIMED_OUT = 124;
-
 /**
  * Runs `ollie request`.
  *
@@ -82,6 +80,6 @@ export async function run(args: readonly string[]): Promise<number> {
   } catch (error) {
     if (!(error instanceof RequestError && error.isTimeout)) throw error;
     logLine("ollie request", `${error.message} Start one with ollie work --reply, or wait longer with --timeout`);
-    return TIMED_OUT;
+    return ERROR_CODES[error.code].exit;
   }
 }

@@ -6,6 +6,7 @@
 import { withoutSecrets } from "../../bus/address.ts";
 import { printable } from "../../encoding/printable.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { ERROR_CODES, toErrorCode } from "../../errors/error_code.ts";
 import { TopicError } from "../../event/topic.ts";
 import { FilterError } from "../../filter/filter_error.ts";
 import { missingPermission } from "../../runtime/errors.ts";
@@ -14,8 +15,6 @@ import { CommandError, UsageError } from "../errors.ts";
 /** The directory of the program, which loads its modules on request. */
 const OWN_DIRECTORY = new URL("../../..", import.meta.url).pathname;
 
-/** Exit status of a failure. */
-const FAILED = 1;
 /** Exit status of a wrong command line. */
 const USAGE = 2;
 
@@ -24,7 +23,7 @@ const USAGE = 2;
  *
  * @param who the program and subcommand, such as `ollie pub`
  * @param error what was thrown
- * @returns the exit status: 2 if the command line was wrong, else 1
+ * @returns the exit status: 2 if the command line was wrong, else that of the error's code
  */
 export function reportFailure(who: string, error: unknown): number {
   if (error instanceof UsageError || error instanceof TopicError || error instanceof FilterError) {
@@ -37,7 +36,7 @@ export function reportFailure(who: string, error: unknown): number {
   else if (missing !== undefined) logLine(who, `cannot load a part of ollie: ${missing}`, { level: "error" });
   // Any other error is a bug in ollie, and the stack helps to find it.
   else logLine(who, `internal error: ${error instanceof Error ? error.stack : error}`, { level: "error" });
-  return FAILED;
+  return ERROR_CODES[toErrorCode(error)].exit;
 }
 
 /** Structured fields of a log message. A log in JSON has all of them, and a terminal shows the level by a colour. */

@@ -25,6 +25,7 @@ import {
   withoutSpace,
   writeJson,
 } from "../../encoding/json.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
 import type { BusEvent, EventHeaders } from "../../event/event.ts";
 import { isHeaders, MAX_HEADER_CHARACTERS } from "../../event/headers.ts";
 import { headersMember, payloadMembers } from "../../event/json.ts";
@@ -76,6 +77,8 @@ const MAX_REF_CHARACTERS = 1000;
 export class EnvelopeError extends Error {
   /** `"EnvelopeError"`. */
   override name = "EnvelopeError";
+  /** The code that the client receives. `@default {"invalid"}` */
+  readonly code: ErrorCode;
   /** The topic or filter that is wrong, if the envelope has several. */
   readonly topic: string | undefined;
 
@@ -83,9 +86,10 @@ export class EnvelopeError extends Error {
    * @param message a sentence
    * @param options the topic or filter that is wrong, and the cause
    */
-  constructor(message: string, options: ErrorOptions & { readonly topic?: string } = {}) {
+  constructor(message: string, options: ErrorOptions & { readonly topic?: string; readonly code?: ErrorCode } = {}) {
     super(message, options);
     this.topic = options.topic;
+    this.code = options.code ?? "invalid";
   }
 }
 

@@ -102,7 +102,7 @@ function subscribe(bus: Bus, topic: string, options: Pick<SubscribeOptions, "unt
     return bus.subscribe(topic, { from: "latest", ...options, ...REJECT });
   } catch (error) {
     // The bus keeps no events.
-    throw error instanceof BusError ? new HttpError(404, formatPublicError(error)) : error;
+    throw error instanceof BusError ? new HttpError(404, formatPublicError(error), {}, { cause: error }) : error;
   }
 }
 

@@ -271,7 +271,7 @@ export class HubServer {
       });
     } catch (error) {
       // A wrong header or cron expression is answered with 400. From a bus, the same error means too large: 413.
-      if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error));
+      if (error instanceof RefusedEventError) throw new HttpError(400, formatPublicError(error), {}, { cause: error });
       if (!(error instanceof HttpError) || (error.status !== 401 && error.status !== 403)) throw error;
       // Few senders of webhooks show the operator a response.
       this.#options.onRefused?.(error.message);

@@ -90,7 +90,7 @@ export async function streamResponse(
     return await open(lastId === undefined ? asked.from : { after: decodeHeader(lastId) });
   } catch (error) {
     if (!(error instanceof BusError)) throw error;
-    if (lastId === undefined) throw new HttpError(400, formatPublicError(error));
+    if (lastId === undefined) throw new HttpError(400, formatPublicError(error), {}, { cause: error });
     // An EventSource does not reconnect after a refusal. So begin anew, and report that some may be
     // missing.
     return await open(

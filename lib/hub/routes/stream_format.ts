@@ -51,7 +51,7 @@ export const SERVER_SENT_EVENTS: StreamFormat = {
   begin: (position) => utf8.encode(`retry: ${RETRY_MS}\n${idField(position)}\n`),
   event: (event, position) => utf8.encode(`${idField(position)}data: ${envelopeOnce(event)}\n\n`),
   gap: (gap, position, isPrivate) => controlBlock("__gap", gapReport(gap, isPrivate), position),
-  error: (reason, _event, position) => controlBlock("__error", { reason }, position),
+  error: (code, reason, _event, position) => controlBlock("__error", { code, reason }, position),
 };
 
 function controlBlock(type: string, data: unknown, position?: Position): Uint8Array {
@@ -79,7 +79,7 @@ export const JSON_LINES: StreamFormat = {
     const { at, time, reason } = gapReport(gap, isPrivate);
     return toLine(safeJson(JSON.stringify({ id: at || undefined, time, gap: reason })), position);
   },
-  error(reason, event, position) {
+  error(_code, reason, event, position) {
     return toLine(safeJson(JSON.stringify({ id: event?.id, time: event?.time, error: reason })), position);
   },
 };

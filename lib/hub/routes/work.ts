@@ -21,11 +21,9 @@ import { SingleFlight } from "../../async/single_flight.ts";
 import { checkMayWork } from "../../auth/client_access.ts";
 import { formatPortableJson } from "../../encoding/json.ts";
 import { BusError } from "../../errors/bus_error.ts";
-import { formatPublicError } from "../../errors/public_error.ts";
 import { type App, type AppContext, route, sizedResponse, uncached } from "../../http/app.ts";
 import { type BodyLimits, readBody } from "../../http/event_message.ts";
 import { HttpError } from "../../network/http_error.ts";
-import { JoinRefusedError } from "../../server/job_session.ts";
 import { checkGroupName, JOB_STATES, type JobDetails, type WorkGroups } from "../../work/work.ts";
 import { type GroupRequest, HttpJobs } from "./jobs.ts";
 import { PAYLOAD_SECURITY } from "./last_event.ts";
@@ -65,21 +63,9 @@ export class WorkPaths {
     const inGroup = (respond: (context: GroupRequest) => Promise<Response>) => async (routed: AppContext<Socket>) => {
       const { group, token } = routed.req.param();
       const context = await contextOf(routed);
-      try {
-        checkGroupName(group);
-      } catch (error) {
-        throw error instanceof BusError ? new HttpError(400, formatPublicError(error)) : error;
-      }
+      checkGroupName(group);
       checkMayWork(context.access, group);
-      try {
-        return await respond({ ...context, request: routed.req.raw, group, token });
-      } catch (error) {
-        if (error instanceof JoinRefusedError) throw new HttpError(403, formatPublicError(error));
-        // The group does not exist, has another filter, or the like. An error of the system has a cause.
-        throw error instanceof BusError && error.cause === undefined
-          ? new HttpError(409, formatPublicError(error))
-          : error;
-      }
+      return await respond({ ...context, request: routed.req.raw, group, token });
     };
     route(app, "/work", { GET: async (routed) => this.#listGroups(routed.req.raw, await contextOf(routed)) });
     route(app, "/work/:group", {
@@ -213,8 +199,8 @@ async function changeGroup(context: GroupRequest, action: "pause" | "resume" | "
 
 function findGroups({ bus }: RequestContext): WorkGroups {
   if (bus.groups !== undefined) return bus.groups;
-  throw new HttpError(
-    409,
+  throw new BusError(
+    "unsupported",
     "the bus of this hub has no work groups; serve a directory, a database, or NATS with a stream",
   );
 }

@@ -8,6 +8,7 @@ import { isTurnOver, longStep, turnToEncode, type Work, yieldToEventLoop } from 
 import { Wakeup } from "../../async/timers.ts";
 import type { Access } from "../../auth/access.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { messageOf } from "../../runtime/errors.ts";
 import { findRefusal, JobSession } from "../../server/job_session.ts";
@@ -102,7 +103,7 @@ export class SessionJobs {
       }
     } catch (error) {
       if (!this.#isActive(worker)) return;
-      this.#session.tellError(formatPublicError(error), undefined, ref);
+      this.#session.tellError(toErrorCode(error), formatPublicError(error), undefined, ref);
       await this.#leave(group, "close").catch((error) => this.#logFailure(group, error));
     }
   }
@@ -144,13 +145,19 @@ export class SessionJobs {
     // Not counted as a refusal: after a reconnect, a client may send many such answers.
     const reportLoss = () => {
       const reason = "this connection does not have it; it has been answered, or another worker has it";
-      this.#session.tellError(`cannot answer the job ${JSON.stringify(name)}: ${reason}`, undefined, ref, true);
+      this.#session.tellError(
+        "conflict",
+        `cannot answer the job ${JSON.stringify(name)}: ${reason}`,
+        undefined,
+        ref,
+        true,
+      );
     };
     if (worker === undefined) return reportLoss();
     worker.capacity = capacity ?? worker.capacity;
     worker.jobs.settle(name, action).then(
       (standing) => standing === "lost" ? reportLoss() : this.#confirm("__answered", ref, { job: name }),
-      (error) => this.#session.tellError(formatPublicError(error), undefined, ref),
+      (error) => this.#session.tellError(toErrorCode(error), formatPublicError(error), undefined, ref),
     ).finally(() => worker.wakeup.notify());
   }
 
@@ -163,7 +170,7 @@ export class SessionJobs {
     const group = parseGroup(payload);
     this.#leave(group, "close").then(
       () => this.#confirm("__left", ref, { group }),
-      (error) => this.#session.tellError(formatPublicError(error), undefined, ref),
+      (error) => this.#session.tellError(toErrorCode(error), formatPublicError(error), undefined, ref),
     );
   }
 

@@ -10,6 +10,7 @@ import { isTurnOver, yieldToEventLoop } from "../../async/event_loop.ts";
 import { Queue } from "../../async/queue.ts";
 import type { PublishOptions } from "../../bus/bus.ts";
 import { RefusedEventError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import type { HubContext } from "../context.ts";
 import type { FanOut } from "../delivery/fan_out.ts";
@@ -117,7 +118,13 @@ export class ClientPublisher {
       if (ref !== undefined) this.#session.tell("__published", { ref, at: id, time });
     } catch (error) {
       // Do not count this error against the client: the bus has failed, or does not store such an event.
-      this.#session.tellError(formatPublicError(error), topic, ref, error instanceof RefusedEventError);
+      this.#session.tellError(
+        toErrorCode(error),
+        formatPublicError(error),
+        topic,
+        ref,
+        error instanceof RefusedEventError,
+      );
     }
     this.#bytes -= bytes;
     if (--this.#unanswered > 0) return;

@@ -16,6 +16,7 @@
 import { isTurnOver, turnToEncode, yieldToEventLoop } from "../../async/event_loop.ts";
 import type { Position } from "../../bus/position/position.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import type { BusEvent } from "../../event/event.ts";
 import { FilterTree } from "../../filter/filter.ts";
@@ -94,8 +95,8 @@ export class Replay {
     } catch (error) {
       // A bus that throws at once stores no events, or not the requested ones.
       const isRefusal = this.#subscription === undefined && error instanceof BusError;
-      if (isRefusal) this.#session.refuse(formatPublicError(error), topic, ref);
-      else if (!this.#hasEnded) this.#session.tellError(formatPublicError(error), topic, ref);
+      if (isRefusal) this.#session.refuse(toErrorCode(error), formatPublicError(error), topic, ref);
+      else if (!this.#hasEnded) this.#session.tellError(toErrorCode(error), formatPublicError(error), topic, ref);
     }
     this.end();
   }

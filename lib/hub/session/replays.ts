@@ -95,7 +95,7 @@ export class SessionReplays {
     const { topic, ref } = replay.request;
     if (isBounded(replay) && [...this.#running].filter(isBounded).length >= MAX_BOUNDED_REPLAYS) {
       const reason = `a connection may have ${MAX_BOUNDED_REPLAYS} subscriptions with "until" at once, and no more`;
-      session.refuse(reason, topic, ref);
+      session.refuse("overloaded", reason, topic, ref);
       return this.#remove(replay);
     }
     const sent = ref === undefined ? session.sent ??= new SentEvents() : undefined;

@@ -20,6 +20,7 @@ import { withPublisher } from "../../auth/publisher_header.ts";
 import { listCapabilities } from "../../bus/capabilities.ts";
 import { EVENT_BYTES } from "../../bus/subscription/subscription.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { checkTopic, TopicError } from "../../event/topic.ts";
 import { topicOf } from "../../event/type_and_id.ts";
@@ -245,7 +246,7 @@ export class ClientRequests implements FilterOwner {
     try {
       const { maxMessageBytes } = this.#shared.limits;
       if (bytes > maxMessageBytes) {
-        throw new EnvelopeError(`this message is too large: ${maxMessageBytes} bytes are allowed`);
+        throw new EnvelopeError(`this message is too large: ${maxMessageBytes} bytes are allowed`, { code: "refused" });
       }
       envelope = parseEnvelope(textOf(data));
       if (isControl(envelope)) return this.session.isOpen ? this.#control(envelope) : undefined;
@@ -264,7 +265,12 @@ export class ClientRequests implements FilterOwner {
     }
     const subject = envelope && subjectOf(envelope);
     const culprit = error instanceof EnvelopeError && typeof subject !== "string" ? error.topic : undefined;
-    this.session.refuse(error instanceof BusError ? formatPublicError(error) : error.message, culprit ?? subject, ref);
+    this.session.refuse(
+      toErrorCode(error),
+      error instanceof BusError ? formatPublicError(error) : error.message,
+      culprit ?? subject,
+      ref,
+    );
   }
 
   *#control(envelope: Envelope): Work {
@@ -314,6 +320,7 @@ export class ClientRequests implements FilterOwner {
         if (access?.maySubscribe(filter) === false) {
           const others = access.insteadOf(filter);
           throw new EnvelopeError(`${this.#name} may not subscribe to ${JSON.stringify(filter)}${others}`, {
+            code: "forbidden",
             topic: filter,
           });
         }
@@ -329,13 +336,13 @@ export class ClientRequests implements FilterOwner {
 
   async #identify(ref: unknown): Promise<void> {
     const { outage } = this.#shared.monitor;
-    if (outage !== undefined) return this.session.tellError(outage, undefined, ref);
+    if (outage !== undefined) return this.session.tellError("unavailable", outage, undefined, ref);
     try {
       const { bus } = this.#shared;
       const identity = await bus.identity();
       this.session.tell("__identity", { identity, capabilities: listCapabilities(bus.capabilities), ref });
     } catch (error) {
-      this.session.tellError(formatPublicError(error), undefined, ref);
+      this.session.tellError(toErrorCode(error), formatPublicError(error), undefined, ref);
     }
   }
 
@@ -345,11 +352,12 @@ export class ClientRequests implements FilterOwner {
     const payload = payloadOf(envelope);
     const { ref, via, deduplication_id, due, cron, tz } = envelope;
     if (this.session.access?.mayPublish(topic) === false) {
-      throw new EnvelopeError(`${this.#name} may not publish ${JSON.stringify(topic)}`);
+      throw new EnvelopeError(`${this.#name} may not publish ${JSON.stringify(topic)}`, { code: "forbidden" });
     }
     if (via !== undefined && !this.#mayLink) {
       // Not refused permanently: the link retries until the operator trusts it, and does not skip the event.
       return this.session.tellError(
+        "forbidden",
         `cannot publish ${JSON.stringify(topic)} with "via": ${this.#name} is not a link; ` +
           "the operator of this hub can add the word link to its token",
         topic,

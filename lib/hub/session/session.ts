@@ -5,6 +5,7 @@
  */
 import type { Access } from "../../auth/access.ts";
 import type { Position } from "../../bus/position/position.ts";
+import type { ErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import type { GapError, UnreadableEventError } from "../../event/errors.ts";
 import type { BusEvent } from "../../event/event.ts";
@@ -295,14 +296,14 @@ export class ClientSession implements HubConnection {
   }
 
   /** Reports an error. `refused` means that the same request would fail again. */
-  tellError(reason: string, topic?: unknown, ref?: unknown, refused = false): void {
+  tellError(code: ErrorCode, reason: string, topic?: unknown, ref?: unknown, refused = false): void {
     this.#shared.counters.errors++;
-    this.tell("__error", { reason, topic, ref, ...refused ? { refused } : {} });
+    this.tell("__error", { code, reason, topic, ref, ...refused ? { refused } : {} });
   }
 
   /** Refuses a request that was wrong or is not allowed. Closes the session after too many. */
-  refuse(reason: string, topic: unknown, ref: unknown): void {
-    this.tellError(reason, topic, ref, true);
+  refuse(code: ErrorCode, reason: string, topic: unknown, ref: unknown): void {
+    this.tellError(code, reason, topic, ref, true);
     const now = performance.now();
     this.#refusals.push(now);
     if (this.#refusals.length < MAX_REFUSALS) return;
@@ -319,7 +320,7 @@ export class ClientSession implements HubConnection {
     const { event } = error;
     if (!this.#isOpen || (event !== undefined && !this.mayReceive({ topic: event.topic, payload: "lost" }))) return;
     const reason = event === undefined && this.access !== undefined ? UNREADABLE : formatPublicError(error);
-    this.tellError(reason, undefined, ref);
+    this.tellError(error.code, reason, undefined, ref);
     if (position !== undefined && this.details !== "none") this.tell("__position", { ref, position });
   }
 

@@ -7,6 +7,7 @@
  */
 import { type Work, workSlice } from "../../async/event_loop.ts";
 import type { Access } from "../../auth/access.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { PRESENCE_TOPIC } from "../../event/topic.ts";
 import type { HubContext } from "../context.ts";
@@ -104,7 +105,7 @@ export class SessionSubscriptions {
       if (!this.#isLeaving) this.#answer(request);
     } catch (error) {
       await this.#shared.work.finish(this.#cancelLive(added));
-      this.#session.refuse(formatPublicError(error), request.topic, request.ref);
+      this.#session.refuse(toErrorCode(error), formatPublicError(error), request.topic, request.ref);
     }
     this.#starting = undefined;
   }

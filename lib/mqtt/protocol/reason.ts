@@ -4,7 +4,8 @@
  * @see https://docs.oasis-open.org/mqtt/mqtt/v5.0/os/mqtt-v5.0-os.html#_Toc3901031
  * @module
  */
-import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { BusError } from "../../errors/bus_error.ts";
+import { ERROR_CODES } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { TopicError } from "../../event/topic.ts";
 import { FilterError } from "../../filter/filter.ts";
@@ -82,9 +83,6 @@ export function toMqttError(error: unknown): MqttError | undefined {
   if (error instanceof MqttError) return error;
   if (error instanceof TopicError) return new MqttError(Reason.topicNameInvalid, error.message);
   if (error instanceof FilterError) return new MqttError(Reason.topicFilterInvalid, error.message);
-  if (error instanceof RefusedEventError) {
-    return new MqttError(Reason.implementationSpecificError, formatPublicError(error));
-  }
-  if (error instanceof BusError) return new MqttError(Reason.serverUnavailable, formatPublicError(error));
+  if (error instanceof BusError) return new MqttError(Reason[ERROR_CODES[error.code].mqtt], formatPublicError(error));
   return undefined;
 }

@@ -4,8 +4,8 @@
  * @module
  */
 import type { Position } from "../../bus/position/position.ts";
-import { BusError, RefusedEventError, SlowConsumerError } from "../../errors/bus_error.ts";
-import { toErrorCode } from "../../errors/error_code.ts";
+import { BusError, RefusedEventError } from "../../errors/bus_error.ts";
+import { ERROR_CODES, toErrorCode } from "../../errors/error_code.ts";
 import { formatPublicError } from "../../errors/public_error.ts";
 import { GapError, UnreadableEventError } from "../../event/errors.ts";
 import { TopicError } from "../../event/topic.ts";
@@ -49,14 +49,15 @@ export function toNinepError(error: unknown): unknown {
   if (error instanceof TopicError || error instanceof FilterError) {
     return new NinepError(error.message, Errno.EINVAL, { cause: error });
   }
-  if (error instanceof SlowConsumerError) {
-    return new NinepError(formatPublicError(error), Errno.ENOBUFS, { cause: error });
-  }
   if (error instanceof UnreadableEventError) {
-    return new NinepError(`${UNREADABLE}${formatPublicError(error)}`, Errno.EIO, { cause: error });
+    return new NinepError(`${UNREADABLE}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
+      cause: error,
+    });
   }
   if (error instanceof RefusedEventError) {
-    return new NinepError(`${REFUSED}${formatPublicError(error)}`, Errno.EINVAL, { cause: error });
+    return new NinepError(`${REFUSED}${formatPublicError(error)}`, Errno[ERROR_CODES[error.code].errno], {
+      cause: error,
+    });
   }
   if (error instanceof GapError) return gapToNinepError(error);
   if (error instanceof BusError) return new NinepError(formatPublicError(error), errnoOf(error), { cause: error });
@@ -68,7 +69,9 @@ function errnoOf(error: BusError): number {
   if (isOutOfFiles(error)) return Errno.EMFILE;
   const causes = causesOf(error).split("\n");
   const codes = ["ENOSPC", "EDQUOT", "EROFS", "EACCES"] as const;
-  return Errno[codes.find((code) => causes.some((cause) => cause.startsWith(`${code} `))) ?? "EIO"];
+  return Errno[
+    codes.find((code) => causes.some((cause) => cause.startsWith(`${code} `))) ?? ERROR_CODES[error.code].errno
+  ];
 }
 
 /**
@@ -117,7 +120,10 @@ export function toBusError(error: unknown, address: string): unknown {
   const gap = parseGap(error.message, address)?.gap;
   if (gap !== undefined) return gap;
   if (error.message.startsWith(REFUSED)) {
-    return new RefusedEventError(`${address}: ${error.message.slice(REFUSED.length)}`, { cause: error });
+    return new RefusedEventError(`${address}: ${error.message.slice(REFUSED.length)}`, {
+      code: error.code,
+      cause: error,
+    });
   }
   if (error.message.startsWith(UNREADABLE)) {
     return new UnreadableEventError(`${address}: ${error.message.slice(UNREADABLE.length)}`, { cause: error });

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { type ErrorCode, parseErrorCode, toErrorCode } from "../../errors/error_code.ts";
 
 /** A server refused a request. */
 export class NinepError extends Error {
@@ -14,20 +15,40 @@ export class NinepError extends Error {
   override name = "NinepError";
   /** The number of the error on Linux. */
   readonly errno: number;
+  /** The kind of failure, as in a `BusError`. */
+  readonly code: ErrorCode;
 
   /**
    * @param message the text of the Rerror
    * @param errno the number of the error on Linux
-   * @param options the cause, if there is one
+   * @param options the cause, and the code if neither the cause nor the number implies it
    */
-  constructor(message: string, errno: number, options?: ErrorOptions) {
+  constructor(message: string, errno: number, options?: ErrorOptions & { readonly code?: ErrorCode }) {
     super(message, options);
     this.errno = errno;
+    this.code = options?.code ?? toErrorCode(options?.cause, ERRNO_CODES[errno]);
   }
 }
 
 /** The answer to all unanswered and later requests when a server closes. */
-export const SERVER_ENDING = "the server is ending";
+const SERVER_ENDING = "the server is ending";
+
+/** The server closes. A client reconnects, and repeats its request. */
+export class ServerEndingError extends NinepError {
+  constructor() {
+    super(SERVER_ENDING, Errno.EIO, { code: "unavailable" });
+  }
+}
+
+/** The `aname` with which a client asks for `[CODE] ` before the text of each error. */
+export const CODES_ANAME = "codes";
+
+/** Parses the fields of an Rerror. */
+export function parseRerror(ename: string, errno = 0): NinepError {
+  const [, word, rest] = /^\[([a-z-]+)\] (.*)/s.exec(ename) ?? [];
+  const text = rest ?? ename;
+  return text === SERVER_ENDING ? new ServerEndingError() : new NinepError(text, errno, { code: parseErrorCode(word) });
+}
 
 /** Numbers of errors on Linux. */
 export const Errno = {
@@ -50,8 +71,26 @@ export const Errno = {
   EDQUOT: 122,
 } as const;
 
+/** The codes of the errors that the server raises itself, not its bus. */
+const ERRNO_CODES: Readonly<Record<number, ErrorCode | undefined>> = {
+  [Errno.EPERM]: "forbidden",
+  [Errno.ENOENT]: "not-found",
+  [Errno.EBADF]: "invalid",
+  [Errno.EACCES]: "forbidden",
+  [Errno.ENOTDIR]: "invalid",
+  [Errno.EISDIR]: "invalid",
+  [Errno.EINVAL]: "invalid",
+  [Errno.EMFILE]: "overloaded",
+  [Errno.EFBIG]: "refused",
+  [Errno.ESPIPE]: "invalid",
+  [Errno.EOPNOTSUPP]: "unsupported",
+  [Errno.ENOBUFS]: "overloaded",
+};
+
 /** The text that a mount maps to each number of the errors that have details. */
 const MOUNT_TEXTS: Readonly<Record<number, string | undefined>> = {
+  [Errno.ENOENT]: "No such file or directory",
+  [Errno.EOPNOTSUPP]: "Operation not supported",
   [Errno.EIO]: "Input/output error",
   [Errno.EBADF]: "Bad file descriptor",
   [Errno.EACCES]: "Permission denied",

@@ -9,7 +9,7 @@ import { createDropLog, type DropLog } from "../../network/drop_log.ts";
 import type { ByteStream } from "../../network/input.ts";
 import { MemoryBudget, Quota } from "../../runtime/memory_budget.ts";
 import type { Timer } from "../../time/clock.ts";
-import { Errno, NinepError, SERVER_ENDING } from "../protocol/error.ts";
+import { ServerEndingError } from "../protocol/error.ts";
 import type { Message } from "../protocol/message.ts";
 import type { Directory } from "../tree/file.ts";
 import { Session } from "./session.ts";
@@ -162,7 +162,7 @@ export class NinepServer {
 
   /** Closes every connection. Unanswered requests get an error. */
   async close(): Promise<void> {
-    const ending = new NinepError(SERVER_ENDING, Errno.EIO);
+    const ending = new ServerEndingError();
     await Promise.all(Array.from(this.#sessions, (session) => session.close(ending)));
   }
 }

@@ -12,9 +12,9 @@ import { waitAtMost } from "../../async/timers.ts";
 import type { ByteStream } from "../../network/input.ts";
 import { stackOf } from "../../runtime/errors.ts";
 import type { MemoryBudget, MemoryOwner, Quota } from "../../runtime/memory_budget.ts";
-import { GAP, toNinepError } from "../protocol/bus_error.ts";
+import { toNinepError } from "../protocol/bus_error.ts";
 import { decodeMessage } from "../protocol/codec.ts";
-import { Errno, hasDetails, mountTextOf, NinepError, refusal } from "../protocol/error.ts";
+import { CODES_ANAME, Errno, hasDetails, mountTextOf, NinepError, refusal } from "../protocol/error.ts";
 import { FrameReader, FrameWriter } from "../protocol/frames.ts";
 import {
   attributesOf,
@@ -99,7 +99,7 @@ const RERROR_BYTES = 13;
 /** Maximum characters of the error that the session keeps for the file `error`. */
 const MAX_LAST_ERROR_CHARACTERS = 2000;
 /** The names of the tree in a Tattach. diod's clients send `ctl` unless the user names another. */
-const TREE_NAMES = ["", "/", "ctl"];
+const TREE_NAMES = ["", "/", "ctl", CODES_ANAME];
 /** Number of requests that are received together, so that a Tflush comes in time for the request before it. */
 const TOGETHER = 16;
 /** Bytes of a request above which it may take a millisecond, so that the session checks the time slice. */
@@ -121,6 +121,8 @@ export class Session implements Answers, MemoryOwner {
   #dialect: Dialect | undefined;
   /** Whether the client has opened a file as a mount does. A mount passes on the number of an error, not its text. */
   #isMount = false;
+  /** Whether the client has attached to {@linkcode CODES_ANAME}. */
+  #sendsCodes = false;
   /** The last error that had details, as a line. A slice of its text would keep all of the text in memory. */
   #lastError: Uint8Array | undefined;
   #iounit = FIRST_MESSAGE_BYTES - IOHDRSZ;
@@ -289,10 +291,11 @@ export class Session implements Answers, MemoryOwner {
     const { dialect } = this.#output;
     if (dialect === "9P2000.L") return { type: "Rlerror", tag, ecode: errno };
     if (dialect === "9P2000" && this.#isMount) return { type: "Rerror", tag, ename: mountTextOf(error), errno };
-    const room = Math.floor((this.#iounit + IOHDRSZ - RERROR_BYTES) / 3);
+    const prefix = this.#sendsCodes ? `[${error.code}] ` : "";
+    const room = Math.floor((this.#iounit + IOHDRSZ - RERROR_BYTES - prefix.length) / 3);
     // A client parses the JSON of a gap, so it needs all of it.
-    const length = message.startsWith(GAP) ? room : Math.min(room, MAX_ERROR_CHARACTERS);
-    return { type: "Rerror", tag, ename: message.slice(0, length), errno };
+    const length = error.code === "gap" ? room : Math.min(room, MAX_ERROR_CHARACTERS);
+    return { type: "Rerror", tag, ename: prefix + message.slice(0, length), errno };
   }
 
   #receive(message: Message): void {
@@ -382,6 +385,7 @@ export class Session implements Answers, MemoryOwner {
   #version({ tag, msize, version }: MessageOf<"Tversion">): void {
     this.#reset();
     this.#isMount = false;
+    this.#sendsCodes = false;
     this.#lastError = undefined;
     const agreed = Math.min(msize, this.#options.maxMessageBytes);
     const dialect = dialectFor(version);
@@ -404,6 +408,7 @@ export class Session implements Answers, MemoryOwner {
     if (afid !== NOFID) throw refusal("authentication");
     if (!TREE_NAMES.includes(aname)) throw refusal("missing");
     this.#fids.attach(fid, this.#options.root);
+    this.#sendsCodes ||= aname === CODES_ANAME;
     return this.#options.root.stat.qid;
   }
 

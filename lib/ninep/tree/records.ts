@@ -115,7 +115,7 @@ export class RecordReads {
     this.#last = undefined;
     const message =
       `${UNREADABLE}its client read it too slowly, and others needed the memory; read it to its end at once`;
-    this.#failure = { error: new NinepError(message, Errno.EIO) };
+    this.#failure = { error: new NinepError(message, Errno.EIO, { code: "unreadable" }) };
   }
 
   /** Answers all waiting reads with an error. */

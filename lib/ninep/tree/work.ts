@@ -218,8 +218,12 @@ class WorkerFile implements OpenFile, MemoryOwner {
     if (taken === undefined) throw new NinepError("there is no job to answer: read one first", Errno.EINVAL);
     const standing = await this.#session?.settle(taken.name, action);
     if (taken === this.#taken && (standing === "lost" || isAnswer(action))) this.#forgetJob();
-    if (standing === "lost") throw new NinepError("lost job: the group has taken it back", Errno.EIO);
-    if (standing === "cancelled") throw new NinepError("cancelled job: stop it, then write release", Errno.EIO);
+    if (standing === "lost") {
+      throw new NinepError("lost job: the group has taken it back", Errno.EIO, { code: "conflict" });
+    }
+    if (standing === "cancelled") {
+      throw new NinepError("cancelled job: stop it, then write release", Errno.EIO, { code: "closed" });
+    }
   }
 
   /** Lets the next read take another job. */

@@ -62,7 +62,10 @@ Deno.test("a Spoke with an open WebSocket is closed when the socket closes", asy
   peer.close(1001, "the hub is ending");
   assert.deepEqual(await within(disconnected, "the end"), { reason: "the hub is ending", code: 1001 });
   const message = "cannot reach the hub over the given WebSocket: the hub is ending; open another connection";
-  assert.deepEqual(await within(refused, "the event that was not acknowledged"), { reason: message, topic: "n" });
+  assert.deepEqual(await within(refused, "the event that was not acknowledged"), {
+    reason: `${message}; the event may or may not be stored`,
+    topic: "n",
+  });
   await assert.rejects(spoke.ready, { name: "BusError", message });
   assert.throws(() => spoke.dispatchEvent(new CustomEvent("n")), BusError);
   assert(!spoke.connected);

@@ -109,7 +109,7 @@ Deno.test("a client with restricted rights gets a gap without ids, and no error 
   };
   assert.deepEqual(await told(), { data: JSON.stringify(gap), event: "__gap" });
   assert.equal((await stream.event()).eventId, last.id);
-  assert.deepEqual(await told(), { data: JSON.stringify({ reason }), event: "__error" });
+  assert.deepEqual(await told(), { data: JSON.stringify({ code: "unreadable", reason }), event: "__error" });
 
   // Without tokens, a client may read every event, so its gap has the ids.
   await using open = await HubProcess.start(path);

@@ -7,6 +7,7 @@ import type { Bus, Published, Publisher } from "../../../bus/bus.ts";
 import { publishInOrder, type SeriesEvent } from "../../../bus/publish/in_order.ts";
 import { EventLineError, parseEventLine } from "../../../bus/publish/json_line.ts";
 import { BusError } from "../../../errors/bus_error.ts";
+import { toErrorCode } from "../../../errors/error_code.ts";
 import { TopicError } from "../../../event/topic.ts";
 import { CommandError } from "../../errors.ts";
 import { inputLineBatches } from "../../input.ts";
@@ -49,10 +50,9 @@ export async function publishLines(
 }
 
 /** Says which lines were published besides the one that has failed. */
-function describeOtherLines(failed: number, { message }: Error): string {
+function describeOtherLines(failed: number, error: Error): string {
   const before = "the lines before it were published";
-  // These are the words of all backends for an event that is, or may be, stored despite its error.
-  if (!/may or may not|^published /.test(message)) return failed === 1 ? "nothing was published" : before;
+  if (toErrorCode(error) !== "unknown-outcome") return failed === 1 ? "nothing was published" : before;
   return `${failed === 1 ? "" : `${before}, and `}the next lines may be stored, too`;
 }
 

@@ -72,9 +72,9 @@ export async function readStored(
       const { time } = readAnswer(payload);
       if (type === "__searched" && time !== undefined) onReach?.(time);
     },
-    refused: (_filters, reason) => reject(new BusError("failed", reason)),
+    refused: (_filters, reason, code) => reject(new BusError(code, reason)),
     ended: ({ reason }, retryMs) => {
-      if (retryMs === undefined) reject(new BusError("failed", reason));
+      if (retryMs === undefined) reject(new BusError("unavailable", reason));
     },
   }, { from, until: before === undefined ? "now" : { before }, texts: texts.length > 0 ? texts : undefined });
   const stop = () => resolve(false);
