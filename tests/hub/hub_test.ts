@@ -255,7 +255,7 @@ Deno.test("publishers get an error for each event that the bus refuses, and stay
   assert.deepEqual(
     socket.envelopes.map(({ payload }) => payload),
     Array.from({ length: count }, (_, ref) => (
-      { reason: "the disk is full", topic: "n", ref }
+      { code: "failed", reason: "the disk is full", topic: "n", ref }
     )),
   );
   bus.refusal = undefined;

@@ -110,6 +110,7 @@ Deno.test("a hub accepts via if the token allows it, or without tokens if only t
         reason:
           `cannot publish "n" with "via": ${who} is not a link; the operator of this hub can add the word link to ` +
           "its token",
+        code: "forbidden",
         topic: "n",
         ref: 1,
       });

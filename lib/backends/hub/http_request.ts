@@ -27,7 +27,7 @@ export const TOKEN_REMEDY = "in the address, write :TOKEN@ before the host";
 
 /** Returns why a hub has refused a request. The hub's remedy for a missing token is a header, which this client sets. */
 export function refusalOf({ status, text, isAnonymous }: HubResponse): string {
-  if (status === 401 && isAnonymous) return `the token is missing; ${TOKEN_REMEDY}`;
+  if (status === 401 && isAnonymous) return `this hub requires a token; ${TOKEN_REMEDY}`;
   return text.trimEnd() || `the answer was ${status}`;
 }
 

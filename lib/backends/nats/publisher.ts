@@ -54,6 +54,9 @@ const STEPPING_DOWN = /store is closed|stream closed|^raft:/;
 /** JetStream's error code for an event that is longer than the stream accepts. */
 const TOO_LONG = 10_054;
 
+/** JetStream's error codes for a subject whose last sequence is not the expected one. */
+const WRONG_LAST_SEQUENCE = [10_071, 10_164];
+
 /** A queued event. */
 interface Waiting {
   /** Its number among the events of this publisher. */
@@ -392,6 +395,8 @@ export class NatsPublisher {
       this.#isPaused = true;
     } else if (isTemporary(message, error)) {
       this.#isPaused = true;
+    } else if (error !== undefined && WRONG_LAST_SEQUENCE.includes(error.err_code)) {
+      this.#refuse(waiting, error.description, "conflict");
     } else if (error !== undefined || typeof seq !== "number") {
       const code = error?.err_code === TOO_LONG ? "refused" : "failed";
       this.#refuse(waiting, error?.description ?? "JetStream sent no sequence number", code);
@@ -477,7 +482,11 @@ export class NatsPublisher {
     const doubt = --waiting.attempts > 0 ? "; it may or may not have stored an earlier attempt" : "";
     const message = `${this.#connection.address} did not take the event: ${reason}${doubt}`;
     if (code === "refused") this.#reject(waiting, new RefusedEventError(message));
-    else this.#reject(waiting, new BusError(waiting.attempts > 0 ? "unknown-outcome" : code, message));
+    // After a conflict, the caller reads the subject again, and finds an earlier attempt there.
+    else {this.#reject(
+        waiting,
+        new BusError(waiting.attempts > 0 && code !== "conflict" ? "unknown-outcome" : code, message),
+      );}
   }
 
   /** Rejects an event, and those in the queue that are chained to it. */

@@ -13,6 +13,7 @@ import type { QueueOptions } from "../../bus/publish/in_order.ts";
 import type { LogQuery } from "../../bus/subscription/log.ts";
 import type { Page } from "../../bus/subscription/page.ts";
 import { BusError } from "../../errors/bus_error.ts";
+import { toErrorCode } from "../../errors/error_code.ts";
 import { BusEvent } from "../../event/event.ts";
 import { isRetained } from "../../event/retained.ts";
 import { PUBLISH_TIMEOUT_MS } from "../../network/answer_timeout.ts";
@@ -121,7 +122,7 @@ export class NatsRetainedEvents {
         );
         return;
       } catch (error) {
-        if (!messageOf(error).includes("wrong last sequence")) throw error;
+        if (toErrorCode(error) !== "conflict") throw error;
       }
     }
   }

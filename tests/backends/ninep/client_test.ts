@@ -61,7 +61,10 @@ Deno.test("each of many concurrent requests gets its own answer", async () => {
 Deno.test("a request that the server refuses rejects, and the connection continues", async () => {
   await using served = serve();
   await using client = await NinepClient.connect(`unix:${served.path}`);
-  await assert.rejects(client.open("nothing", "read"), new NinepError("No such file or directory", 0));
+  await assert.rejects(
+    client.open("nothing", "read"),
+    new NinepError("No such file or directory", 0, { code: "not-found" }),
+  );
   await assert.rejects(client.open("event/event", "read"), /No such file or directory|Not a directory/);
   await assert.rejects(client.open("event", "write"), /publish into pub/);
   assert.equal(served.server.fids, 1);

@@ -106,7 +106,7 @@ Deno.test("a subscription refuses a new cursor that begins with the last events,
     const message = `cannot begin a cursor with ${what}: ${remedy}`;
     await assert.rejects(
       within(bus.subscribe("a", { from, cursor }).next(), "the error"),
-      new BusError("failed", message),
+      new BusError("invalid", message),
     );
   }
   assert(!exists(cursor));
